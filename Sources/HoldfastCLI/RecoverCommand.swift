@@ -33,6 +33,7 @@ struct RecoverVerb: AsyncParsableCommand {
     private struct Document: Encodable {
         var bootstrapID: String
         var cluster: String
+        var confirmedRevision: Revision
         var lackingModels: [String]
         var lastIndex: UInt64
         var lastTerm: UInt64
@@ -42,6 +43,7 @@ struct RecoverVerb: AsyncParsableCommand {
         var node: UInt64
         var revision: Revision
         var unconfirmedEntries: UInt64
+        var unconfirmedModels: [String]
     }
 
     func run() async throws {
@@ -61,10 +63,12 @@ struct RecoverVerb: AsyncParsableCommand {
         if global.json {
             StandardOutput.json(
                 Document(
-                    bootstrapID: made.bootstrapID, cluster: survivor.cluster, lackingModels: survivor.lackingModels,
+                    bootstrapID: made.bootstrapID, cluster: survivor.cluster,
+                    confirmedRevision: survivor.confirmedRevision, lackingModels: survivor.lackingModels,
                     lastIndex: survivor.lastIndex, lastTerm: survivor.lastTerm, lineage: made.lineage,
                     lostLineage: survivor.lineage, lostMembers: survivor.others, node: survivor.node,
-                    revision: survivor.revision, unconfirmedEntries: survivor.unconfirmedEntries))
+                    revision: survivor.revision, unconfirmedEntries: survivor.unconfirmedEntries,
+                    unconfirmedModels: survivor.unconfirmedModels))
             return
         }
         let place = listen ?? survivor.endpoint
@@ -99,6 +103,16 @@ struct RecoverVerb: AsyncParsableCommand {
             lines.append(
                 "  Its last \(survivor.unconfirmedEntries) entries are not known to be committed; they are kept, also those whose "
                     + "clients were told that the outcome is unknown.")
+        }
+        if survivor.confirmedRevision < survivor.revision {
+            lines.append(
+                "  The writes after revision \(survivor.confirmedRevision) get new revisions, because the lost nodes may have "
+                    + "given the old ones to other writes.")
+        }
+        if !survivor.unconfirmedModels.isEmpty {
+            lines.append(
+                "  Check that these versions hold what you expect: \(survivor.unconfirmedModels.joined(separator: ", ")). "
+                    + "The lost nodes may have given the same names to other pushes.")
         }
         if !survivor.lackingModels.isEmpty {
             lines.append(

@@ -34,6 +34,11 @@ extension Applier {
         guard let due = leapDue, seed == nil, let lineage else { return }
         leapDue = nil
         group.overlay.delete(RowKey.leapDue)
+        try leap(due, in: lineage, &group)
+    }
+
+    /// Makes the first revision of a new history.
+    mutating func leap(_ due: Leaps.Due, in lineage: Lineage, _ group: inout ApplyGroup) throws(RowError) {
         let after = state.revision
         leapsTo = Leaps.first(after: position, site: lineage, epoch: site.epoch, due, group.digest)
         begin(&group)

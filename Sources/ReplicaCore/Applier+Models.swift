@@ -143,7 +143,9 @@ extension Applier {
         let highest =
             try read(query, bytesMax: .max, &all, &group).kvs.first.flatMap { ModelName.decode($0.key) }
             .flatMap { ModelName.wholeNumber($0.version) } ?? 0
-        let begun = try Leaps.last(at: readPoint, rows: group.overlay)
-        return highest >= begun ? highest + 1 : max(nextRevision, highest + 1)
+        // An unconfirmed version gets the number that its client may have been told.
+        let gap = renumbering?.gap
+        let begun = try Leaps.last(before: gap?.after ?? .max, at: readPoint, rows: group.overlay)
+        return highest >= begun ? highest + 1 : max(gap?.withoutLeap(nextRevision) ?? nextRevision, highest + 1)
     }
 }

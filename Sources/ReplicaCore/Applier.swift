@@ -35,6 +35,8 @@ package struct Applier: Sendable {
     var leapDue: Leaps.Due?
     /// The number of the revision that is being made, if it is not the next one.
     var leapsTo: UInt64?
+    /// Set only while a recovery applies unconfirmed entries.
+    var renumbering: Renumbering?
     var uploads: [UploadRecord] = []
     var sessions: SessionTable
     var knownKeys: [[UInt8]: KeyState] = [:]
@@ -249,7 +251,7 @@ package struct Applier: Sendable {
     /// Does what a command says, or refuses it whole: keeps (4).
     private mutating func perform(_ command: Command, _ group: inout ApplyGroup) throws(RowError) -> Outcome {
         if let refusal = command.refusal { return .refused(refusal) }
-        switch command {
+        switch renumbering == nil ? command : try renumber(command, &group) {
         case .put(let key, let value, let lease):
             begin(&group)
             try put(key, value, lease: lease, in: .user, &group)

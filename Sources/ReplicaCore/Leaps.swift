@@ -85,11 +85,12 @@ package enum Leaps {
         return Gap(after: after, first: found.modRevision)
     }
 
-    /// The first revision of the present history; 0 if revisions never leapt.
+    /// Where the last leap that began below `revision` has ended; 0 if there is none.
     static func last<Rows: RowReader & ~Copyable>(
-        at point: ReadPoint, rows: borrowing Rows
+        before revision: UInt64, at point: ReadPoint, rows: borrowing Rows
     ) throws(RowError) -> UInt64 {
-        let query = RangeQuery(.prefix(keys), space: .system, limit: 1, order: .descending)
+        let query = RangeQuery(
+            .range(from: keys, below: key(after: revision)), space: .system, limit: 1, order: .descending)
         return try ErasedRows.with(rows) { rows throws(RowError) in
             try History.read(query, at: point, bytesMax: .max, rows: rows).kvs.first?.modRevision ?? 0
         }

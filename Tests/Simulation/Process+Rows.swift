@@ -34,11 +34,9 @@ extension Process {
         if let first = group.first, node.durable.last < last.index || raft.persistedIndex < last.index {
             world.fail("node \(id) applies \(first.index) to \(last.index), durable is \(node.durable.last)")
         }
-        var output = ApplyOutput(collectsEvents: false)
-        var batch = WriteBatch()
+        let output: ApplyOutput
         do throws(RowError) {
-            try applier.apply(group, reader: rows, hash: QuickHash.self, into: &batch, output: &output)
-            try rows.write(batch)
+            output = try rows.apply(group, with: &applier)
         } catch {
             return world.fail("node \(id) cannot apply: \(error.message)")
         }
@@ -95,6 +93,17 @@ extension Process {
         careForRepair()
         careForMemory()
         careForChunks()
+    }
+}
+
+extension SimulatedRows {
+    /// Applies a group of entries, and writes what it changes.
+    mutating func apply(_ entries: [CommittedEntry], with applier: inout Applier) throws(RowError) -> ApplyOutput {
+        var output = ApplyOutput(collectsEvents: false)
+        var batch = WriteBatch()
+        try applier.apply(entries, reader: self, hash: QuickHash.self, into: &batch, output: &output)
+        try write(batch)
+        return output
     }
 }
 

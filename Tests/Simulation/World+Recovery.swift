@@ -10,7 +10,7 @@ extension World {
         let survivors = nodes.filter { node in
             guard node.isSound, newestMembers.contains(node.id), let process = node.process else { return false }
             return process.applier.featureVersion == FeatureVersion.known && process.applier.lineage != nil
-                && process.raft.installing == nil && hasOnlyCommitted(node)
+                && process.raft.installing == nil
         }
         guard let last = survivors.min(by: { $0.durable.last < $1.durable.last }) else {
             nameCluster()
@@ -31,13 +31,6 @@ extension World {
         return true
     }
 
-    /// Whether the log of a node contradicts nothing that is committed. A recovery keeps the last entries of any log. If they took the place of committed
-    /// ones, they get the revisions of lost writes, and nothing tells the two apart.
-    private func hasOnlyCommitted(_ node: SimulatedNode) -> Bool {
-        let end = min(node.durable.last, checks.committed.last)
-        return node.durable.term(at: end) == checks.committed.terms[Int(end)]
-    }
-
     /// Every cluster of the product raises its features and names its history soon after the first start.
     private func nameCluster() {
         guard let leader = leaderOfAll else { return }
@@ -54,22 +47,21 @@ extension World {
         var rows = node.durableRows
         var applier = try Applier(loading: rows)
         var needsReset = false
-        _ = try RaftStart(
+        let start = try RaftStart(
             recovered, applied: EntryID(term: applier.state.term, index: applier.state.index),
             configuration: applier.members.confState, log: log, needsReset: &needsReset)
-        while !needsReset, applier.state.index < recovered.lastIndex {
-            let entries = try log.read(from: applier.state.index + 1, to: recovered.lastIndex, bytesMax: 1 << 20)
-            var batch = WriteBatch()
-            var output = ApplyOutput(collectsEvents: false)
-            try applier.apply(
-                entries.map { CommittedEntry($0) }, reader: rows, hash: QuickHash.self, into: &batch, output: &output)
-            try rows.write(batch)
-        }
         branch += 1
-        recoveredThrough.append(applier.state.revision)
+        let lineage = Lineage(0x11, branch + 1)
+        let gap = try applier.applySurvivingLog(
+            committed: start.hardState.commit, last: needsReset ? 0 : recovered.lastIndex, lineage: lineage
+        ) {
+            try log.read(from: $0.lowerBound, to: $0.upperBound, bytesMax: 1 << 20).map { CommittedEntry($0) }
+        } apply: { applier, entries in
+            _ = try rows.apply(entries, with: &applier)
+        }
+        recoveredThrough.append(gap?.after ?? applier.state.revision)
         var batch = WriteBatch()
-        try Applier.refound(
-            as: node.id, at: "node-\(node.id)", lineage: Lineage(0x11, branch + 1), rows: rows, into: &batch)
+        try Applier.refound(as: node.id, at: "node-\(node.id)", lineage: lineage, rows: rows, into: &batch)
         try rows.write(batch)
         let state = applier.state
         _ = try log.carryOut([.reset(sequence: 0, index: state.index, term: state.term)])

@@ -25,6 +25,9 @@ struct Recovery {
             at: path, configuration: configuration, budget: budget, logger: logger, recovers: true)
     }
 
+    /// The last entry that this node knows to be committed.
+    private var committed: LogIndex { max(stores.start.hardState.commit, stores.applier.state.index) }
+
     /// Lets the directory go without a change.
     func close() { stores.log.close() }
 
@@ -49,20 +52,24 @@ struct Recovery {
         var options = stores.rowOptions
         options.flushesAtClose = false
         let rows = try RowStore(path: scratch, options: options)
-        let committed = max(stores.start.hardState.commit, stores.applier.state.index)
         var members = stores.applier.members
-        let applier = try applyAll(to: rows) { outcome in
+        let (applier, gap) = try applyAll(to: rows, lineage: .zero) { outcome in
             // A change of the members that is not known to be committed may not have happened. Then the earlier members
             // still count.
             if outcome.index <= committed { members = outcome.members }
         }
         let state = applier.state
         let others = Set(members.everyone + applier.members.everyone).subtracting([identity.node])
+        let confirmed = gap?.after ?? state.revision
+        let unconfirmed = try ModelReader.list(at: ReadPoint(state), rows: rows).filter {
+            $0.publishedRevision > confirmed
+        }
         return SurvivorReport(
             node: identity.node, cluster: identity.cluster, lineage: applier.lineage?.hex ?? "",
             endpoint: endpoint(applier.roster) ?? "", others: others.sorted(), lastIndex: state.index,
             lastTerm: state.term, unconfirmedEntries: state.index - min(state.index, committed),
-            revision: state.revision,
+            revision: gap?.withoutLeap(state.revision) ?? state.revision, confirmedRevision: confirmed,
+            unconfirmedModels: unconfirmed.map { "\($0.name)@\($0.version)" },
             lackingModels: try ModelReader.lacking(at: ReadPoint(state), rows: rows, holds: stores.chunks.contains))
     }
 
@@ -77,7 +84,7 @@ struct Recovery {
                 mark = RecoveryMark(lineage: try Identifier.random(), endpoint: endpoint)
             }
             try directory.beginRecovery(mark)
-            let state = try applyAll(to: stores.rows).state
+            let state = try applyAll(to: stores.rows, lineage: mark.lineage).applier.state
             if stores.applier.lineage != mark.lineage {
                 var batch = WriteBatch()
                 try Applier.refound(
@@ -105,23 +112,19 @@ struct Recovery {
     ///
     /// - Parameter configured: called for every change of the members.
     private func applyAll(
-        to rows: RowStore, configured: (ConfigurationOutcome) -> Void = { _ in }
-    ) throws -> Applier {
+        to rows: RowStore, lineage: Lineage, configured: (ConfigurationOutcome) -> Void = { _ in }
+    ) throws -> (applier: Applier, gap: Leaps.Gap?) {
         var applier = try Applier(loading: rows)
-        var reader = rows.reader()
-        var output = ApplyOutput(collectsEvents: false)
-        let last = stores.start.lastIndex
-        while applier.state.index < last {
-            let entries = try stores.log.read(from: applier.state.index + 1, to: last, bytesMax: 16 << 20)
+        let gap = try applier.applySurvivingLog(committed: committed, last: stores.start.lastIndex, lineage: lineage) {
+            try stores.log.read(from: $0.lowerBound, to: $0.upperBound, bytesMax: 16 << 20).map { CommittedEntry($0) }
+        } apply: { applier, entries in
             var batch = WriteBatch()
-            output.reset()
-            reader.refresh()
-            try applier.apply(
-                entries.map { CommittedEntry($0) }, reader: reader, hash: SHA256.self, into: &batch, output: &output)
+            var output = ApplyOutput(collectsEvents: false)
+            try applier.apply(entries, reader: rows.reader(), hash: SHA256.self, into: &batch, output: &output)
             output.configurations.forEach(configured)
             try rows.write(batch)
         }
-        return applier
+        return (applier, gap)
     }
 
     /// The entries are in the rows; nodes that join get those, since the entries before them belong to another lineage.

@@ -22,6 +22,10 @@ public struct SurvivorReport: Sendable, Hashable {
     public var unconfirmedEntries: UInt64
     /// The store's revision after every entry of the log is applied.
     public var revision: Revision
+    /// The last revision that keeps its number. The recovery keeps later writes too, but gives them new revisions.
+    public var confirmedRevision: Revision
+    /// Versions that unconfirmed entries publish, `NAME@VERSION`. The lost members may have given these names to other content.
+    public var unconfirmedModels: [String]
     /// Published versions of which it lacks chunks, `NAME@VERSION`: unless another copy turns up, they cannot be pulled.
     public var lackingModels: [String]
 }
