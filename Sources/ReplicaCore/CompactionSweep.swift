@@ -184,3 +184,10 @@ extension CompactionSweep: Coded {
         return sweep
     }
 }
+
+extension ApplyOutput {
+    /// Whether the group may have left rows that nothing can read any more.
+    package var leavesRowsToSweep: Bool {
+        compacted != nil || !models.isEmpty || uploads.contains { if case .closed = $0 { true } else { false } }
+    }
+}

@@ -21,15 +21,13 @@ enum PlaneMessage {
     case receiptAnswer(UploadID, Incarnation, named: UInt64, missing: UInt64)
     case chunkAsk(ChunkID)
     case chunk(ChunkID)
-    /// My log was damaged: forget what it acknowledged.
-    case forget
-    /// Forgotten; hold everything through the index before you vote.
-    case forgotten(through: LogIndex)
+    /// A question of a procedure, or its answer.
+    case call(@Sendable (SimulatedServices) -> Void)
     /// This node has just started, in this life. What do you remember of it?
     case recall(life: UInt32)
     case remembered(Remembered, in: Term, life: UInt32)
-    /// What members have acknowledged, according to the leader of that term.
-    case acknowledged([(node: NodeID, entry: EntryID)], Term)
+    /// What members have acknowledged, according to the leader.
+    case acknowledged([(node: NodeID, entry: EntryID)])
     /// How far logs may be compacted, according to the leader.
     case logFloor(LogIndex)
     /// The sender will not install the state snapshot at this index.

@@ -56,6 +56,7 @@ package struct Climate: Sendable {
         var settings = Engine.Settings()
         settings.entryBytesMax = 516
         settings.absenceMax = 5_000_000_000
+        settings.caughtUpEntries = 8
         settings.flushBytes = 0
         settings.logEntriesMax = keptEntries ?? .max
         return settings

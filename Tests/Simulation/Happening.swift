@@ -23,10 +23,10 @@ enum Happening {
     case chunkWritten(NodeID, UInt32, ChunkID, Ticket?)
     case unlink(NodeID, UInt32, [ChunkID])
     case peerGone(NodeID, UInt32, NodeID)
-    /// Time for a leader to look after the other site.
-    case siteDue(NodeID, UInt32)
-    /// What a node's own proposal came to.
-    case siteOutcome(NodeID, UInt32, UInt64, Answer)
+    /// A task of a node may have waited long enough.
+    case waitsDue(NodeID, UInt32)
+    /// An answer reaches a task of a node.
+    case resume(NodeID, UInt32, () -> Void)
     case request(NodeID, Request)
     case answer(Ticket, Answer, from: NodeID)
     case wake(Int)
@@ -45,12 +45,12 @@ enum Happening {
         case .tick(let node, let life), .turn(let node, let life), .written(let node, let life),
             .logRetry(let node, let life), .headersDue(let node, let life), .applied(let node, let life),
             .care(let node, let life), .rowsFlushed(let node, let life), .checkpointDue(let node, let life),
-            .snapshotFetched(let node, let life), .rowsSwapped(let node, let life), .siteDue(let node, let life),
+            .snapshotFetched(let node, let life), .rowsSwapped(let node, let life), .waitsDue(let node, let life),
             .alarm(let node, let life):
             (node, life)
         case .logRead(let node, let life, _, _, _, _), .snapshotOverdue(let node, let life, _, _),
             .chunkWritten(let node, let life, _, _), .unlink(let node, let life, _), .peerGone(let node, let life, _),
-            .siteOutcome(let node, let life, _, _):
+            .resume(let node, let life, _):
             (node, life)
         default: nil
         }
@@ -94,8 +94,8 @@ enum Happening {
         case .operate: 25
         case .calm: 26
         case .verdict: 27
-        case .siteDue: 28
-        case .siteOutcome: 29
+        case .waitsDue: 28
+        case .resume: 29
         case .setBack: 30
         case .alarm: 31
         }
@@ -108,12 +108,6 @@ struct Ticket: Equatable {
     var call: UInt64
 
     static let nobody = Ticket(customer: -1, call: 0)
-
-    /// Of a proposal that a node of the cluster waits for itself.
-    static func of(_ node: NodeID, _ call: UInt64) -> Ticket { Ticket(customer: -1 - Int(node), call: call) }
-
-    /// The node that waits, if none of the customers does.
-    var node: NodeID? { customer < -1 ? NodeID(-1 - customer) : nil }
 }
 
 /// What a customer asks of a node.

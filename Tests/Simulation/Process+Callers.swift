@@ -7,10 +7,6 @@ struct ReadRequest {
     var key: [UInt8]
     /// Any state that includes this revision will do; nil if it must be the newest one.
     var atLeast: UInt64?
-    /// Not a customer's: this leader of a term has forgotten what a member acknowledged.
-    var forgotten: (member: NodeID, term: Term)?
-    /// Not a customer's: a poll of the other site waits for it.
-    var sitePoll: UInt64?
 }
 
 // Who asks this process for something, and what is answered.
@@ -22,8 +18,7 @@ extension Process {
     func propose(_ envelope: [UInt8], _ ticket: Ticket) {
         var envelope = envelope
         Envelope.stamp(wallClock, onto: &envelope)
-        take(.command(waiting.add(.command(ticket)), envelope: envelope, isWrite: ticket.customer >= 0))
-        turn()
+        tell(.command(waiting.add(.command(ticket)), envelope: envelope, isWrite: ticket.customer >= 0))
     }
 
     /// Milliseconds since 1970 by this node's clock.
@@ -34,19 +29,24 @@ extension Process {
         if let revision = request.atLeast, !Leaps.isFar(revision, above: applier.state.revision) {
             return look(request)
         }
-        take(.read(waiting.add(.read(request)), until: (node.uptime(at: world.now) + Self.readPatience) * 1_000))
-        turn()
+        tell(.read(waiting.add(.read(request)), until: (node.uptime(at: world.now) + Self.readPatience) * 1_000))
     }
 
     func answer(_ caller: Caller, _ answer: Engine.Answer) {
-        let ticket =
-            switch caller {
-            case .command(let ticket): ticket
-            case .read(let request): request.ticket
-            }
+        switch caller {
+        case .command(let ticket): self.answer(ticket, answer)
+        case .read(let request): self.answer(request.ticket, answer)
+        case .task(let node, let life, let reply):
+            var result = Result<Engine.Answer, Refusal>.success(answer)
+            if case .failed(let failure) = answer { result = .failure(Refusal(failure)) }
+            world.schedule(.resume(node, life) { reply(result) }, after: 50)
+        }
+    }
+
+    private func answer(_ ticket: Ticket, _ answer: Engine.Answer) {
         switch answer {
         case .outcome(let outcome):
-            if ticket.customer >= 0, !outcome.isRefusal { site?.acknowledges(outcome) }
+            if ticket.customer >= 0, !outcome.isRefusal { world.sites?.acknowledges(outcome, self) }
             world.answer(ticket, .outcome(outcome), from: id)
         case .failed(let failure): world.answer(ticket, Answer(failure, leader: raft.leader), from: id)
         case .configuration, .index, .done: break
@@ -55,12 +55,7 @@ extension Process {
 
     /// The rows hold what a read must see.
     func serve(_ caller: Caller) {
-        guard case .read(let read) = caller else { return world.fail("node \(id) serves a command as a read") }
-        if let (member, term) = read.forgotten { return forgotten(member, in: term) }
-        if let poll = read.sitePoll {
-            site?.confirmed(poll)
-            return
-        }
+        guard case .read(let read) = caller else { return answer(caller, .done) }
         if !applier.site.acknowledges, let fence = applier.site.refusalOfWrites {
             return world.answer(read.ticket, .outcome(.refused(fence)), from: id)
         }
@@ -105,6 +100,16 @@ extension Answer {
             self = .overloaded
         case .dropped(.transferring(let node)): self = .notLeader(node)
         default: self = .notLeader(leader)
+        }
+    }
+}
+
+extension Refusal {
+    fileprivate init(_ failure: Engine.Failure) {
+        switch failure {
+        case .unknown: self.init(.outcomeUnknown, "\(failure)")
+        case .dropped(.noLeader), .dropped(.notLeader), .dropped(.transferring): self = .notLeader
+        default: self.init(.unavailable, "\(failure)")
         }
     }
 }

@@ -54,18 +54,14 @@ extension Process {
             if node.chunks.holds(chunk) { world.send(.chunk(chunk), id, sender) }
         case .chunk(let chunk):
             if !node.chunks.holds(chunk) { write(chunk, for: nil) }
-        case .forget: forget(sender)
-        case .forgotten(let index): repairs(through: index)
+        case .call(let arrives): arrives(services)
         case .recall(let life): tell(sender, whatItDidBefore: life)
         case .remembered(let remembered, let term, let life): recall(remembered, by: sender, in: term, of: life)
-        case .acknowledged(let acknowledged, let term):
-            if raft.leader == sender, raft.term == term { engine.memory.learn(acknowledged) }
+        case .acknowledged(let entries): tell(.acknowledged(entries, saidBy: sender))
         case .logFloor(let index):
-            take(.logFloor(index, from: sender))
-            turn()
+            tell(.logFloor(index, from: sender))
         case .snapshotRefused(let index, let isBad):
-            take(.snapshotRefused(by: sender, index, isBad: isBad))
-            turn()
+            tell(.snapshotRefused(by: sender, index, isBad: isBad))
         }
     }
 
@@ -115,7 +111,7 @@ extension Process {
         guard applier.members.isQuorum(receipts.map(\.node)) else { return }
         if publishes[place].isStaged {
             publishes.remove(at: place)
-            site?.gathered(receipts, for: upload)
+            services.gathered(receipts, for: upload)
             return
         }
         propose(publication(at: place, receipts), place)
@@ -145,27 +141,30 @@ extension Process {
     func careForChunks() {
         guard world.climate.hasModels, raft.installing == nil else { return }
         askForReceipts()
-        var isComplete = true
-        var newest: UInt64 = 0
-        let floor = applier.state.feedFloor
-        for model in models() where !model.record.isRetired || model.modRevision > floor {
-            newest = max(newest, model.publishedRevision)
-            for chunk in list(model.record.upload, model.record.uploadNumber, from: 0, limit: .max)
-            where !node.chunks.holds(chunk.id) {
-                isComplete = false
-                fetch(chunk.id)
-            }
-        }
-        lacksChunks = !isComplete
+        let missing = missingChunks()
+        missing.forEach(fetch)
+        lacksChunks = !missing.isEmpty
+        let newest = keptModels.map(\.publishedRevision).max() ?? 0
         // As the rows have it: what was proposed before may be lost.
         let told = applier.completeness.first { $0.node == id && $0.incarnation == node.incarnation }?.through ?? 0
-        if isComplete, newest > told, applier.members.contains(id), let leader = world.leaderProcess(knownTo: self) {
+        if missing.isEmpty, newest > told, applier.members.contains(id), let leader = world.leaderProcess(knownTo: self)
+        {
             let command = Command.complete(
                 node: id, incarnation: node.incarnation, through: applier.state.revision,
                 rewound: applier.site.rewoundIndex)
             leader.propose(Envelope(time: 0, command: command).encoded(), .nobody)
         }
         sweepChunks()
+    }
+
+    private var keptModels: [ModelVersion] {
+        models().filter { !$0.record.isRetired || $0.modRevision > applier.state.feedFloor }
+    }
+
+    /// The chunks that published versions name, and this node lacks.
+    func missingChunks() -> [ChunkID] {
+        keptModels.flatMap { list($0.record.upload, $0.record.uploadNumber, from: 0, limit: .max) }
+            .map(\.id).filter { !node.chunks.holds($0) }
     }
 
     /// Marks what nothing names; it is looked at again immediately before it goes.

@@ -105,8 +105,7 @@ extension Process {
         guard !isOver else { return }
         startBatch()
         guard let sequence else { return }
-        take(.written(through: sequence))
-        turn()
+        tell(.written(through: sequence))
     }
 
     /// Headers enter the ring, compaction is carried out; what of it needs the disk takes another write.

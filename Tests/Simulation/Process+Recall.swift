@@ -24,9 +24,8 @@ extension Process {
     /// Another node has started. This node gives it the same answer as often as it asks in this life.
     func tell(_ member: NodeID, whatItDidBefore life: UInt32) {
         if words[member]?.life != life {
-            engine.memory.learn(raft.acknowledged)
+            take(.connected(member))
             words[member] = (life, engine.memory[member], raft.term)
-            take(.forgetProgress(of: member))
             turn()
         }
         if let word = words[member] { world.send(.remembered(word.remembered, in: word.term, life: life), id, member) }
@@ -34,15 +33,14 @@ extension Process {
 
     func recall(_ remembered: Remembered, by member: NodeID, in term: Term, of life: UInt32) {
         guard life == self.life, told.insert(member).inserted else { return }
-        take(.recalled(remembered, by: member, in: term))
-        turn()
+        tell(.recalled(remembered, by: member, in: term))
     }
 
     /// Records what this node remembers. A leader also tells all others what only a leader knows.
     func careForMemory() {
         let acknowledged = raft.acknowledged
         engine.memory.learn(acknowledged)
-        if !acknowledged.isEmpty { tellOthers(.acknowledged(acknowledged, raft.term)) }
+        if !acknowledged.isEmpty { tellOthers(.acknowledged(acknowledged)) }
         node.memory = engine.memory
     }
 }

@@ -43,19 +43,16 @@ extension Process {
         world.checkState(self, group, output)
         // What was committed until now was committed under the old configuration.
         if !output.configurations.isEmpty { world.observe(self) }
-        if let site { engine.heardEpoch = site.heardEpoch }
         take(
             .applied(
                 Engine.Applied(
                     state: applier.replicated, outcomes: output.outcomes, configurations: output.configurations)))
         noteChunks(output)
         for outcome in output.configurations { world.checkConfigured(outcome, self) }
-        if isSweepDue(output) { sweepRows() }
+        if output.leavesRowsToSweep { sweepRows() }
         turn()
         startApplying()
     }
-
-    private func isSweepDue(_ output: ApplyOutput) -> Bool { output.compacted != nil || !output.models.isEmpty }
 
     /// A whole pass over the rows that nothing can read any more.
     private func sweepRows() {
@@ -88,9 +85,7 @@ extension Process {
 
     /// Looks after rows, log and chunks now and then.
     func care() {
-        take(.care(writtenBytes: .max / 2, bytesPoint: 0))
-        turn()
-        careForRepair()
+        tell(.care(writtenBytes: .max / 2, bytesPoint: 0))
         careForMemory()
         careForChunks()
     }

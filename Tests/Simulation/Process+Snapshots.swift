@@ -65,8 +65,7 @@ extension Process {
         guard let progress = raft.progress(of: target), progress.state == .snapshot, progress.pendingSnapshot == index,
             progress.match < index
         else { return }
-        take(.undelivered(target))
-        turn()
+        tell(.undelivered(target))
     }
 
     // MARK: The receiver
@@ -102,8 +101,7 @@ extension Process {
             return world.fail("node \(id) cannot load the installed rows: \(error.message)")
         }
         world.installed(self, checkpoint)
-        take(.installed(applier.replicated))
-        turn()
+        tell(.installed(applier.replicated))
         startApplying()
     }
 }

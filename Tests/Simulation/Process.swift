@@ -9,6 +9,8 @@ final class Process {
     enum Caller {
         case command(Ticket)
         case read(ReadRequest)
+        /// A task of a node, in one of its lives.
+        case task(NodeID, UInt32, SimulatedServices.Completion<Engine.Answer>)
     }
 
     unowned let world: World
@@ -55,6 +57,7 @@ final class Process {
     var fetching: Set<ChunkID> = []
     /// Whether this node lacks published chunks; nil while it has not looked.
     var lacksChunks: Bool?
+    private(set) lazy var services = SimulatedServices(process: self)
     /// The part in a pair of sites; nil in a cluster by itself.
     private(set) var site: SimulatedSite?
 
@@ -62,8 +65,8 @@ final class Process {
     var told: Set<NodeID> = []
     var words: [NodeID: (life: UInt32, remembered: Remembered, term: Term)] = [:]
     private var isRecalling: Bool
-    /// Through where this node must hold everything before it votes again, as a leader named it.
-    var repairIndex: LogIndex?
+    /// Changes of the members that an operator has asked of this node, and waits for.
+    var changesUnderWay = 0
 
     /// What the checkers saw last.
     var seenCommit: LogIndex
@@ -85,7 +88,9 @@ final class Process {
             firstContext: node.id << 48 | UInt64(node.life) << 32)
         self.applier = applier
         self.rows = rows
-        if let sites = world.sites { site = SimulatedSite(process: self, sites: sites) }
+        // They are made now: the end of the world uses them, and can make nothing any more.
+        let services = self.services
+        if let sites = world.sites { site = SimulatedSite(services, of: sites) }
     }
 
     var id: NodeID { node.id }
@@ -111,6 +116,12 @@ final class Process {
         }
         outputs.removeAll(keepingCapacity: true)
         isCarryingOut = false
+    }
+
+    /// Gives the engine the only input of an event.
+    func tell(_ input: consuming Engine.Input) {
+        take(input)
+        turn()
     }
 
     /// Ends the turn if there is something to end: now, or soon where turns gather events.
@@ -167,7 +178,9 @@ final class Process {
 
     private func note(_ note: Engine.Note) {
         switch note {
-        case .setBack: node.isMarked = true
+        case .setBack:
+            node.isMarked = true
+            repairLog()
         case .impossible(let message, let why):
             world.fail("node \(id) refuses a \(message.kind) of \(message.from): \(why)")
         default: world.note { "node \(self.id): \(note)" }
@@ -192,23 +205,15 @@ final class Process {
 
     func tick() {
         askForMemories()
-        refreshReachable()
+        engine.reachable = Set(raft.confState.members.filter { $0 != id && world.isConnected(id, $0) })
         // A log that waits for room waits for its disk too.
         let wait = batch != nil ? 2 * batches : isLogRetryDue ? 2 * batches + 1 : 0
-        take(.tick(diskWait: wait, lacksChunks: lacksChunks))
-        turn()
+        tell(.tick(diskWait: wait, lacksChunks: lacksChunks))
     }
 
     func receive(_ message: Message) {
         guard hears(message) else { return }
-        take(.message(message))
-        turn()
-    }
-
-    /// A peer's process has ended.
-    func peerGone(_ peer: NodeID) {
-        take(.unreachable(peer, isGone: true))
-        turn()
+        tell(.message(message))
     }
 
     func readLog(for target: NodeID, first: LogIndex, through last: LogIndex, bytesMax: Int) {
@@ -218,28 +223,13 @@ final class Process {
         } catch {
             world.note { "node \(self.id) cannot read its log from \(first): \(error)" }
         }
-        take(.logRead(for: target, first: first, entries))
-        turn()
+        tell(.logRead(for: target, first: first, entries))
     }
 
-    func alarm() {
-        take(.alarm)
-        turn()
-    }
+    func repairLog() { services.run { [services] () throws(Refusal) in try await LogRepair(node: services).run() } }
 
     /// Hands leadership to a member.
     func transfer(to node: NodeID) {
-        take(.transfer(waiting.add(.command(.nobody)), to: node))
-        turn()
-    }
-
-    private func refreshReachable() {
-        engine.reachable = Set(raft.confState.members.filter { $0 != id && world.isConnected(id, $0) })
-    }
-
-    /// The voter that would take over best now.
-    var successor: NodeID? {
-        refreshReachable()
-        return engine.successor
+        tell(.transfer(waiting.add(.command(.nobody)), to: node))
     }
 }

@@ -144,6 +144,7 @@ extension World {
     /// The leader must say that no change of the members is under way, as an operator waits for it. Without a leader nobody may need the lost node even in
     /// the older configurations that others know, or go back to after a crash.
     func canLose(_ node: SimulatedNode) -> Bool {
+        guard !isOperating else { return false }
         let members = newestMembers
         let left = nodes.filter { $0.id != node.id && $0.isSound }.map(\.id)
         guard members.isQuorum(left), isSettled(members) || areAQuorumAnywhere(left, members) else { return false }

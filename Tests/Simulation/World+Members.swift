@@ -1,105 +1,81 @@
 internal import RaftCore
 internal import ReplicaCore
 
-// The operator: changes the membership one step at a time, as a person with a plan would.
+// The operator: asks for what the command line offers. The product's `Reconfiguration` decides every step.
 extension World {
-    /// Does the next step that makes sense, at the leader; false if there is none, or no leader.
+    /// Whether an operator waits for a change of the members.
+    var isOperating: Bool { nodes.contains { $0.process?.changesUnderWay ?? 0 > 0 } }
+
+    /// Asks the leader for the next change that makes sense; false if there is none, or no leader.
     @discardableResult
     func operate() -> Bool {
         if isCalm { schedule(.operate, after: 400_000) }
         retireRemoved()
-        guard let leader = leaderOfAll, !leader.raft.confState.isJoint, !leader.raft.hasUnappliedConfiguration else {
-            return false
-        }
+        guard let leader = leaderOfAll else { return false }
         let members = leader.applier.members
-        let gone = members.voters.filter { node($0).isGone }
-        if let dead = members.learners.first(where: { node($0).isGone }) {
-            return propose([.init(.remove, dead)], leader)
+        // Operators get in each other's way only while no member is damaged.
+        let isCareful = isCalm || members.everyone.contains { !node($0).isSound }
+        if isCareful, isOperating || members.isJoint || leader.engine.isChanging { return false }
+        let gone = members.voters.first { node($0).isGone }
+        if let dead = members.learners.first(where: { node($0).isGone }) { return ask(.remove(dead), leader) }
+        if let learner = members.learners.first {
+            let old = gone ?? (!isCalm && dice.chance(perMille: 300) ? dice.pick(members.voters) : nil)
+            guard survives(members.voters.filter { $0 != old } + [learner]) else { return false }
+            return ask(
+                old.map { .replace(old: $0, new: learner, endpoint: "node-\(learner)") } ?? .promote(learner), leader)
         }
-        if let ready = members.learners.first(where: { isReady($0, leader) }) {
-            return promote(ready, gone.first, leader)
-        }
-        guard members.learners.isEmpty else { return false }
         // A cluster that was recovered has one voter left, and grows again.
-        if branch > 0, gone.isEmpty, members.voters.count < min(3, climate.voters) { return addLearner(leader) }
-        if !gone.isEmpty, isCalm || dice.chance(perMille: 700) {
-            return members.voters.count > 3 && dice.chance(perMille: 400)
-                ? remove(gone[0], leader) : addLearner(leader)
+        if branch > 0, gone == nil, members.voters.count < min(3, climate.voters) { return addLearner(leader) }
+        if let gone, isCalm || dice.chance(perMille: 700) {
+            return members.voters.count > 3 && dice.chance(perMille: 400) ? remove(gone, leader) : addLearner(leader)
         }
-        return !isCalm && change(members, leader)
-    }
-
-    private func change(_ members: Members, _ leader: Process) -> Bool {
+        guard !isCalm else { return false }
         switch dice.below(3) {
         case 0 where members.voters.count > 1: return remove(dice.pick(members.voters), leader)
-        case 1 where nodes.count > members.everyone.count:
-            // An ID that was used before: refused when it is applied. No voter is made a learner: nobody can ask for that.
-            let others = nodes.map(\.id).filter { !members.voters.contains($0) }
-            return !others.isEmpty && propose([.init(.addLearner, dice.pick(others))], leader)
+        case 1 where leader.applier.roster.records.contains(where: \.isRemoved): return addRemoved(leader)
         default: return members.voters.count < 6 && nodes.count < 16 && addLearner(leader)
         }
     }
 
-    /// Removes a voter; a leader hands over first, as the product's plan demands.
     private func remove(_ voter: NodeID, _ leader: Process) -> Bool {
-        guard voter == leader.id else { return propose([.init(.remove, voter)], leader) }
-        guard let successor = leader.successor else { return false }
-        leader.transfer(to: successor)
-        return true
+        survives(leader.applier.members.voters.filter { $0 != voter }) && ask(.remove(voter), leader)
     }
 
     private func addLearner(_ leader: Process) -> Bool {
-        guard nodes.count < 24 else { return false }
-        let node = addNode(Members(voters: (1...UInt64(climate.voters)).map { $0 }))
-        note { "the operator adds node \(node.id)" }
-        start(node)
-        return propose([.init(.addLearner, node.id)], leader)
-    }
-
-    /// Makes a voter of a learner, in the place of a voter that is gone if there is one.
-    private func promote(_ learner: NodeID, _ gone: NodeID?, _ leader: Process) -> Bool {
-        propose([.init(.addVoter, learner)] + (gone.map { [.init(.remove, $0)] } ?? []), leader)
-    }
-
-    private func propose(
-        _ steps: [ConfigurationChange.Step], _ leader: Process
-    ) -> Bool {
-        guard survives(steps, leader.applier.members) else { return false }
-        lastChange = now
-        let addresses = steps.filter { $0.kind != .remove }.map {
-            MemberAddress(node: $0.node, endpoint: "node-\($0.node)", incarnation: node($0.node).incarnation)
+        // A node that an earlier request did not get in is tried again.
+        var node = nodes.last { $0.id > climate.voters && !$0.isGone && leader.applier.roster[$0.id] == nil }
+        if node == nil, nodes.count < 24 {
+            node = addNode(Members(voters: (1...UInt64(climate.voters)).map { $0 }))
+            node.map(start)
         }
-        // Voters change through a joint configuration only.
-        let isOfVoters = steps.contains { $0.kind == .addVoter || leader.applier.members.voters.contains($0.node) }
-        let transition: ConfigurationChange.Transition = isOfVoters ? .jointImplicit : .auto
-        note { "the operator asks node \(leader.id) for \(steps)" }
-        leader.take(
-            .change(
-                leader.waiting.add(.command(.nobody)),
-                ConfigurationChange(steps, transition: transition, context: MemberAddress.encode(addresses))))
-        leader.turn()
+        return node.map { ask(.addLearner($0.id, endpoint: "node-\($0.id)"), leader) } ?? false
+    }
+
+    /// Proposes an ID that was used before, as no plan would. The state machine must refuse it.
+    private func addRemoved(_ leader: Process) -> Bool {
+        let id = dice.pick(leader.applier.roster.records.filter(\.isRemoved)).node
+        let context = MemberAddress.encode([MemberAddress(node: id, endpoint: "node-\(id)")])
+        let change = ConfigurationChange([.init(.addLearner, id)], context: context)
+        leader.tell(.change(leader.waiting.add(.command(.nobody)), change))
         return true
     }
 
-    private func voters(of members: Members, after steps: [ConfigurationChange.Step]) -> [NodeID] {
-        var voters = members.voters
-        for step in steps {
-            voters.removeAll { $0 == step.node }
-            if step.kind == .addVoter { voters.append(step.node) }
+    private func ask(_ request: MembershipRequest, _ leader: Process) -> Bool {
+        note { "the operator asks node \(leader.id): \(request)" }
+        let services = leader.services
+        leader.changesUnderWay += 1
+        services.run { () throws(Refusal) in
+            try await Reconfiguration.carryOut(request, at: services, patience: .seconds(2))
+        } then: { _ in
+            services.process.changesUnderWay -= 1
+            services.world.lastChange = services.world.now
         }
-        return voters
+        return true
     }
 
-    /// Whether the voters that are left after a change have a quorum that is not lost, as the product's own check demands.
-    private func survives(_ steps: [ConfigurationChange.Step], _ members: Members) -> Bool {
-        let voters = voters(of: members, after: steps)
-        return Members(voters: voters).isQuorum(voters.filter { node($0).isSound })
-    }
-
-    /// Whether a learner is caught up.
-    private func isReady(_ learner: NodeID, _ leader: Process) -> Bool {
-        guard node(learner).isRunning, let progress = leader.raft.progress(of: learner) else { return false }
-        return progress.match + 5 >= leader.raft.commitIndex
+    /// Whether a quorum of these voters has sound disks.
+    private func survives(_ voters: [NodeID]) -> Bool {
+        Members(voters: voters).isQuorum(voters.filter { node($0).isSound })
     }
 
     /// Who leads the highest term and is not stopped.
@@ -111,7 +87,7 @@ extension World {
     /// Nodes that were removed some time ago are switched off; until then they may do what they like.
     private func retireRemoved() {
         // The operator waits until a leader says that the change is over.
-        guard let leader = leaderOfAll, !leader.engine.isChanging else { return }
+        guard !isOperating, let leader = leaderOfAll, !leader.engine.isChanging else { return }
         let members = newestMembers
         for node in nodes where !node.isGone && node.isRunning && !members.contains(node.id) {
             let isNew = leader.applier.roster[node.id] == nil

@@ -16,7 +16,7 @@ extension World {
             note { "node \(node.id) starts: log through \(process.raft.lastIndex), applied \(process.appliedIndex)" }
             schedule(.tick(node.id, node.life), after: dice.between(1, climate.tick))
             schedule(.care(node.id, node.life), after: dice.between(1, climate.careGap))
-            if sites != nil { schedule(.siteDue(node.id, node.life), after: dice.between(1, 500_000)) }
+            if process.raft.withholdsVotes { process.repairLog() }
             if process.raft.confState.voters == [node.id] { process.take(.campaign) }
             process.endTurn()
         } catch {
@@ -35,6 +35,29 @@ extension World {
         } catch {
             fail("node \(node.id) cannot begin its log anew: \(error)")
         }
+    }
+
+    /// Puts a node's damaged log aside and begins another behind its rows; false where nobody could repair it.
+    private func renewLog(_ node: SimulatedNode) throws -> Bool {
+        let state = try AppliedState(loading: node.durableRows)
+        guard try Applier(loading: node.durableRows).members.everyone.count > 1 else { return false }
+        let previous = EntryID(term: state.term, index: state.index)
+        var (identity, options, hardState) = try LogStore.succession(
+            directory: "", after: previous, options: logOptions(node))
+        let damaged = node.disk
+        node.disk = SimulatedDisk()
+        options.files = node.disk
+        try LogStore.format(
+            directory: "", identity: identity, options: options, after: previous, hardState: hardState)
+        node.disk.complete()
+        node.disk.isFull = damaged.isFull
+        // What it held still counts for what was committed by it, until that is here again.
+        node.lostLog = node.lostLog ?? node.durable
+        node.isMarked = true
+        node.durable.reset(to: previous.index, previous.term)
+        node.inFlight.first = .max
+        note { "node \(node.id) begins its log anew behind \(previous.index)" }
+        return true
     }
 
     private func open(_ node: SimulatedNode) throws -> Process {
@@ -81,7 +104,8 @@ extension World {
         observe(process)
         note { "node \(node.id) crashes" }
         node.inFlight = process.inFlight
-        process.site?.end()
+        process.services.end(at: now)
+        if process.changesUnderWay > 0 { lastChange = now }
         node.process = nil
         node.disk.crash(&dice)
         node.life += 1

@@ -1,3 +1,4 @@
+internal import OrderedTasks
 internal import RaftCore
 internal import ReplicaCore
 internal import Storage
@@ -38,7 +39,7 @@ package final class World {
     package private(set) var traceHash: UInt64 = 0
     /// Whether phase two has begun.
     var isCalm = false
-    /// When the operator last asked for a change of the membership.
+    /// When a change of the members was last seen under way.
     var lastChange: Instant = 0
     /// When phase two began.
     var calmSince: Instant = 0
@@ -48,6 +49,10 @@ package final class World {
     /// The two sites that this cluster is one of, and which; nil for a cluster by itself.
     unowned let sites: TwoSites?
     let place: Int
+    /// Runs the tasks of the product's procedures after each event, in the order in which they became ready.
+    let executor: OrderedExecutor
+    /// False for one of two sites, which share their executor.
+    private let ownsExecutor: Bool
     /// Counts what happened to the history that customers were told of: rewinds, disks that were set back, and recoveries.
     var branch: UInt64 = 0
     /// The last revision that each recovery has kept.
@@ -60,6 +65,7 @@ package final class World {
         self.teller = teller
         sites = nil
         place = 0
+        (executor, ownsExecutor) = (OrderedExecutor(), true)
         var dice = Dice(seed: seed)
         climate = Climate(&dice)
         faultDice = dice.split()
@@ -80,11 +86,21 @@ package final class World {
         self.teller = teller
         self.sites = sites
         self.place = place
+        (executor, ownsExecutor) = (sites.executor, false)
         faultsMax = sites.faultsMax
         var dice = Dice(seed: seed)
         faultDice = dice.split()
         self.dice = dice.split()
         note { "\(self.climate)" }
+    }
+
+    deinit { if ownsExecutor { Self.endTasks(of: nodes, on: executor, at: now) } }
+
+    /// Ends every task: one that waits for ever would keep its node.
+    static func endTasks(of nodes: [SimulatedNode], on executor: OrderedExecutor, at now: Instant) {
+        for node in nodes { node.process?.services.end(at: now) }
+        executor.drain()
+        precondition(executor.running == 0, "\(executor.running) tasks outlive their world")
     }
 
     /// Starts the cluster's first nodes.
@@ -99,6 +115,7 @@ package final class World {
     /// Runs until `isReached`, asked after every event, or to the end of the world; nil if every rule held.
     package func run(until isReached: () -> Bool) -> String? {
         while !isOver, takeNext() {
+            executor.drain()
             if violation != nil || isReached() { break }
         }
         return violation
@@ -174,16 +191,16 @@ package final class World {
         case .rowsFlushed: process.rowsFlushed()
         case .logRead(_, _, let target, let first, let last, let bytesMax):
             process.readLog(for: target, first: first, through: last, bytesMax: bytesMax)
-        case .alarm: process.alarm()
+        case .alarm: process.tell(.alarm)
         case .checkpointDue: process.checkpointMade()
         case .snapshotOverdue(_, _, let target, let index): process.snapshotOverdue(to: target, index)
         case .snapshotFetched: process.snapshotFetched()
         case .rowsSwapped: process.rowsSwapped()
         case .chunkWritten(_, _, let chunk, let ticket): process.chunkWritten(chunk, ticket)
         case .unlink(_, _, let chunks): process.unlink(chunks)
-        case .peerGone(_, _, let peer): process.peerGone(peer)
-        case .siteDue: process.site?.due()
-        case .siteOutcome(_, _, let call, let answer): process.site?.proposed(call, answer)
+        case .peerGone(_, _, let peer): process.tell(.unreachable(peer, isGone: true))
+        case .waitsDue: process.services.due()
+        case .resume(_, _, let resume): resume()
         default: preconditionFailure("an event of no process")
         }
     }
@@ -270,9 +287,6 @@ package final class World {
 
     func answer(_ ticket: Ticket, _ answer: Answer, from id: NodeID) {
         guard ticket != .nobody else { return }
-        if let node = ticket.node {
-            return schedule(.siteOutcome(node, self.node(node).life, ticket.call, answer), after: 50)
-        }
         guard !dice.chance(perMille: network.lossPerMille) else { return }
         schedule(.answer(ticket, answer, from: id), after: network.delay(climate, &dice))
     }

@@ -21,19 +21,13 @@ struct FeatureSeal: Sendable {
                 .incompatible,
                 "node \(directory.identity.node) knows feature version \(known), not \(version); upgrade it first")
         }
-        let directory = self.directory
-        let result = await withCheckedContinuation {
-            (continuation: CheckedContinuation<Result<Void, HoldfastError>, Never>) in
-            LaneThread.start("hf-seal") {
-                do throws(DirectoryError) {
-                    try directory.seal(Int(version))
-                    continuation.resume(returning: .success(()))
-                } catch {
-                    continuation.resume(returning: .failure(HoldfastError(.unavailable, error.message)))
-                }
+        do throws(DirectoryError) {
+            try await LaneThread.run("hf-seal") { [directory] () throws(DirectoryError) in
+                try directory.seal(Int(version))
             }
+        } catch {
+            throw HoldfastError(.unavailable, error.message)
         }
-        try result.get()
     }
 }
 

@@ -111,9 +111,7 @@ private final class ApplyWorker: @unchecked Sendable {
         } catch {
             return fail("\(error)", false)
         }
-        if output.compacted != nil || !output.models.isEmpty || output.uploads.contains(where: \.isClosed) {
-            isSweepDue = true
-        }
+        if output.leavesRowsToSweep { isSweepDue = true }
         figures.appliedGroups.increment()
         figures.appliedEntries.increment(by: entries.count)
         inbox.member?.applied(AppliedGroup(state: applier.replicated, output: output))
@@ -210,13 +208,5 @@ private final class ApplyWorker: @unchecked Sendable {
         hasFailed = true
         inbox.member?.applyFailed(
             HoldfastError(isCorruption ? .corrupted : .unavailable, "apply failed: \(message)"))
-    }
-}
-
-extension ApplyOutput.UploadChange {
-    /// The upload's chunk list is closed: aborted, expired or published.
-    fileprivate var isClosed: Bool {
-        if case .closed = self { return true }
-        return false
     }
 }

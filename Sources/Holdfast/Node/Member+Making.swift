@@ -1,7 +1,6 @@
 internal import NIOCore
 internal import RaftCore
 internal import ReplicaCore
-internal import Transport
 
 // What a member is made with.
 extension Member {
@@ -16,24 +15,6 @@ extension Member {
         // No node campaigns earlier than this. So the wait does not delay an election.
         start.recallTicks = raft.electionTicks
         return Raft(configuration: raft, start: start)
-    }
-
-    /// Looks who is at an address where a node is to join.
-    static func visit(
-        _ endpoint: Endpoint, _ hello: Hello, _ loop: any EventLoop, _ settings: TransportSettings
-    ) async -> MembershipRequests.VisitOutcome {
-        do throws(TransportError) {
-            let channel = try await RequestChannel.dial(
-                endpoint, hello: hello, on: loop, settings: settings, deadline: .seconds(2))
-            let peer = channel.connection.peer
-            channel.close()
-            return Incarnation(peer.incarnation).map { .found($0) } ?? .silent
-        } catch {
-            guard case .refused(let code, let sentence) = error, code != .unavailable, code != .overloaded else {
-                return .silent
-            }
-            return .refused("the node at \(endpoint) cannot join: \(sentence)")
-        }
     }
 }
 

@@ -6,7 +6,7 @@ extension Member {
     /// Hands leadership over, answers what can be answered, and closes everything.
     func stop() async {
         // Only a leader knows what the others hold. So the node tells and records this before it hands leadership over.
-        await run(on: replica.loop) { [recollection, replica] in
+        await replica.loop.run { [recollection, replica] in
             recollection.tellAcknowledged()
             recollection.check()
             replica.turn()
@@ -31,13 +31,13 @@ extension Member {
         await drain()
         state.update { $0.isStopped = true }
         // Whoever still waits is answered before the connections go: it asks another node.
-        await run(on: replica.loop) { [watches] in
+        await replica.loop.run { [watches] in
             watches.stopAll(stopping)
             replica.stop()
             replica.replies.flush()
         }
         await listener?.close()
-        await run(on: replica.loop) { [peers] in
+        await replica.loop.run { [peers] in
             // Lets go of the connections that were answered last.
             replica.replies.flush()
             replica.replies.close()
@@ -47,71 +47,42 @@ extension Member {
         await shelf.stop()
         await fetchThreads.stop()
         fault.end()
-        await withCheckedContinuation { (continuation: CheckedContinuation<Void, Never>) in
-            LaneThread.start("hf-stop") { [self] in
-                replica.applyLane.stop()
-                replica.readLane.stop()
-                replica.scanLane.stop()
-                replica.stopFlushing()
-                recollection.stop()
-                space.stop()
-                stores.log.close()
-                do throws(RowStoreError) {
-                    try stores.rows.flush()
-                } catch {
-                    logger.error("rows could not be flushed at the end", metadata: ["error": "\(error)"])
-                }
-                continuation.resume()
+        await LaneThread.run("hf-stop") { [self] in
+            replica.applyLane.stop()
+            replica.readLane.stop()
+            replica.scanLane.stop()
+            replica.stopFlushing()
+            recollection.stop()
+            space.stop()
+            stores.log.close()
+            do throws(RowStoreError) {
+                try stores.rows.flush()
+            } catch {
+                logger.error("rows could not be flushed at the end", metadata: ["error": "\(error)"])
             }
         }
     }
 
     /// Lets the best follower take over while it is still served; tries again, and gives up after a while.
     private func handOver() async {
-        let replica = self.replica
         for _ in 0..<2 {
-            let isOver = await withCheckedContinuation { (continuation: CheckedContinuation<Bool, Never>) in
-                replica.loop.execute {
-                    guard replica.raft.role == .leader, let successor = replica.successor else {
-                        return continuation.resume(returning: true)
-                    }
-                    replica.figures.handOvers.increment()
-                    replica.transferLeadership(
-                        to: successor,
-                        reply: .local { result in
-                            if case .success = result {
-                                continuation.resume(returning: true)
-                            } else {
-                                continuation.resume(returning: false)
-                            }
-                        })
-                }
+            let successor = await replica.loop.run { [replica] in replica.raft.role == .leader ? replica.successor : nil
             }
-            if isOver { return }
+            guard let successor else { return }
+            replica.figures.handOvers.increment()
+            // If nobody takes over, the others elect a leader when this one is gone.
+            if (try? await replica.ask { .transfer($0, to: successor) }) != nil { return }
         }
     }
 
     /// Takes nothing new and waits until what is under way is answered, for at most two seconds: without a quorum it never would be.
     private func drain() async {
         let deadline = NIODeadline.now() + .seconds(2)
-        await run(on: replica.loop) { [replica] in replica.take(.drain) }
+        await replica.loop.run { [replica] in replica.take(.drain) }
         while NIODeadline.now() < deadline {
-            let isQuiet = await withCheckedContinuation { (continuation: CheckedContinuation<Bool, Never>) in
-                replica.loop.execute { [replica] in continuation.resume(returning: replica.isQuiet) }
-            }
-            if isQuiet { return }
+            if await replica.loop.run({ [replica] in replica.isQuiet }) { return }
             // Detached, so that a cancelled caller waits as well.
             await Task.detached { try? await Task.sleep(nanoseconds: 2_000_000) }.value
-        }
-    }
-
-    /// Runs `body` on a loop and returns when it has run.
-    func run(on loop: any EventLoop, _ body: @escaping @Sendable () -> Void) async {
-        await withCheckedContinuation { (continuation: CheckedContinuation<Void, Never>) in
-            loop.execute {
-                body()
-                continuation.resume()
-            }
         }
     }
 }

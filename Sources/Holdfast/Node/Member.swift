@@ -41,7 +41,7 @@ final class Member: Sendable {
     let space: SpaceWatch
     private let parts: NodeParts
     private let feedCheck: FeedCheck
-    let logRepair: LogRepair
+    let services: SiteNode
     private let startCheck: StartCheck
     let recollection: Recollection
     let orphans: NodeOrphans
@@ -219,9 +219,6 @@ final class Member: Sendable {
         feedCheck = FeedCheck(
             node: identity.node, state: state, peers: IntegrityPeers(peers: peers), quarantine: quarantine,
             figures: figures, logger: logger)
-        logRepair = LogRepair(
-            node: identity.node, directory: stores.directory, replica: replica, state: state,
-            peers: IntegrityPeers(peers: peers), figures: figures, logger: logger)
         startCheck = StartCheck(
             node: identity.node, state: state, replica: replica, recollection: recollection,
             peers: IntegrityPeers(peers: peers), logger: logger)
@@ -229,10 +226,12 @@ final class Member: Sendable {
 
         // The other site, changes of the members, and the requests about all of it.
         let looks = DiskLooks(node: identity.node, chunks: chunks, peers: peers)
+        services = SiteNode(
+            directory: stores.directory, replica: replica, member: state, commands: commands, chunks: chunks,
+            looks: looks, connections: SiteConnections(loops: loops, settings: settings, logger: logger), logger: logger
+        )
         site = SiteService(
-            node: SiteNode(
-                replica: replica, member: state, commands: commands, chunks: chunks,
-                connections: SiteConnections(loops: loops, settings: settings, logger: logger), logger: logger),
+            node: services,
             fork: SiteFork(directory: stores.directory, rows: stores.rows, chunks: chunks, logger: logger),
             looks: looks, logger: logger)
         let raiser = FeatureRaiser(
@@ -244,13 +243,7 @@ final class Member: Sendable {
         parts = NodeParts(
             identity: identity, endpoint: "\(endpoint)", replica: replica, state: state, peers: peers, chunks: chunks,
             integrity: integrity, orphans: orphans, snapshots: shelf, seal: seal, versions: versions, space: space,
-            membership: MembershipRequests(
-                identity: identity, replica: replica, state: state,
-                visit: { node, endpoint in
-                    await Self.visit(endpoint, hello(.request, node, endpoint), loops.request, settings)
-                },
-                looks: looks, orphans: orphans, logger: logger),
-            site: site,
+            services: services, site: site,
             metricsText: {
                 sampler.sample($0)
                 return registry.text()
@@ -282,7 +275,7 @@ final class Member: Sendable {
         }
         chunks.start()
         let interval = TimeAmount.milliseconds(Int64(tickMilliseconds))
-        await run(on: replica.loop) { [self] in
+        await replica.loop.run { [self] in
             let events = PeerEvents(
                 replica: replica, recollection: recollection, peers: peers, versions: versions, logger: logger,
                 check: { [rules] in rules.check($0, $1) }, members: { [state] in state.now.members },
@@ -326,7 +319,7 @@ final class Member: Sendable {
             }
             running.withLock {
                 $0.clocks = [clock, care]
-                if stores.start.withholdsVotes { $0.repair = Task { [logRepair] in await logRepair.run() } }
+                if stores.start.withholdsVotes { $0.repair = repairLog() }
                 $0.scrub = Task { [scrub] in await scrub.run() }
                 $0.check = Task { [startCheck] in await startCheck.run() }
                 $0.site = Task { [site] in await site.run() }

@@ -153,22 +153,15 @@ final class MemberCommands: CommandPlane {
     func waitApplied(_ index: LogIndex, deadline: NIODeadline) async throws(HoldfastError) {
         if appliedIndex >= index { return }
         guard !state.now.isStopped else { throw HoldfastError(.unavailable, "node \(node) is stopping") }
-        let replica = self.replica
-        let isDone = await withCheckedContinuation { (continuation: CheckedContinuation<Bool, Never>) in
-            replica.loop.execute {
-                replica.whenApplied(index, until: deadline) { continuation.resume(returning: $0) }
-            }
-        }
-        guard isDone, appliedIndex >= index else {
+        // Whether the wait was late or the node stops, the rows say how far it came.
+        _ = try? await replica.ask { .wait($0, for: index, until: deadline.uptimeNanoseconds) }
+        guard appliedIndex >= index else {
             throw HoldfastError(.unavailable, "node \(node) has not applied index \(index) in time")
         }
     }
 
     func waitForMembers(deadline: NIODeadline) async throws(HoldfastError) {
-        let replica = self.replica
-        let index = await withCheckedContinuation { (continuation: CheckedContinuation<LogIndex, Never>) in
-            replica.loop.execute { continuation.resume(returning: replica.raft.configurationsEnd) }
-        }
+        let index = await replica.loop.run { [replica] in replica.raft.configurationsEnd }
         try await waitApplied(index, deadline: deadline)
     }
 

@@ -109,6 +109,14 @@ final class Peers: @unchecked Sendable {
 
     // MARK: Who they are
 
+    /// Dials an address once, and returns who answers there; from any thread.
+    func visit(_ node: NodeID, at endpoint: Endpoint) async throws(TransportError) -> PeerIdentity {
+        let channel = try await RequestChannel.dial(
+            endpoint, hello: hello(.request, node, endpoint), on: loop, settings: settings, deadline: .seconds(2))
+        defer { channel.close() }
+        return channel.connection.peer
+    }
+
     /// The configuration that is applied now: links are made and dropped accordingly. Nodes of a newer one stay unless they were removed.
     func configure(_ members: [NodeID: Endpoint], removed: Set<NodeID>) {
         isMember = members[id] != nil

@@ -29,7 +29,7 @@ final class Replica: @unchecked Sendable {
     /// Bytes of log kept at most, in whole segments.
     private let logBytesMax: UInt64
 
-    private var engine: Engine
+    private(set) var engine: Engine
     private var outputs: [Engine.Output] = []
     private var isCarryingOut = false
     private var isTurnScheduled = false
@@ -94,11 +94,6 @@ final class Replica: @unchecked Sendable {
     var isDraining: Bool { engine.condition.isDraining }
     /// Whether nobody waits for this replica any more.
     var isQuiet: Bool { engine.isQuiet && readingCommands.isEmpty }
-    var hasLostForGood: Bool { engine.hasLostForGood }
-    var isChanging: Bool { engine.isChanging }
-    func standing(since: NIODeadline) -> (answering: Set<NodeID>, caughtUp: Set<NodeID>) {
-        engine.standing(since: since.uptimeNanoseconds)
-    }
 
     /// The voter that would take over best now.
     var successor: NodeID? {

@@ -45,7 +45,7 @@ extension HoldfastNode {
     ///
     /// Throws as `start` does.
     public static func survey(directory: String, logger: Logger) async throws(HoldfastError) -> SurvivorReport {
-        try await blocking { () throws(HoldfastError) in
+        try await LaneThread.run("hf-recover") { () throws(HoldfastError) in
             let recovery = try Recovery(directory, NodeConfiguration(.member(directory: directory)), logger: logger)
             defer { recovery.close() }
             return try recovery.survey()
@@ -61,7 +61,7 @@ extension HoldfastNode {
     public static func recover(
         directory: String, listen: String? = nil, logger: Logger
     ) async throws(HoldfastError) -> RecoveredCluster {
-        try await blocking { () throws(HoldfastError) in
+        try await LaneThread.run("hf-recover") { () throws(HoldfastError) in
             let recovery = try Recovery(directory, NodeConfiguration(.member(directory: directory)), logger: logger)
             defer { recovery.close() }
             let survivor = try recovery.survey()
@@ -72,22 +72,5 @@ extension HoldfastNode {
             let made = try recovery.run(endpoint: endpoint)
             return RecoveredCluster(survivor: survivor, lineage: made.lineage.hex, bootstrapID: made.bootstrap.hex)
         }
-    }
-
-    /// Runs what blocks on a thread of its own.
-    private static func blocking<Value: Sendable>(
-        _ body: @escaping @Sendable () throws(HoldfastError) -> Value
-    ) async throws(HoldfastError) -> Value {
-        let result = await withCheckedContinuation {
-            (continuation: CheckedContinuation<Result<Value, HoldfastError>, Never>) in
-            LaneThread.start("hf-recover") {
-                do throws(HoldfastError) {
-                    continuation.resume(returning: .success(try body()))
-                } catch {
-                    continuation.resume(returning: .failure(error))
-                }
-            }
-        }
-        return try result.get()
     }
 }

@@ -338,21 +338,13 @@ public final class HoldfastNode: Service, Sendable {
     ) async throws(HoldfastError) -> MemberStores {
         let configuration = self.configuration
         let logger = self.logger
-        let result = await withCheckedContinuation {
-            (continuation: CheckedContinuation<Result<MemberStores, HoldfastError>, Never>) in
-            LaneThread.start("hf-open") {
-                do throws(HoldfastError) {
-                    if isLocal { try Self.formatIfAbsent(directory) }
-                    let stores = try MemberStores.open(
-                        at: directory, configuration: configuration, budget: budget, logger: logger)
-                    if isLocal { try Self.checkAlone(stores, directory) }
-                    continuation.resume(returning: .success(stores))
-                } catch {
-                    continuation.resume(returning: .failure(error))
-                }
-            }
+        return try await LaneThread.run("hf-open") { () throws(HoldfastError) in
+            if isLocal { try Self.formatIfAbsent(directory) }
+            let stores = try MemberStores.open(
+                at: directory, configuration: configuration, budget: budget, logger: logger)
+            if isLocal { try Self.checkAlone(stores, directory) }
+            return stores
         }
-        return try result.get()
     }
 
     /// A local node makes its own directory: one member that nobody dials.

@@ -100,11 +100,6 @@ extension Quarantine {
             ? "it lacks revision \(revision), which a quorum has with feed hash \(right)"
             : "at revision \(revision) its feed hash is \(own), a quorum's \(right)"
         let mark = RepairMark(.feed, found, milliseconds: WallClock.milliseconds)
-        await withCheckedContinuation { (continuation: CheckedContinuation<Void, Never>) in
-            LaneThread.start("hf-quarantine") {
-                self.enter(mark)
-                continuation.resume()
-            }
-        }
+        await LaneThread.run("hf-quarantine") { self.enter(mark) }
     }
 }

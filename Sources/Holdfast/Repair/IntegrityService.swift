@@ -49,36 +49,29 @@ final class IntegrityService: Sendable {
     ) async throws(HoldfastError) -> Digest? {
         guard !quarantine.isOn else { return nil }
         try await commands.waitApplied(index, deadline: deadline)
-        let result = await withCheckedContinuation {
-            (continuation: CheckedContinuation<Result<Digest?, HoldfastError>, Never>) in
+        return try await completed { complete in
             replica.readLane.submit { view, fault in
-                do throws(HoldfastError) {
-                    if let fault { throw fault }
-                    let state = view.state
-                    if state.index > index {
-                        // A rewind came between: the revision may be another one now, or none.
-                        let rewound = try RequestService.rows { () throws(RowError) in
-                            try SiteView(loading: view.rows).record.rewoundIndex
-                        }
-                        guard rewound <= index else { return continuation.resume(returning: .success(nil)) }
-                    }
-                    // The row of the state stands for the revision that it names: at the same index there is no other.
-                    if state.index == index || state.revision == revision {
-                        return continuation.resume(
-                            returning: .success(state.revision == revision ? state.feedHash : .zero))
-                    }
-                    if state.revision < revision { return continuation.resume(returning: .success(.zero)) }
-                    guard revision >= state.feedFloor else { return continuation.resume(returning: .success(nil)) }
-                    let hash = try RequestService.rows { () throws(RowError) in
-                        try FeedReader.hash(after: revision, rows: view.rows)
-                    }
-                    continuation.resume(returning: .success(hash ?? .zero))
+                if let fault { return complete(.failure(fault)) }
+                do throws(RowError) {
+                    complete(.success(try Self.feedHash(after: revision, index, in: view)))
                 } catch {
-                    continuation.resume(returning: .failure(error))
+                    complete(.failure(HoldfastError(error)))
                 }
             }
         }
-        return try result.get()
+    }
+
+    private static func feedHash(
+        after revision: Revision, _ index: LogIndex, in view: borrowing ReadView
+    ) throws(RowError) -> Digest? {
+        let state = view.state
+        // After a rewind the revision may be another one, or none.
+        if state.index > index, try SiteView(loading: view.rows).record.rewoundIndex > index { return nil }
+        if state.revision == revision { return state.feedHash }
+        // At the same index there is no other revision.
+        if state.index == index || state.revision < revision { return .zero }
+        guard revision >= state.feedFloor else { return nil }
+        return try FeedReader.hash(after: revision, rows: view.rows) ?? .zero
     }
 
     /// Another node says that this node's history differs from that of a quorum. One node alone cannot put this node

@@ -88,12 +88,7 @@ final class NodeOrphans: Sendable {
         let own = state.now.applied
         guard objection == nil else { return false }
         guard own.revision > 0 else { return true }
-        let isContinued = await withCheckedContinuation {
-            (continuation: CheckedContinuation<Bool, Never>) in
-            LaneThread.start("hf-compare") {
-                continuation.resume(returning: (try? Self.continues(own, staged)) ?? true)
-            }
-        }
+        let isContinued = await LaneThread.run("hf-compare") { (try? Self.continues(own, staged)) ?? true }
         if isContinued { return true }
         logger.critical(
             "another node offers a state snapshot that lacks revisions of this node. This node now asks all members who is right",
@@ -185,7 +180,7 @@ final class NodeOrphans: Sendable {
     }
 
     private func part(_ mark: RepairMark) async {
-        await onDisk { [quarantine] in quarantine.enter(mark) }
+        await LaneThread.run("hf-quarantine") { [quarantine] in quarantine.enter(mark) }
         await onLoop { [recollection] replica in
             // Entries that this node did not know to be committed count as well.
             replica.take(.part)
@@ -319,7 +314,7 @@ final class NodeOrphans: Sendable {
         let renewal = RepairMark(
             .renewal, "the writes that only it had were exported or given up",
             milliseconds: WallClock.milliseconds)
-        let failure = await onDisk { [quarantine, directory, logger] () -> DirectoryError? in
+        let failure = await LaneThread.run("hf-quarantine") { [quarantine, directory, logger] () -> DirectoryError? in
             do throws(DirectoryError) {
                 // One of the two marks is there at any time: without both the node would start with its other history.
                 try directory.record(renewal)
@@ -361,29 +356,15 @@ final class NodeOrphans: Sendable {
     private func read<Value: Sendable>(
         _ body: @escaping @Sendable (RowStore) throws(RowError) -> Value
     ) async -> Value? {
-        await withCheckedContinuation { (continuation: CheckedContinuation<Value?, Never>) in
-            LaneThread.start("hf-orphans") { [rows, logger] in
-                do throws(RowError) {
-                    continuation.resume(returning: try body(rows))
-                } catch {
-                    logger.error("the feed cannot be read", metadata: ["error": "\(error.message)"])
-                    continuation.resume(returning: nil)
-                }
-            }
+        do throws(RowError) {
+            return try await LaneThread.run("hf-orphans") { [rows] () throws(RowError) in try body(rows) }
+        } catch {
+            logger.error("the feed cannot be read", metadata: ["error": "\(error.message)"])
+            return nil
         }
     }
 
-    private func onDisk<Value: Sendable>(_ body: @escaping @Sendable () -> Value) async -> Value {
-        await withCheckedContinuation { (continuation: CheckedContinuation<Value, Never>) in
-            LaneThread.start("hf-quarantine") { continuation.resume(returning: body()) }
-        }
-    }
-
-    private func onLoop<Value: Sendable>(_ body: @escaping @Sendable (Replica) -> Value) async
-        -> Value
-    {
-        await withCheckedContinuation { (continuation: CheckedContinuation<Value, Never>) in
-            replica.loop.execute { [replica] in continuation.resume(returning: body(replica)) }
-        }
+    private func onLoop<Value: Sendable>(_ body: @escaping @Sendable (Replica) -> Value) async -> Value {
+        await replica.loop.run { [replica] in body(replica) }
     }
 }

@@ -88,7 +88,9 @@ final class Rebuild: Sendable {
 
     private func rebuild() async throws(HoldfastError) {
         if let objection = await orphans.objectionToRebuild() { throw objection }
-        let from = try await replica.lendStaging()
+        guard case .index(let from) = try await replica.ask({ .lend($0) }) else {
+            preconditionFailure("the engine lends its staging area with an index")
+        }
         logger.notice("rebuilding the rows from a peer", metadata: ["applied": "\(from)"])
         let result: Result<Void, HoldfastError>
         do throws(HoldfastError) {
@@ -97,7 +99,7 @@ final class Rebuild: Sendable {
         } catch {
             result = .failure(error)
         }
-        await onLoop { [replica] in replica.take(.giveBack) }
+        await replica.loop.run { [replica] in replica.take(.giveBack) }
         try result.get()
     }
 
@@ -110,17 +112,15 @@ final class Rebuild: Sendable {
             throw error
         }
         let aside = "\(directory.layout.quarantine)/rows.\(WallClock.milliseconds)"
-        let result = await withCheckedContinuation {
-            (continuation: CheckedContinuation<Result<ReplicatedState, HoldfastError>, Never>) in
-            let rebuilt = RebuiltRows(staged: staged, log: log, aside: aside) { [inbox] result in
-                if case .success(let state) = result { inbox.member?.rebuilt(state) }
-                continuation.resume(returning: result)
-            }
-            replica.applyLane.rebuild(rebuilt)
-        }
         let state: ReplicatedState
         do throws(HoldfastError) {
-            state = try result.get()
+            state = try await completed { complete in
+                replica.applyLane.rebuild(
+                    RebuiltRows(staged: staged, log: log, aside: aside) { [inbox] result in
+                        if case .success(let state) = result { inbox.member?.rebuilt(state) }
+                        complete(result)
+                    })
+            }
         } catch {
             staged.discard()
             throw error
@@ -128,11 +128,5 @@ final class Rebuild: Sendable {
         figures.rebuilds.increment()
         logger.notice(
             "this node was rebuilt", metadata: ["index": "\(state.applied.index)", "before": "\(aside)"])
-    }
-
-    private func onLoop<Value: Sendable>(_ body: @escaping @Sendable () -> Value) async -> Value {
-        await withCheckedContinuation { (continuation: CheckedContinuation<Value, Never>) in
-            replica.loop.execute { continuation.resume(returning: body()) }
-        }
     }
 }

@@ -39,13 +39,11 @@ final class Recollection: @unchecked Sendable {
         }
     }
 
-    /// A new connection to a member begins. From now on, only committed entries count as acknowledged by this member,
-    /// because it may have lost the others. Keeps (1).
+    /// A new connection to a member begins. Keeps (1).
     func connected(_ node: NodeID) {
         silent.remove(node)
-        replica.memory.learn(replica.raft.acknowledged)
+        replica.take(.connected(node))
         tell(node)
-        replica.take(.forgetProgress(of: node))
     }
 
     /// A member does not answer.
@@ -75,14 +73,7 @@ final class Recollection: @unchecked Sendable {
         case .remembered(let remembered, let term, let holdsOrphans):
             replica.memory.note(node, holdsOrphans: holdsOrphans)
             replica.take(.recalled(remembered, by: node, in: term))
-        case .acknowledged(let acknowledged):
-            // Only the leader knows this.
-            guard node == replica.raft.leader,
-                acknowledged.allSatisfy({ $0.entry.term == replica.raft.term })
-            else {
-                return
-            }
-            replica.memory.learn(acknowledged)
+        case .acknowledged(let acknowledged): replica.take(.acknowledged(acknowledged, saidBy: node))
         }
     }
 

@@ -28,11 +28,8 @@ final class RowsDamage: Sendable {
             return !state.isKnown
         }
         guard isNews else { return }
-        await withCheckedContinuation { (continuation: CheckedContinuation<Void, Never>) in
-            LaneThread.start("hf-quarantine") { [quarantine] in
-                quarantine.enter(RepairMark(.rows, detail, milliseconds: WallClock.milliseconds))
-                continuation.resume()
-            }
+        await LaneThread.run("hf-quarantine") { [quarantine] in
+            quarantine.enter(RepairMark(.rows, detail, milliseconds: WallClock.milliseconds))
         }
         let repair = Task { await self.repair() }
         state.withLock { $0.repair = repair }

@@ -26,7 +26,7 @@ struct RowsRepair {
     func run() async throws(HoldfastError) {
         weak var opened: DataDirectory?
         do {
-            let directory = try await onThread { () throws(HoldfastError) in
+            let directory = try await LaneThread.run("hf-repair") { () throws(HoldfastError) in
                 do throws(DirectoryError) {
                     return try DataDirectory.open(
                         at: path, formatVersionMax: Int(configuration.featureVersionKnown))
@@ -83,19 +83,14 @@ struct RowsRepair {
         } catch {
             result = .failure(error)
         }
-        await withCheckedContinuation { (continuation: CheckedContinuation<Void, Never>) in
-            loops.request.execute {
-                peers.stop()
-                continuation.resume()
-            }
-        }
+        await loops.request.run { peers.stop() }
         await threads.stop()
         try result.get()
     }
 
     private func fetchAndAdopt(_ directory: DataDirectory, _ fetch: SnapshotFetch) async throws(HoldfastError) {
         let layout = directory.layout
-        let least = try await onThread { () throws(HoldfastError) in
+        let least = try await LaneThread.run("hf-repair") { () throws(HoldfastError) in
             do throws(LogError) {
                 return try LogStore.previousIndex(directory: layout.log) ?? 0
             } catch {
@@ -105,7 +100,7 @@ struct RowsRepair {
         logger.critical(
             "the rows cannot be read: fetching them from the peers before this node starts",
             metadata: ["found": "\(directory.repairMarks.first { $0.cause == .rows }?.detail ?? "")"])
-        try await onThread { () throws(HoldfastError) in
+        try await LaneThread.run("hf-repair") { () throws(HoldfastError) in
             do throws(DirectoryError) {
                 try RowsPlace(layout).setDamagedPointerAside(below: layout.quarantine)
             } catch {
@@ -113,7 +108,7 @@ struct RowsRepair {
             }
         }
         let staged = try await fetched(atLeast: max(least, 1), fetch)
-        try await onThread { () throws(HoldfastError) in
+        try await LaneThread.run("hf-repair") { () throws(HoldfastError) in
             do {
                 // Before the rows: a log whose term is below theirs would pass for one that lost its votes.
                 try LogStore.enter(term: staged.manifest.head.state.term, directory: layout.log)
@@ -143,21 +138,5 @@ struct RowsRepair {
                 await pause.wait()
             }
         }
-    }
-
-    private func onThread<Value: Sendable>(
-        _ body: @escaping @Sendable () throws(HoldfastError) -> Value
-    ) async throws(HoldfastError) -> Value {
-        let result = await withCheckedContinuation {
-            (continuation: CheckedContinuation<Result<Value, HoldfastError>, Never>) in
-            LaneThread.start("hf-repair") {
-                do throws(HoldfastError) {
-                    continuation.resume(returning: .success(try body()))
-                } catch {
-                    continuation.resume(returning: .failure(error))
-                }
-            }
-        }
-        return try result.get()
     }
 }

@@ -149,21 +149,13 @@ final class Scrub: Sendable {
     }
 
     private func scrubRows() async throws(HoldfastError) {
-        let rows = self.rows
-        let found = await withCheckedContinuation { (continuation: CheckedContinuation<RowStoreError?, Never>) in
-            LaneThread.start("hf-scrub") {
-                do throws(RowStoreError) {
-                    try rows.verifyChecksums()
-                    continuation.resume(returning: nil)
-                } catch {
-                    continuation.resume(returning: error)
-                }
-            }
+        do throws(RowStoreError) {
+            try await LaneThread.run("hf-scrub") { [rows] () throws(RowStoreError) in try rows.verifyChecksums() }
+        } catch {
+            guard error.isDamage else { throw HoldfastError(.unavailable, error.message) }
+            state.withLock { $0.areRowsBad = true }
+            await damage.found(error.message)
         }
-        guard let found else { return }
-        guard found.isDamage else { throw HoldfastError(.unavailable, found.message) }
-        state.withLock { $0.areRowsBad = true }
-        await damage.found(found.message)
     }
 }
 

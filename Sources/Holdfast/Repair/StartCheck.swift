@@ -37,10 +37,7 @@ struct StartCheck: Sendable {
     private func hearOthers() async {
         let deadline = NIODeadline.now() + Self.patience
         while !Task.isCancelled {
-            let hasHeard = await withCheckedContinuation { (continuation: CheckedContinuation<Bool, Never>) in
-                replica.loop.execute { [recollection] in continuation.resume(returning: recollection.hasHeardOthers) }
-            }
-            if hasHeard { return }
+            if await replica.loop.run({ recollection.hasHeardOthers }) { return }
             guard .now() < deadline else {
                 return logger.warning(
                     "not every member that answers has told what it remembers of this node; it goes on without")

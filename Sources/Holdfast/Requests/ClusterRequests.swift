@@ -1,4 +1,7 @@
+internal import NIOCore
 internal import ReplicaCore
+internal import Storage
+internal import Transport
 
 /// Requests about the cluster and its members.
 enum ClusterRequests {
@@ -23,7 +26,7 @@ enum ClusterRequests {
             .shared(status) { await $0.clusterStatus() },
             .task(members) { (_, call) async throws(HoldfastError) in
                 if call.consistency != .stale { try await call.parts.replica.barrier(deadline: call.deadline) }
-                return call.parts.membership.report
+                return call.parts.members
             },
             .task(addLearner) { (asked, call) async throws(HoldfastError) in
                 try await carryOut(.addLearner(asked.node, endpoint: asked.endpoint), call)
@@ -36,11 +39,15 @@ enum ClusterRequests {
                 try await carryOut(.replace(old: asked.old, new: asked.new.node, endpoint: asked.new.endpoint), call)
             },
             .task(transferLeadership) { (asked, call) async throws(HoldfastError) in
-                try await call.parts.membership.handOver(to: asked.node)
+                try await call.parts.replica.ask { .transfer($0, to: asked.node) }
                 return Nothing()
             },
             .task(forgetProgress) { (asked, call) async throws(HoldfastError) in
-                LogPlace(index: try await call.parts.replica.forget(asked.node, deadline: call.deadline))
+                let node = call.parts.services
+                return try await node.answering { () throws(ReplicaCore.Refusal) in
+                    LogPlace(
+                        index: try await LogRepair(node: node).forget(asked.node, patience: call.deadline.patience))
+                }
             },
         ]
     }
@@ -53,7 +60,43 @@ enum ClusterRequests {
     private static func carryOut(
         _ request: MembershipRequest, _ call: Call
     ) async throws(HoldfastError) -> MembershipReport {
-        try await call.parts.membership.change(request, deadline: call.deadline)
+        if let newcomer = request.newcomer {
+            guard (1...Limits.nodeIDMax).contains(newcomer.node), NodeIdentity.Member.isEndpoint(newcomer.endpoint),
+                Endpoint(newcomer.endpoint) != nil
+            else {
+                throw HoldfastError(
+                    .invalidArgument,
+                    "'\(newcomer.node)=\(newcomer.endpoint)' is no member; write ID=HOST:PORT, with an ID from 1 to "
+                        + "\(Limits.nodeIDMax)")
+            }
+        }
+        if let leaver = request.leaver { await call.parts.orphans.look(at: leaver) }
+        // The answer must be on its way before the caller gives up.
+        let patience = (call.deadline - .milliseconds(300)).patience
+        try await call.parts.services.answering { () throws(ReplicaCore.Refusal) in
+            try await Reconfiguration.carryOut(request, at: call.parts.services, patience: patience)
+        }
+        return call.parts.members
+    }
+}
+
+extension NodeParts {
+    /// Who is a member, as applied here.
+    fileprivate var members: MembershipReport {
+        let now = state.now
+        let everyone = now.members.everyone
+        return MembershipReport(
+            cluster: identity.cluster, bootstrap: identity.bootstrap, lineage: now.lineage ?? .zero,
+            first: identity.members.map { MemberAddress(node: $0.node, endpoint: $0.endpoint) },
+            members: now.members,
+            addresses: everyone.map { node in
+                MemberAddress(
+                    node: node, endpoint: now.endpoint(of: node) ?? "",
+                    incarnation: now.roster[node]?.incarnation ?? .zero)
+            },
+            removed: now.roster.records.filter(\.isRemoved).map(\.node),
+            nextID: now.roster.nextID(beside: now.members), featureVersion: now.featureVersion,
+            site: SiteWord(now.site, own: now.lineage), otherSite: now.site.peer?.site ?? .zero)
     }
 }
 

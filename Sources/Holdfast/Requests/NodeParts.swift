@@ -18,7 +18,7 @@ final class NodeParts: Sendable {
     let seal: FeatureSeal
     let versions: PeerVersions
     let space: SpaceWatch
-    let membership: MembershipRequests
+    let services: SiteNode
     let site: SiteService
     let metricsText: @Sendable ([Condition]) -> String
     private let log = Mutex(ConditionLog())
@@ -26,7 +26,7 @@ final class NodeParts: Sendable {
     init(
         identity: NodeIdentity, endpoint: String, replica: Replica, state: MemberState, peers: Peers,
         chunks: NodeChunks, integrity: IntegrityService, orphans: NodeOrphans, snapshots: SnapshotShelf,
-        seal: FeatureSeal, versions: PeerVersions, space: SpaceWatch, membership: MembershipRequests, site: SiteService,
+        seal: FeatureSeal, versions: PeerVersions, space: SpaceWatch, services: SiteNode, site: SiteService,
         metricsText: @escaping @Sendable ([Condition]) -> String
     ) {
         self.identity = identity
@@ -41,7 +41,7 @@ final class NodeParts: Sendable {
         self.seal = seal
         self.versions = versions
         self.space = space
-        self.membership = membership
+        self.services = services
         self.site = site
         self.metricsText = metricsText
     }

@@ -47,7 +47,7 @@ enum NodeRequests {
                 return Nothing()
             },
             .task(look) { (asked, call) async throws(HoldfastError) in
-                RevisionReached(through: try await call.parts.membership.looks.answer(asked.ageMilliseconds))
+                RevisionReached(through: try await call.parts.services.looks.answer(asked.ageMilliseconds))
             },
             .task(snapshot) { (asked, call) async throws(HoldfastError) in
                 let kept = try await call.parts.snapshots.checkpoint(atLeast: asked.index, forClient: !call.isMember)

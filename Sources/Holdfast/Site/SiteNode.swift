@@ -8,10 +8,12 @@ internal import Storage
 struct SiteNode: SiteServices {
     typealias Hash = SHA256
 
+    let directory: DataDirectory
     let replica: Replica
     let member: MemberState
     let commands: any CommandPlane
     let chunks: NodeChunks
+    let looks: DiskLooks
     let connections: SiteConnections
     let logger: Logger
     /// Limits the speed of all bulk data that comes over the link.
@@ -130,7 +132,7 @@ struct SiteNode: SiteServices {
             guard error.code == .notLeader else { throw HoldfastError(error) }
             let now = member.now
             var details: [String: String] = [:]
-            if now.leadership.leader != noNode {
+            if now.leadership.leader != noNode, now.leadership.role != .leader {
                 details["leader"] = String(now.leadership.leader)
                 details["endpoint"] = now.endpoint(of: now.leadership.leader)
             }

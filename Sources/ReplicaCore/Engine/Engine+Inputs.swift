@@ -2,7 +2,7 @@ package import RaftCore
 
 extension Engine {
     /// Everything that can happen to a member. Cases with a whole state are boxed, so that the others stay small: every input is moved a few times.
-    package enum Input {
+    package enum Input: Sendable {
         // Time.
         /// A heartbeat's time has passed. `diskWait` names the wait for the log's disk in progress, 0 for none; `lacksChunks` says whether this node
         /// lacks published chunks, nil while it does not know.
@@ -20,6 +20,10 @@ extension Engine {
         case undelivered(NodeID)
         /// A member says what it remembers of this one, and which term it is in.
         case recalled(Remembered, by: NodeID, in: Term)
+        /// A new connection to a member begins.
+        case connected(NodeID)
+        /// A member says which committed entry each member has acknowledged last.
+        case acknowledged([(node: NodeID, entry: EntryID)], saidBy: NodeID)
         /// A member says how far logs may be compacted.
         case logFloor(LogIndex, from: NodeID)
 

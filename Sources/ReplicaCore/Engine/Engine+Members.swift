@@ -58,6 +58,20 @@ extension Engine {
     /// may know so in memory only.
     private var hasCommittedNothing: Bool { raft.role == .leader && raft.term(at: raft.commitIndex) != raft.term }
 
+    /// From now on, only committed entries count as acknowledged by this member, because it may have lost the others.
+    mutating func connected(_ node: NodeID) {
+        memory.learn(raft.acknowledged)
+        tell(.progressForgotten(of: node))
+        isTurnDue = true
+    }
+
+    /// Only the leader knows what the members have acknowledged, and only for its own term.
+    mutating func remember(_ acknowledged: [(node: NodeID, entry: EntryID)], saidBy node: NodeID) {
+        let term = raft.term
+        guard node == raft.leader, acknowledged.allSatisfy({ $0.entry.term == term }) else { return }
+        memory.learn(acknowledged)
+    }
+
     mutating func heard(_ node: NodeID) { leadership.heardAt[node] = now }
 
     /// Which members answered a moment ago, and whose log is, but for what is on its way, the leader's. The leader is among both.

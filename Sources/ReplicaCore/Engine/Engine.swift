@@ -135,6 +135,8 @@ package struct Engine: ~Copyable {
         case .unreachable(let node, let isGone): lost(node, isGone: isGone)
         case .undelivered(let node): unreachable(node)
         case .recalled(let remembered, let node, let term): recalled(remembered, by: node, in: term)
+        case .connected(let node): connected(node)
+        case .acknowledged(let entries, let node): remember(entries, saidBy: node)
         case .command(let ticket, let envelope, let isWrite): propose(envelope, ticket, isWrite: isWrite)
         case .read(let ticket, let deadline): read(ticket, until: deadline)
         case .wait(let ticket, let index, let deadline): wait(ticket, for: index, until: deadline)

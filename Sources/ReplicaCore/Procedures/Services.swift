@@ -45,8 +45,18 @@ extension Services {
 
     /// Throws `notLeader` unless this node leads, as far as it knows.
     package func requireLeader() throws(Refusal) {
-        guard leads else { throw Refusal(.notLeader, "this node does not lead") }
+        guard leads else { throw .notLeader }
     }
+
+    /// Sleeps. Throws if the task was cancelled, or the node stops.
+    func sleep(_ time: Duration) async throws(Refusal) {
+        guard await sleeps(time) else { throw .stopping }
+    }
+}
+
+extension Refusal {
+    package static let notLeader = Refusal(.notLeader, "this node does not lead")
+    package static let stopping = Refusal(.unavailable, "this node is stopping")
 }
 
 extension Duration {

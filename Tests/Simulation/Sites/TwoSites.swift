@@ -94,12 +94,7 @@ package final class TwoSites {
         schedule(.calm, after: climate.stormLength)
     }
 
-    /// Ends every task: one that waits for ever would keep its node.
-    deinit {
-        for node in worlds.flatMap(\.nodes) { node.process?.site?.end() }
-        executor.drain()
-        precondition(executor.running == 0, "\(executor.running) tasks outlive their world")
-    }
+    deinit { World.endTasks(of: worlds.flatMap(\.nodes), on: executor, at: now) }
 
     /// Runs to the end of the world; nil if every rule held.
     package func run() -> String? { run { false } }
@@ -165,7 +160,7 @@ package final class TwoSites {
         note {
             "\(Self.name(of: message.from.place))\(message.from.node) ⇒ \(Self.name(of: message.to.place))\(message.to.node) \(message.text())"
         }
-        if let site = process.site { message.arrives(site.services) }
+        message.arrives(process.services)
     }
 
     /// A node of a site, which may be off.

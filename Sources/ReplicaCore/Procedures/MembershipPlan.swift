@@ -1,13 +1,29 @@
-internal import RaftCore
-internal import ReplicaCore
+package import RaftCore
 
 /// A wish to change who is a member.
-enum MembershipRequest: Sendable, Hashable {
+package enum MembershipRequest: Sendable, Hashable {
     case addLearner(NodeID, endpoint: String)
     case promote(NodeID)
     case remove(NodeID)
     /// `new` takes the part of `old`: a voter's once it has all that a voter must have.
     case replace(old: NodeID, new: NodeID, endpoint: String)
+
+    /// The node that leaves the cluster.
+    package var leaver: NodeID? {
+        switch self {
+        case .remove(let node), .replace(let node, _, _): node
+        case .addLearner, .promote: nil
+        }
+    }
+
+    /// The node that joins, and where it is.
+    package var newcomer: MemberAddress? {
+        switch self {
+        case .addLearner(let node, let endpoint), .replace(_, let node, let endpoint):
+            MemberAddress(node: node, endpoint: endpoint)
+        case .promote, .remove: nil
+        }
+    }
 }
 
 /// What a leader knows when it decides about a change of the members.
@@ -39,7 +55,7 @@ enum MembershipPlan: Equatable {
     /// It is so.
     case done
     /// It cannot be so.
-    case refuse(HoldfastError)
+    case refuse(Refusal)
     /// It may become possible; the sentence says what for.
     case wait(String)
     /// It is possible only while the node answers.
@@ -70,20 +86,20 @@ enum MembershipPlan: Equatable {
         if view.members.contains(node) {
             guard let known = view.endpoints[node], known != endpoint else { return .done }
             return .refuse(
-                HoldfastError(
+                Refusal(
                     .alreadyExists,
                     "node \(node) is a member at \(known); a node has one address, and a new disk needs a new ID, such as "
                         + "\(view.roster.nextID(beside: view.members))"))
         }
         if view.roster[node] != nil {
-            return .refuse(HoldfastError(view.roster.refusal(ofUsed: node, beside: view.members)))
+            return .refuse(view.roster.refusal(ofUsed: node, beside: view.members))
         }
         if let other = view.members.everyone.first(where: { view.endpoints[$0] == endpoint && $0 != old }) {
             return .refuse(
-                HoldfastError(.alreadyExists, "node \(other) has the address \(endpoint); give each node its own"))
+                Refusal(.alreadyExists, "node \(other) has the address \(endpoint); give each node its own"))
         }
         guard view.members.everyone.count < Limits.membersMax else {
-            return .refuse(HoldfastError(.resourceExhausted, "a cluster has at most \(Limits.membersMax) members"))
+            return .refuse(Refusal(.resourceExhausted, "a cluster has at most \(Limits.membersMax) members"))
         }
         return .propose(ConfigurationChange([.init(.addLearner, node)]))
     }
@@ -108,7 +124,7 @@ enum MembershipPlan: Equatable {
         }
         guard !left.isEmpty else {
             return .refuse(
-                HoldfastError(
+                Refusal(
                     .preconditionFailed,
                     "node \(node) is the only voter: without it nothing could be written; add and promote another first"
                 ))
@@ -121,7 +137,7 @@ enum MembershipPlan: Equatable {
     ) -> MembershipPlan {
         guard old != new else {
             return .refuse(
-                HoldfastError(
+                Refusal(
                     .invalidArgument,
                     "node \(old) cannot replace itself: a new disk needs a new ID, such as "
                         + "\(view.roster.nextID(beside: view.members))"))
@@ -131,7 +147,7 @@ enum MembershipPlan: Equatable {
             // A repeated request: the first one did it.
             if view.members.contains(new) { return .done }
             return .refuse(
-                HoldfastError(
+                Refusal(
                     .preconditionFailed,
                     "node \(old) is no member any more; add node \(new) with 'holdfast cluster add-learner \(new)=\(endpoint)'"
                 ))
@@ -146,7 +162,7 @@ enum MembershipPlan: Equatable {
             // Only a sole voter leaves in a second step.
             if view.members.voters.count == 2 { return removing(old, view) }
             return .refuse(
-                HoldfastError(
+                Refusal(
                     .preconditionFailed,
                     "node \(new) votes already, so it cannot take the place of node \(old) too: there would be fewer voters. Use "
                         + "another node, or type 'holdfast cluster remove \(old)' if that is what you want"))
@@ -192,8 +208,8 @@ enum MembershipPlan: Equatable {
         return .propose(ConfigurationChange(steps, transition: .jointImplicit))
     }
 
-    private static func orphaned(_ node: NodeID) -> HoldfastError {
-        HoldfastError(
+    private static func orphaned(_ node: NodeID) -> Refusal {
+        Refusal(
             .preconditionFailed,
             "node \(node) has acknowledged writes that the others lack, and these would be lost. Save them with "
                 + "'holdfast cluster orphans export \(node) FILE', or give them up with 'holdfast cluster orphans drop "
@@ -214,8 +230,8 @@ enum MembershipPlan: Equatable {
         return unseen.isEmpty ? nil : .look(at: unseen)
     }
 
-    private static func stranger(_ node: NodeID, _ view: MembershipView) -> HoldfastError {
-        HoldfastError(
+    private static func stranger(_ node: NodeID, _ view: MembershipView) -> Refusal {
+        Refusal(
             .notFound, "node \(node) is no member of this cluster; its members are \(view.members.everyone)")
     }
 }

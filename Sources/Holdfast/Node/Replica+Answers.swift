@@ -1,7 +1,24 @@
+internal import NIOCore
 internal import RaftCore
 internal import ReplicaCore
 
+// The engine's answers on their way to the callers, and its failures in words.
 extension Replica {
+    func answer(_ caller: Caller, _ answer: Engine.Answer) {
+        switch (caller, answer) {
+        case (.command(let reply), .outcome(.refused(let refusal))):
+            reply.fail(
+                refusal.code == .fenced
+                    ? HoldfastError(refusal, details: state.now.fenceDetails) : HoldfastError(refusal))
+        case (.command(let reply), .outcome(let outcome)): reply.succeed { $0.writeBytes(outcome.encoded()) }
+        case (.command(let reply), .failed(let failure)): reply.fail(error(failure))
+        case (.read(let job), .failed(let failure)): job.reply.fail(error(failure))
+        case (.task(let complete), .failed(let failure)): complete(.failure(error(failure)))
+        case (.task(let complete), _): complete(.success(answer))
+        case (.command, _), (.read, _): preconditionFailure("the engine answered a command or a read with \(answer)")
+        }
+    }
+
     /// The refusal that names the leader where it is known.
     func notLeader() -> HoldfastError {
         var details: [String: String] = [:]

@@ -1,0 +1,57 @@
+internal import NIOCore
+internal import RaftCore
+internal import ReplicaCore
+internal import Storage
+internal import Transport
+
+// What changes of the members and the repair of a log have of this node.
+extension SiteNode: MemberServices {
+    func inspect<Value: Sendable>(_ body: @escaping @Sendable (borrowing Engine) -> Value) async -> Value {
+        await replica.loop.run { body(replica.engine) }
+    }
+
+    func ask(_ input: @escaping @Sendable (Ticket) -> Engine.Input) async throws(ReplicaCore.Refusal) -> Engine.Answer {
+        try await refusing { () throws(HoldfastError) in try await replica.ask(input) }
+    }
+
+    func tell(_ input: Engine.Input) async { await replica.loop.run { replica.take(input) } }
+
+    func removeRepairMark() async throws(ReplicaCore.Refusal) {
+        do {
+            try await LaneThread.run("hf-repair") { () throws(DirectoryError) in try directory.clearRepairMarks([.log])
+            }
+        } catch {
+            throw ReplicaCore.Refusal(.unavailable, error.message)
+        }
+    }
+
+    func endpoint(of node: NodeID) -> String? { member.now.endpoint(of: node) }
+
+    func visit(_ newcomer: MemberAddress) async throws(ReplicaCore.Refusal) -> Incarnation? {
+        guard let endpoint = Endpoint(newcomer.endpoint) else { return nil }
+        do throws(TransportError) {
+            return Incarnation(try await replica.peers.visit(newcomer.node, at: endpoint).incarnation)
+        } catch {
+            // The node may not run yet.
+            guard case .refused(let code, let sentence) = error, code != .unavailable, code != .overloaded else {
+                return nil
+            }
+            throw ReplicaCore.Refusal(.preconditionFailed, "the node at \(endpoint) cannot join: \(sentence)")
+        }
+    }
+
+    func completeness(of node: NodeID, age: Duration, patience: Duration) async throws(ReplicaCore.Refusal) -> UInt64 {
+        try await refusing { () throws(HoldfastError) in
+            try await looks.through(at: node, since: .now() - TimeAmount(age), deadline: .now() + TimeAmount(patience))
+        }
+    }
+
+    func askToForget(at node: NodeID, patience: Duration) async throws(ReplicaCore.Refusal) -> LogIndex {
+        try await refusing { () throws(HoldfastError) in
+            try await replica.peers.ask(
+                node, ClusterRequests.forgetProgress, NodeNumber(directory.identity.node),
+                deadline: .now() + TimeAmount(patience)
+            ).index
+        }
+    }
+}
