@@ -88,7 +88,7 @@ package enum Limits {
     /// to here is believed, even if a lie caused it at the other site: two primaries would be worse.
     package static let siteEpochLeapMax: UInt64 = 1 << 32
     /// How far an epoch of which the other site has only heard may lie above both its own epoch and every epoch that
-    /// this site knows. Two sites never get so far apart.
+    /// this site knows. Without a forced promotion, two sites never get so far apart.
     package static let siteHearsayMax: UInt64 = 1 << 10
     /// An address, `HOST:PORT`.
     package static let endpointBytesMax = 512

@@ -147,11 +147,13 @@ package struct SiteRecord: Sendable, Hashable {
 
     /// Whether the other site can know the epochs that it claims. A forced epoch contains the time, and every other
     /// epoch is the next number after a known one. So an epoch beyond any real time is a lie or damage. So is an epoch
-    /// of which the other site has only heard, if it is far above its own.
+    /// of which the other site has only heard, if it is far above its own, unless a forced promotion can have begun it:
+    /// this site may have done so itself, before its disks were set back.
     package func believes(_ other: SiteReport) -> Bool {
         func leap(_ epoch: UInt64, above known: UInt64) -> UInt64 { epoch > known ? epoch - known : 0 }
+        let mayBeForced = other.seen > Limits.siteNumberedEpochMax && other.seen <= Limits.siteForcedEpochMax
         return leap(other.epoch, above: max(seen, Limits.siteForcedEpochMax)) <= Limits.siteEpochLeapMax
-            && leap(other.seen, above: max(seen, other.epoch)) <= Limits.siteHearsayMax
+            && (mayBeForced || leap(other.seen, above: max(seen, other.epoch)) <= Limits.siteHearsayMax)
     }
 
     /// Whether the leader must look at the epochs that it has heard of once more before it answers a write that

@@ -75,6 +75,17 @@ import Testing
         #expect(!believes(.fenced, epoch: 3, seen: .max) && !believes(.primary, epoch: .max, seen: .max))
     }
 
+    @Test func `a site whose disks were set back stops when it hears of its own forced promotion`() throws {
+        var pair = try SitePair()
+        let copy = pair.sites[0]
+        try pair.sites[0].run(.force(seen: 1))
+        let forced = pair.sites[0].record.epoch
+        try pair.sites[1].run(.fence(epoch: forced, by: copy.id))
+        pair.sites[0] = copy
+        try pair.settle()
+        #expect(pair.sites[0].record.role == .fenced && pair.sites[0].record.seen == forced)
+    }
+
     @Test func `a shipment that no primary makes is refused whole`() throws {
         var pair = try SitePair()
         _ = try pair.sites[0].put("a", "1")
