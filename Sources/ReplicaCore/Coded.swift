@@ -33,3 +33,27 @@ extension Coded {
         try reader.finish()
     }
 }
+
+/// A list is its length, and then its elements.
+extension Array: Coded where Element: Coded {
+    package static var codedName: String { "list" }
+
+    package func encode(into writer: inout ByteWriter) {
+        writer.varint(count)
+        for element in self { element.encode(into: &writer) }
+    }
+
+    package static func decode(from reader: inout ByteReader) throws(DecodeError) -> [Element] {
+        var elements: [Element] = []
+        for _ in 0..<(try reader.count(itemBytes: 1)) { elements.append(try Element.decode(from: &reader)) }
+        return elements
+    }
+}
+
+extension Digest: Coded {
+    package static var codedName: String { "hash" }
+
+    package func encode(into writer: inout ByteWriter) { writer.digest(self) }
+
+    package static func decode(from reader: inout ByteReader) throws(DecodeError) -> Digest { try reader.digest() }
+}

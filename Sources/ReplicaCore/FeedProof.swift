@@ -4,7 +4,7 @@
 /// give that hash, it holds the same data as the other site, as far back as its feed goes.
 package enum FeedProof {
     /// Where one look ended.
-    package struct Page: Sendable, Hashable {
+    package struct Page: Codable, Sendable, Hashable {
         /// The first revision that was not looked at.
         package var next: UInt64
         /// How many revisions were recomputed. Where revisions leap, these are fewer than the numbers suggest.

@@ -1,5 +1,7 @@
 /// The primary's state at one revision, to which a seed brings a standby.
-package struct SeedTarget: Sendable, Hashable {
+package struct SeedTarget: Coded, Sendable, Hashable {
+    package static var codedName: String { "target of a seed" }
+
     package var position: SitePosition
     /// The primary's feed row of it.
     package var feedRow: Bytes
@@ -27,7 +29,9 @@ package struct SeedTarget: Sendable, Hashable {
 }
 
 /// Asks which rows of the primary, as of one revision, differ from those of the standby. The ranges follow each other.
-package struct SeedRowsRequest: Sendable, Hashable {
+package struct SeedRowsRequest: Coded, Sendable, Hashable {
+    package static var codedName: String { "request for rows" }
+
     package var epoch: UInt64
     /// As of there, in the history that this chain hash ends.
     package var target: SitePosition

@@ -152,7 +152,7 @@ package struct SiteRewind: Sendable, Hashable {
 }
 
 /// What a primary keeps of its feed for a standby that does not keep up; the first cap that is passed ends it.
-package struct SiteCaps: Sendable, Hashable {
+package struct SiteCaps: Codable, Sendable, Hashable {
     package var bytes: UInt64
     package var milliseconds: UInt64
 

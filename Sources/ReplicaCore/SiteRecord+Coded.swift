@@ -220,3 +220,10 @@ extension SiteAnswer: Coded {
             grant: try reader.optional(SiteGrant.self), branches: try reader.branches())
     }
 }
+
+extension SiteRecord.Branch {
+    /// The beginning of an epoch, as the other site names it.
+    package init(epoch: UInt64, revision: UInt64, hash: Digest) {
+        self.init(epoch: epoch, position: SitePosition(revision: revision, hash: hash))
+    }
+}

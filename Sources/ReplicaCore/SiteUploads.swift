@@ -2,9 +2,9 @@
 /// link while a client is still pushing, and writes after the publish have less to wait for.
 ///
 /// Any node of the primary answers this from its own rows, even if it is behind.
-package struct SiteUploads: Sendable, Hashable {
+package struct SiteUploads: Codable, Sendable, Hashable {
     /// One of them.
-    package struct Upload: Sendable, Hashable {
+    package struct Upload: Codable, Sendable, Hashable {
         package var id: UploadID
         /// Tells it from any other that ever bore the same ID there.
         package var number: UInt64
@@ -49,31 +49,5 @@ package struct SiteUploads: Sendable, Hashable {
     package func isOver(_ id: UploadID, number: UInt64, at revision: UInt64) -> Bool {
         // One with a higher number may have been begun behind what the node had.
         revision >= self.revision && number <= commands && !open.contains { $0.id == id && $0.number == number }
-    }
-}
-
-extension SiteUploads: Coded {
-    package static var codedName: String { "open uploads of a site" }
-
-    package func encode(into writer: inout ByteWriter) {
-        writer.varint(epoch)
-        writer.varint(revision)
-        writer.varint(commands)
-        writer.varint(open.count)
-        for upload in open {
-            writer.identifier(upload.id)
-            writer.varint(upload.number)
-            writer.varint(upload.chunks)
-        }
-    }
-
-    package static func decode(from reader: inout ByteReader) throws(DecodeError) -> SiteUploads {
-        var uploads = SiteUploads(
-            epoch: try reader.varint(), revision: try reader.varint(), commands: try reader.varint(), open: [])
-        for _ in 0..<(try reader.count(itemBytes: 18)) {
-            uploads.open.append(
-                Upload(id: try reader.identifier(), number: try reader.varint(), chunks: try reader.varint()))
-        }
-        return uploads
     }
 }

@@ -159,6 +159,14 @@ enum FuzzRequests {
             input = { _ = try? request.input(in: $0) }
             answer = { _ = try? request.answer(in: $0) }
         }
+
+        init<Input, Answer>(_ request: BinaryRequest<Input, Answer>) {
+            input = { _ = try? request.input(in: $0) }
+            answer = {
+                var reader = ByteReader(Array(buffer: $0))
+                _ = try? Answer.decode(from: &reader)
+            }
+        }
     }
 
     /// Each has another form than the others.
@@ -167,7 +175,11 @@ enum FuzzRequests {
         Reading(ModelRequests.publish), Reading(ClusterRequests.status), Reading(ClusterRequests.replace),
         Reading(NodeRequests.status), Reading(NodeRequests.position), Reading(NodeRequests.scrubReport),
         Reading(NodeRequests.orphans), Reading(NodeRequests.snapshot),
-        Reading(KeyRequests.history),
+        Reading(KeyRequests.history), Reading(SiteRequests.status), Reading(SiteRequests.pace),
+        Reading(SiteRequests.orphans), Reading(SiteRequests.compare), Reading(SiteRequests.verifyChunks),
+        Reading(LinkRequests.admit), Reading(LinkRequests.hashes), Reading(LinkRequests.uploads),
+        Reading(LinkRequests.poll), Reading(LinkRequests.chunks), Reading(LinkRequests.seed),
+        Reading(LinkRequests.rows),
     ]
 
     private static func check<Value: Coded>(_ type: Value.Type, _ bytes: [UInt8]) {

@@ -120,6 +120,7 @@ enum Seeds {
             (0, 0, watch), (8, 0, error), (6, 0, ByteBuffer(string: #"{"name":"m","version":"2"}"#)),
             (7, 1, ByteBuffer(string: #"{"models":[{"name":"m","version":"2"}]}"#)),
             (6, 5, ByteBuffer(string: #"{"new":{"endpoint":"h:1","node":1},"old":2}"#)),
+            (6, 13, ByteBuffer(string: #"{"isPaused":false,"windows":[{"belowMinute":2,"fromMinute":1}]}"#)),
         ]
         return bodies.map { [$0, $1] + Array($2.readableBytesView) }
     }

@@ -86,6 +86,9 @@ def odd_values(name, value, without):
         for key, inner in value.items():
             yield from ((what, value | {key: odd}) for what, odd in odd_values(key, inner, without))
             yield f"no {key}", {other: value[other] for other in value if other != key}
+    elif isinstance(value, list):
+        yield from ((what, [odd]) for what, odd in odd_values(name, value[0], without))
+        yield from ((f"{count} × {name}", value * count) for count in (0, 17, 33, 129, 257, 1000))
     elif isinstance(value, str):
         yield from ((f"{name} {what}", odd) for what, odd in ODD_TEXTS.items())
     else:

@@ -8,7 +8,7 @@ from boundaries import prepare, send_forms
 from impostors import ANSWERS, Impostor
 from kinds import MESSAGES, NOWHERE
 from node import Broken, until
-from wire import REQUEST, Closed, Silence, text, u8, u32, v
+from wire import CALL, REQUEST, Closed, Silence, text, u8, u32, v
 
 EPOCHS = (2, 3, 65_534, 65_535, 2**63, 2**64 - 1)
 # These requests may rightly switch over, promote or pause a site.
@@ -28,6 +28,12 @@ def follow(standby, primary):
 def report(site, lineage, epoch, seen, role=2):
     """What a site reports about itself: role 1 is a primary, 2 a standby."""
     return site + u8(role) + v(epoch) + v(seen) + lineage + v(0) + bytes(32)
+
+
+def claim(epoch, lineage, site):
+    """The request with which a client says that it has seen an epoch."""
+    word = {"epoch": epoch, "lineage": lineage.hex(), "site": site.hex()}
+    return text("site.epoch") + u8(1) + json.dumps(word).encode()
 
 
 def say(cluster, kind, bodies):
@@ -58,7 +64,7 @@ def epochs_that_a_stranger_has_heard_of(cluster):
     follow(standby, cluster)
     here, there = (site.identity(site.nodes[0]).lineage for site in (cluster, standby))
     for site in (cluster, standby):
-        say(site, 76, [v(epoch) + here + name for epoch in EPOCHS for name in (os.urandom(16), here, there)])
+        say(site, CALL, [claim(epoch, here, name) for epoch in EPOCHS for name in (os.urandom(16), here, there)])
     pair_still_works(cluster, standby)
 
 
@@ -96,6 +102,6 @@ def boundary_values_for_two_sites(cluster):
     follow(standby, cluster)
     for site in (cluster, standby):
         for message in MESSAGES:
-            if 70 <= message.kind < 90 and message.purpose == REQUEST and not message.name.endswith(BY_RIGHT):
+            if message.name.startswith("site") and message.purpose == REQUEST and not message.name.endswith(BY_RIGHT):
                 send_forms(site, message.purpose, message.kind, message.field.odd)
     pair_still_works(cluster, standby)

@@ -57,8 +57,7 @@ extension Router {
         guard let word = state.withLock({ $0.told.contains(target.name) ? nil : $0.word }) else { return }
         do throws(CallFailure) {
             _ = try await target.call(
-                .siteEpoch, .written { word.encode(into: &$0) },
-                deadline: min(deadline, .now() + .milliseconds(Self.attemptMilliseconds)))
+                LinkRequests.epoch, word, deadline: min(deadline, .now() + .milliseconds(Self.attemptMilliseconds)))
         } catch {
             throw CallFailure(error: error.error, mayHaveHappened: false, isAnswer: error.isAnswer)
         }

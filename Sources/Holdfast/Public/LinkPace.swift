@@ -1,9 +1,9 @@
 internal import ReplicaCore
 
 /// How fast the standby takes chunks from the primary. Rows are not held back.
-public struct LinkPace: Sendable, Equatable {
+public struct LinkPace: Codable, Sendable, Equatable {
     /// A part of every day with a rate of its own.
-    public struct Window: Sendable, Equatable {
+    public struct Window: Codable, Sendable, Equatable {
         /// The first minute in it, of the day in UTC: 0 to 1,439.
         public var fromMinute: Int
         /// The first minute behind it, up to 1,440; at or below `fromMinute` it is one of the next day.

@@ -1,8 +1,7 @@
-internal import NIOCore
 internal import ReplicaCore
 
 /// What came of trying whether a standby could take over.
-public struct SiteDrillResult: Sendable, Equatable {
+public struct SiteDrillResult: Codable, Sendable, Equatable {
     /// When it began: milliseconds since 1970.
     public var begunMilliseconds: UInt64
     /// From then until the fork had taken a write, or had failed.
@@ -19,11 +18,12 @@ public struct SiteDrillResult: Sendable, Equatable {
     /// Whether the fork did all that a primary must.
     public var hasPassed: Bool { failure.isEmpty }
 
-    var core: SiteDrill {
-        SiteDrill(
-            begun: begunMilliseconds, milliseconds: UInt64(saturating: (seconds * 1_000).rounded()), node: node,
-            revision: revision,
-            failure: failure, chunks: chunksChecked)
+    /// Refuses a result that no sound node sends.
+    func checked() throws(HoldfastError) -> SiteDrillResult {
+        guard (0...Double(UInt64.max) / 1_000).contains(seconds) else {
+            throw HoldfastError(.incompatible, "the node says that a drill took \(seconds) seconds")
+        }
+        return self
     }
 
     init(_ drill: SiteDrill) {
@@ -45,12 +45,6 @@ extension Store {
     /// - Returns: what came of it; one that failed is no error.
     /// - Throws: `preconditionFailed` where this site is no standby; `alreadyExists` where a drill is under way.
     public func drillSite(chunks: UInt64 = 64) async throws(HoldfastError) -> SiteDrillResult {
-        let limit = deadline
-        let answer = try await router.send(
-            .siteDrill, .written { $0.varint(chunks) }, to: .leader, deadline: limit, isWrite: true,
-            attempt: max(limit - .now(), .seconds(1)))
-        return try Self.decode(answer) { reader throws(DecodeError) in
-            SiteDrillResult(try SiteDrill.decode(from: &reader))
-        }
+        try await carryOut(SiteRequests.drill, DrillSample(chunks: chunks)).checked()
     }
 }

@@ -1,7 +1,7 @@
 /// A cluster's part in a pair of sites, as its leader knows it.
-public struct SiteStatus: Sendable, Equatable {
+public struct SiteStatus: Codable, Sendable, Equatable {
     /// What a site is.
-    public enum Role: String, Sendable, CaseIterable {
+    public enum Role: String, Codable, Sendable, CaseIterable {
         /// Belongs to no pair.
         case alone
         /// Takes writes; the other site follows.
@@ -13,7 +13,7 @@ public struct SiteStatus: Sendable, Equatable {
     }
 
     /// How the other site is reached.
-    public enum Link: String, Sendable, CaseIterable {
+    public enum Link: String, Codable, Sendable, CaseIterable {
         /// There is no other site.
         case none
         /// The last poll was answered.
@@ -31,7 +31,7 @@ public struct SiteStatus: Sendable, Equatable {
     }
 
     /// How far a seed is.
-    public struct Seeding: Sendable, Equatable {
+    public struct Seeding: Codable, Sendable, Equatable {
         /// The primary's revision that this site arrives at.
         public var revision: Revision
         /// Rows written so far.
@@ -90,4 +90,21 @@ public struct SiteStatus: Sendable, Equatable {
 
     /// What keeps an isolated primary from writing.
     public var fencing: String { "epochs: an isolated primary learns of another only when it hears of it" }
+}
+
+extension SiteStatus {
+    /// The most addresses, or versions, that a node lists.
+    static let namesMax = 128
+
+    /// Refuses a status that no sound node sends.
+    func checked() throws(HoldfastError) -> SiteStatus {
+        guard max(peer.count, missingVersions.count) <= Self.namesMax,
+            (0...Double(UInt64.max) / 1e9).contains(recoveryPointSeconds ?? 0),
+            pace.windows.allSatisfy({ min($0.fromMinute, $0.belowMinute) >= 0 })
+        else {
+            throw HoldfastError(.incompatible, "the node's status has a list that is too long, or an impossible time")
+        }
+        _ = try lastDrill?.checked()
+        return self
+    }
 }

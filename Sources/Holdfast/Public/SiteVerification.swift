@@ -56,10 +56,8 @@ extension Store {
     public func verifySite(
         chunks sample: UInt64? = 128, progress: (@Sendable (Double) -> Void)? = nil
     ) async throws(HoldfastError) -> SiteVerification {
-        let stand = try await step(.compare) { reader throws(DecodeError) in
-            try SiteVerifier.Comparison.decode(from: &reader)
-        }
-        let first = FeedProof.first(floor: stand.feedFloor)
+        let stand = try await step(SiteRequests.compare, Nothing())
+        let first = FeedProof.first(floor: min(stand.feedFloor, .max - 1))
         var result = SiteVerification(
             revision: stand.revision,
             agreement: stand.otherHash == .zero && stand.revision > 0
@@ -74,13 +72,11 @@ extension Store {
         }
         var next = first
         while next <= stand.revision, result.wrongRevision == nil {
-            let page = try await step(.rows(first: next, through: stand.revision)) { reader throws(DecodeError) in
-                try FeedProof.Page.decode(from: &reader)
-            }
+            let page = try await step(SiteRequests.verifyRows, RevisionSpan(first: next, through: stand.revision))
             guard page.next > next || page.wrong != nil else {
                 throw HoldfastError(.incompatible, "the node does not get past revision \(next)")
             }
-            result.revisionsChecked += page.checked
+            result.revisionsChecked &+= page.checked
             result.wrongRevision = page.wrong
             result.wrongReason = page.reason
             next = page.next
@@ -91,10 +87,8 @@ extension Store {
         // Another part of the chunks each time.
         var place: SiteVerifier.ChunkPlace? = SiteVerifier.ChunkPlace(ordinal: UInt64.random(in: 0..<stride))
         while let from = place {
-            let page = try await step(.chunks(from, stride: stride)) { reader throws(DecodeError) in
-                try SiteVerifier.ChunkPage.decode(from: &reader)
-            }
-            result.chunksChecked += page.checked
+            let page = try await step(SiteRequests.verifyChunks, ChunkSample(from: from, stride: stride))
+            result.chunksChecked &+= page.checked
             result.badChunks += page.bad.map(\.hex)
             place = page.next
             tell()
@@ -102,11 +96,9 @@ extension Store {
         return result
     }
 
-    private func step<Answer>(
-        _ step: SiteVerifier.Step, _ take: (inout ByteReader) throws(DecodeError) -> Answer
-    ) async throws(HoldfastError) -> Answer {
-        let answer = try await router.send(
-            .siteVerify, .written { step.encode(into: &$0) }, to: .leader, deadline: deadline, attempt: .seconds(30))
-        return try Self.decode(answer, take)
+    private func step<Input, Answer>(_ request: Request<Input, Answer>, _ input: Input) async throws(HoldfastError)
+        -> Answer
+    {
+        try await router.call(request, input, deadline: deadline, attempt: .seconds(30))
     }
 }

@@ -52,9 +52,7 @@ extension Store {
     private func change<Input>(
         _ request: Request<Input, MembershipReport>, _ input: Input
     ) async throws(HoldfastError) -> ClusterMembers {
-        let limit = deadline
-        return try await router.call(request, input, deadline: limit, attempt: max(limit - .now(), .seconds(1)))
-            .clusterMembers
+        try await carryOut(request, input).clusterMembers
     }
 
     /// Everything that a node tells of its cluster's members.

@@ -33,23 +33,11 @@ package enum FrameKind: UInt8, Sendable, CaseIterable {
     // Bytes of a state snapshot's files, on bulk connections.
     case snapshotPart = 59
 
-    // Of sites: an operator's verbs and questions to the leader, and what one site asks of any node of the other.
-    case siteVerb = 70
-    case siteStatus = 71
+    // What one site asks of any node of the other: see `LinkRequests`.
     case sitePoll = 72
     case siteChunks = 73
-    case siteHashes = 74
-    case siteOrphans = 75
-    /// An epoch that a client has seen, told to a node that may not have heard of it.
-    case siteEpoch = 76
-    /// What is being pushed at the primary: see `SiteUploads`.
-    case siteUploads = 77
     /// A chunk for the other site, compressed where that saves anything: see `LinkChunk`.
     case siteChunk = 80
-    /// A step of holding this site against the other one, and the trial of a standby.
-    case siteVerify = 81
-    case siteDrill = 82
-    /// Of a standby that the feed does not reach any more: what it is to become, and rows of that.
     case siteSeed = 88
     case siteRows = 89
 

@@ -60,6 +60,25 @@ struct Request<Input: Codable & Sendable, Answer: Codable & Sendable>: Sendable 
     }
 }
 
+/// A request with its own kind of frame, whose input and answer travel in their binary forms. Any node answers it.
+struct BinaryRequest<Input: Coded & Sendable, Answer: Coded & Sendable>: Sendable {
+    let kind: FrameKind
+    let name: String
+    let access: Access
+
+    /// Reads the input that a caller sent.
+    func input(in payload: ByteBuffer) throws(HoldfastError) -> Input {
+        var reader = ByteReader(Array(buffer: payload))
+        do throws(DecodeError) {
+            let input = try Input.decode(from: &reader)
+            try reader.finish()
+            return input
+        } catch {
+            throw HoldfastError(error, Input.codedName)
+        }
+    }
+}
+
 /// The input of a request that needs none, or the answer of one that has nothing to say. Fields may be added later.
 struct Nothing: Codable, Sendable, Hashable {}
 
@@ -113,6 +132,14 @@ extension Router {
             isWrite: request.isWrite,
             attempt: attempt, in: history, needsNewest: request.isOfPrimary && consistency == .linearizable)
         return try request.answer(in: answer)
+    }
+
+    /// The same for a binary request. A later release may add fields at the end of the answer.
+    func call<Input, Answer>(
+        _ request: BinaryRequest<Input, Answer>, _ input: Input, deadline: NIODeadline
+    ) async throws(HoldfastError) -> Answer {
+        let answer = try await send(request.kind, .written { input.encode(into: &$0) }, to: .any, deadline: deadline)
+        return try Store.decode(answer) { reader throws(DecodeError) in try Answer.decode(from: &reader) }
     }
 }
 

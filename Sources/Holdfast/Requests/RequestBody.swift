@@ -32,22 +32,6 @@ extension ByteBuffer {
     }
 }
 
-extension ByteWriter {
-    mutating func list<Value: Coded>(_ values: [Value]) {
-        varint(values.count)
-        for value in values { value.encode(into: &self) }
-    }
-}
-
-extension ByteReader {
-    mutating func list<Value: Coded>(of type: Value.Type) throws(DecodeError) -> [Value] {
-        let count = try count(itemBytes: 1)
-        var values: [Value] = []
-        for _ in 0..<count { values.append(try Value.decode(from: &self)) }
-        return values
-    }
-}
-
 extension ReadConsistency {
     var tag: UInt8 {
         switch self {
@@ -103,10 +87,10 @@ struct WatchFrame {
 
     func encode(into writer: inout ByteWriter) {
         writer.varint(next)
-        writer.list(events)
+        events.encode(into: &writer)
     }
 
     static func decode(from reader: inout ByteReader) throws(DecodeError) -> WatchFrame {
-        WatchFrame(next: try reader.varint(), events: try reader.list(of: WatchEvent.self))
+        WatchFrame(next: try reader.varint(), events: try [WatchEvent].decode(from: &reader))
     }
 }

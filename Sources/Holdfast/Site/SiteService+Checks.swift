@@ -39,46 +39,40 @@ extension SiteService {
         return missing.isEmpty ? nil : "no quorum of this site says that it holds every chunk of \(Self.list(missing))"
     }
 
-    func verify(_ step: SiteVerifier.Step) async throws(HoldfastError) -> ByteBuffer {
-        let verifier = SiteVerifier(chunks: node.chunks)
-        switch step {
-        case .compare:
-            let view = try await view()
-            guard let peer = view.record.peer else {
-                throw HoldfastError(.preconditionFailed, "this cluster belongs to no pair of sites")
-            }
-            var standing = try await verifier.standing()
-            do throws(HoldfastError) {
-                standing.lack = try await lack() ?? ""
-            } catch {
-                standing.silence = error.message
-                return .written { standing.encode(into: &$0) }
-            }
-            // What one of the two does not have yet cannot be compared.
-            if let there = leader.snapshot.report?.position.revision, there < standing.revision {
-                standing.revision = there
-                standing.hash = try await verifier.hash(after: there)
-            }
-            do throws(HoldfastError) {
-                let revision = standing.revision
-                let hashes = try await node.answering { () throws(Refusal) in
-                    try await node.hashes(after: [revision], at: peer)
-                }
-                standing.otherHash = hashes.first ?? .zero
-                if standing.otherHash == .zero, standing.revision > 0 {
-                    standing.silence = "the other site does not have revision \(standing.revision), or gave it up"
-                }
-            } catch {
-                standing.silence = error.message
-            }
-            return .written { standing.encode(into: &$0) }
-        case .rows(let first, let through):
-            let page = try await verifier.rows(first, through: through)
-            return .written { page.encode(into: &$0) }
-        case .chunks(let place, let stride):
-            let page = try await verifier.chunks(from: place, stride: stride)
-            return .written { page.encode(into: &$0) }
+    /// Reads this node's rows and chunks, and checks them.
+    var verifier: SiteVerifier { SiteVerifier(chunks: node.chunks) }
+
+    /// Where this site stands, and what the other one says of that revision.
+    func compare() async throws(HoldfastError) -> SiteVerifier.Comparison {
+        let view = try await view()
+        guard let peer = view.record.peer else {
+            throw HoldfastError(.preconditionFailed, "this cluster belongs to no pair of sites")
         }
+        var standing = try await verifier.standing()
+        do throws(HoldfastError) {
+            standing.lack = try await lack() ?? ""
+        } catch {
+            standing.silence = error.message
+            return standing
+        }
+        // What one of the two does not have yet cannot be compared.
+        if let there = leader.snapshot.report?.position.revision, there < standing.revision {
+            standing.revision = there
+            standing.hash = try await verifier.hash(after: there)
+        }
+        do throws(HoldfastError) {
+            let revision = standing.revision
+            let hashes = try await node.answering { () throws(Refusal) in
+                try await node.hashes(after: [revision], at: peer)
+            }
+            standing.otherHash = hashes.first ?? .zero
+            if standing.otherHash == .zero, standing.revision > 0 {
+                standing.silence = "the other site does not have revision \(standing.revision), or gave it up"
+            }
+        } catch {
+            standing.silence = error.message
+        }
+        return standing
     }
 
     /// Tries out a fork of this node, and keeps what came of it.
@@ -94,7 +88,6 @@ extension SiteService {
             })
         else { throw HoldfastError(.alreadyExists, "a drill is under way") }
         defer { isDrilling.withLock { $0 = false } }
-        let verifier = SiteVerifier(chunks: node.chunks)
         var result = SiteDrill(
             begun: WallClock.milliseconds, milliseconds: 0, node: node.commands.node,
             revision: node.state.applied.revision, failure: "", chunks: 0)
@@ -106,7 +99,7 @@ extension SiteService {
                 "nobody knows what this site lacks, since the primary does not say how far it is: \(error.message)"
         }
         if result.failure.isEmpty {
-            result = await fork.run(chunks: sample) { revision throws(HoldfastError) in
+            result = await fork.run(chunks: sample) { [verifier] revision throws(HoldfastError) in
                 try await verifier.hash(after: revision)
             }
         }

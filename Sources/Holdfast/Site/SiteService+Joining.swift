@@ -6,30 +6,38 @@ internal import Storage
 extension SiteService {
     private static var enrolmentMillisecondsMax: UInt64 { 24 * 3_600_000 }
 
-    func enroll(_ milliseconds: UInt64) async throws(HoldfastError) -> ByteBuffer {
+    func enroll(_ milliseconds: UInt64) async throws(HoldfastError) -> String {
         let token = Identifier(UInt64.random(in: 0...(.max)), UInt64.random(in: 1...(.max))).hex
         let expires = WallClock.milliseconds + min(milliseconds, Self.enrolmentMillisecondsMax)
         try await propose(.enroll(token: Self.digest(token), expires: expires))
-        return ByteBuffer(string: token)
+        return token
     }
 
-    func admit(_ token: String, _ peer: SitePeer) async throws(HoldfastError) -> ByteBuffer {
+    func admit(_ token: String, _ peer: SitePeer) async throws(HoldfastError) -> SiteWelcome {
         try await propose(.admit(token: Self.digest(token), peer))
         let (view, relation) = try await node.answering { () throws(Refusal) in
             try await node.barrier(patience: .seconds(5))
             return try await node.look(at: .start)
         }
         guard let report = view.report else { throw HoldfastError(.unavailable, "the cluster has no lineage yet") }
-        let answer = SitePollAnswer(
-            answer: SiteAnswer(
-                report: report, asked: .start, relation: relation, hash: .zero, branches: view.record.branches),
-            endpoints: node.endpoints, heldBytes: 0)
-        return .written { answer.encode(into: &$0) }
+        // A new cluster has nothing that the primary does not have, wherever its feed begins.
+        guard relation != .diverged else {
+            throw HoldfastError(.incompatible, "the primary says that a new cluster has another history than itself")
+        }
+        return SiteWelcome(
+            site: report.site, endpoints: node.endpoints, lineage: report.lineage, epoch: report.epoch,
+            branches: view.record.branches.map {
+                .init(epoch: $0.epoch, revision: $0.position.revision, hash: $0.position.hash)
+            })
     }
 
     func follow(
         _ endpoints: [String], _ token: String, deadline: NIODeadline
     ) async throws(HoldfastError) {
+        guard endpoints.count <= Limits.membersMax else {
+            throw HoldfastError(
+                .invalidArgument, "name at most \(Limits.membersMax) nodes of the primary; one is enough")
+        }
         let view = try await view()
         guard let own = view.site else { throw HoldfastError(.unavailable, "the cluster has no lineage yet") }
         if let peer = view.record.peer {
@@ -43,27 +51,22 @@ extension SiteService {
                         + "follow")
             }
         }
-        let verb = SiteVerb.admit(token: token, SitePeer(site: own, endpoints: node.endpoints))
-        let body = try await node.connections.router(to: endpoints).send(
-            .siteVerb, .written { verb.encode(into: &$0) }, to: .leader, deadline: deadline)
-        let answer = try Store.decode(body) { reader throws(DecodeError) in
-            try SitePollAnswer.decode(from: &reader)
-        }
-        // A new cluster has nothing that the primary does not have, wherever its feed begins.
-        guard answer.answer.relation != .diverged else {
-            throw HoldfastError(.incompatible, "the primary says that a new cluster has another history than itself")
-        }
-        let report = answer.answer.report
-        let primary = SitePeer(site: report.site, endpoints: answer.endpoints)
+        let welcome = try await node.connections.router(to: endpoints).call(
+            LinkRequests.admit, SiteApplicant(token: token, site: own, endpoints: node.endpoints), deadline: deadline)
+        // The commands below are refused if the welcome names too many addresses.
+        let primary = SitePeer(site: welcome.site, endpoints: welcome.endpoints)
         if view.record.peer != nil {
             try await propose(.meet(primary))
             return
         }
+        let branches = welcome.branches.map {
+            SiteRecord.Branch(epoch: $0.epoch, revision: $0.revision, hash: $0.hash)
+        }
         try await propose(
             .follow(
                 SiteFollow(
-                    primary: primary, lineage: report.lineage,
-                    epoch: report.epoch, position: .start, branches: answer.answer.branches)))
+                    primary: primary, lineage: welcome.lineage, epoch: welcome.epoch, position: .start,
+                    branches: branches)))
     }
 
     private static func digest(_ token: String) -> Digest {

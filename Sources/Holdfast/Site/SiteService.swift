@@ -5,8 +5,8 @@ internal import Synchronization
 
 /// A node's part in a pair of sites: it answers operators and the other site, and polls that one while it leads.
 ///
-/// The work of several steps is in the procedures of `ReplicaCore/Sites`. Here are the verbs, and what is said in the
-/// bytes of the wire protocol.
+/// The work of several steps is in the procedures of `ReplicaCore/Sites`. Here are the verbs, which the handlers of
+/// `SiteRequests` and `LinkRequests` call.
 final class SiteService: Sendable {
     let node: SiteNode
     let source: SiteSource<SiteNode>
@@ -20,7 +20,7 @@ final class SiteService: Sendable {
 
     private static let pauseNanoseconds: UInt64 = 20_000_000
     /// The answer must be on its way before the caller gives up.
-    private static let answerTime = TimeAmount.milliseconds(300)
+    static let answerTime = TimeAmount.milliseconds(300)
     /// How long the standby may take to reach the position that the primary had when a check began.
     static let levelTime = TimeAmount.seconds(5)
     /// How long to wait for members that apply what was published last.
@@ -71,45 +71,9 @@ final class SiteService: Sendable {
 
     // MARK: Requests
 
-    /// Answers one request.
-    func answer(_ kind: FrameKind, _ body: ByteBuffer, deadline: NIODeadline) async throws(HoldfastError) -> ByteBuffer
-    {
-        switch kind {
-        case .siteStatus:
-            try await requireLeader(deadline)
-            // With the byte 1, members look at their disks first.
-            let looksFirst = body.getInteger(at: body.readerIndex, as: UInt8.self) == 1
-            var status = try await status()
-            if looksFirst {
-                status.missingVersions = try await missingVersions(afterLooking: deadline - Self.answerTime)
-            }
-            return .written { status.encode(into: &$0) }
-        case .siteVerify:
-            try await requireLeader(deadline)
-            let step = try Store.decode(body) { reader throws(DecodeError) in
-                try SiteVerifier.Step.decode(from: &reader)
-            }
-            return try await verify(step)
-        case .siteDrill:
-            try await requireLeader(deadline)
-            let sample = try Store.decode(body) { reader throws(DecodeError) in try reader.varint() }
-            let result = try await drill(chunks: sample)
-            return .written { result.encode(into: &$0) }
-        case .siteVerb:
-            try await requireLeader(deadline)
-            let verb = try Store.decode(body) { reader throws(DecodeError) in try SiteVerb.decode(from: &reader) }
-            // The first leader of a new cluster names its lineage a moment after it was elected.
-            let end = min(deadline - Self.answerTime, .now() + Self.levelTime)
-            while node.state.lineage == nil, .now() < end, node.leads { await pause() }
-            return try await carryOut(verb, deadline: deadline - Self.answerTime)
-        case .siteEpoch: return try await heard(body, deadline: deadline - Self.answerTime)
-        default: return try await answerOtherSite(kind, body, deadline: deadline)
-        }
-    }
-
     /// Refused where another leads. Returns once all that was committed is applied here: a leader that has just started
     /// would tell of the state that it last wrote, or of none.
-    private func requireLeader(_ deadline: NIODeadline) async throws(HoldfastError) {
+    func requireLeader(_ deadline: NIODeadline) async throws(HoldfastError) {
         try await node.answering { () throws(Refusal) in
             try node.requireLeader()
             try await node.barrier(patience: deadline.patience)
@@ -117,31 +81,42 @@ final class SiteService: Sendable {
         }
     }
 
-    private func carryOut(_ verb: SiteVerb, deadline: NIODeadline) async throws(HoldfastError) -> ByteBuffer {
-        switch verb {
-        case .enroll(let milliseconds): return try await enroll(milliseconds)
-        case .follow(let endpoints, let token): try await follow(endpoints, token, deadline: deadline)
-        case .admit(let token, let peer): return try await admit(token, peer)
-        case .switchOver: try await switchOver(deadline: deadline)
-        case .promote(let accepted): try await promote(accepted, deadline: deadline)
-        case .rejoin:
-            try await node.answering { () throws(Refusal) in try await leader.rejoin(patience: deadline.patience) }
-        case .dropOrphans(let rewind):
-            // A bounded number at a time.
-            while NIODeadline.now() < deadline {
-                guard case .deleted(_, let count) = try await propose(.dropOrphans(rewind: rewind)), count > 0
-                else { break }
+    /// Waits for the first leader of a new cluster, which names its lineage a moment after it was elected.
+    func waitForLineage(_ deadline: NIODeadline) async {
+        let end = min(deadline, .now() + Self.levelTime)
+        while node.state.lineage == nil, .now() < end, node.leads { await pause() }
+    }
+
+    /// Forgets the orphans of all rewinds through this one, a bounded number at a time.
+    func dropOrphans(through rewind: UInt64, deadline: NIODeadline) async throws(HoldfastError) {
+        while NIODeadline.now() < deadline {
+            guard case .deleted(_, let count) = try await propose(.dropOrphans(rewind: rewind)), count > 0 else {
+                return
             }
-        case .limit(let caps): try await propose(.limit(caps))
-        case .pause(let isPaused):
-            var pace = try await view().record.pace
-            pace.isPaused = isPaused
-            try await propose(.pace(pace))
-        case .pace(var pace):
-            pace.isPaused = try await view().record.pace.isPaused
-            try await propose(.pace(pace))
         }
-        return ByteBuffer()
+    }
+
+    /// Stops the link, or lets it go on.
+    func setPaused(_ isPaused: Bool) async throws(HoldfastError) {
+        var pace = try await view().record.pace
+        pace.isPaused = isPaused
+        try await propose(.pace(pace))
+    }
+
+    /// Sets the rates of the link. A paused link stays paused.
+    func setPace(_ wanted: SitePace) async throws(HoldfastError) {
+        var pace = wanted
+        pace.isPaused = try await view().record.pace.isPaused
+        try await propose(.pace(pace))
+    }
+
+    /// A client has seen an epoch elsewhere.
+    func hear(_ word: SiteWord, deadline: NIODeadline) async throws(HoldfastError) {
+        do throws(Refusal) {
+            try await source.hear(word.epoch, of: word.lineage, patience: deadline.patience)
+        } catch {
+            throw HoldfastError(error, details: ["epoch": String(node.state.site.seen)])
+        }
     }
 
     // MARK: What the verbs share

@@ -4,58 +4,15 @@ internal import Storage
 
 /// Holds a site against the other one and against itself, in steps that each end soon: whoever asks goes on from the answer.
 struct SiteVerifier: Sendable {
-    /// What is asked for, and how it is answered.
-    enum Step: Sendable {
-        /// Where this site stands and what the other one says of that revision.
-        case compare
-        /// Whether rows give the chain hashes from one revision through another.
-        case rows(first: UInt64, through: UInt64)
-        /// Reads chunks: of each version behind a place every `stride`-th from an ordinal on.
-        case chunks(ChunkPlace, stride: UInt64)
-
-        func encode(into writer: inout ByteWriter) {
-            switch self {
-            case .compare: writer.byte(1)
-            case .rows(let first, let through):
-                writer.byte(2)
-                writer.varint(first)
-                writer.varint(through)
-            case .chunks(let place, let stride):
-                writer.byte(3)
-                place.encode(into: &writer)
-                writer.varint(stride)
-            }
-        }
-
-        static func decode(from reader: inout ByteReader) throws(DecodeError) -> Step {
-            switch try reader.byte() {
-            case 1: .compare
-            case 2: .rows(first: try reader.varint(), through: try reader.varint())
-            case 3: .chunks(try ChunkPlace.decode(from: &reader), stride: try reader.varint())
-            case let tag: throw .unknownTag(what: "step of a verification", tag)
-            }
-        }
-    }
-
     /// A chunk of a published version, in the order of names, versions and ordinals.
-    struct ChunkPlace: Sendable, Hashable {
+    struct ChunkPlace: Codable, Sendable, Hashable {
         var name = ""
         var version = ""
         var ordinal: UInt64 = 0
-
-        func encode(into writer: inout ByteWriter) {
-            writer.text(name)
-            writer.text(version)
-            writer.varint(ordinal)
-        }
-
-        static func decode(from reader: inout ByteReader) throws(DecodeError) -> ChunkPlace {
-            ChunkPlace(name: try reader.text(), version: try reader.text(), ordinal: try reader.varint())
-        }
     }
 
-    /// Answer to `compare`.
-    struct Comparison: Sendable {
+    /// The answer to `site.compare`.
+    struct Comparison: Codable, Sendable {
         var revision: UInt64 = 0
         var hash = Digest.zero
         /// The other site's hash after that revision; zero where it does not say.
@@ -67,50 +24,15 @@ struct SiteVerifier: Sendable {
         var chunks: UInt64 = 0
         /// What the standby lacks of what the primary has. Empty if it lacks nothing, or if that is unknown.
         var lack = ""
-
-        func encode(into writer: inout ByteWriter) {
-            writer.varint(revision)
-            writer.digest(hash)
-            writer.digest(otherHash)
-            writer.text(silence)
-            writer.varint(feedFloor)
-            writer.varint(chunks)
-            writer.section(.lack) { $0.text(lack) }
-        }
-
-        static func decode(from reader: inout ByteReader) throws(DecodeError) -> Comparison {
-            var comparison = Comparison(
-                revision: try reader.varint(), hash: try reader.digest(), otherHash: try reader.digest(),
-                silence: try reader.text(), feedFloor: try reader.varint(), chunks: try reader.varint())
-            try reader.sections { section, reader throws(DecodeError) in
-                if section == .lack { comparison.lack = try reader.text() }
-            }
-            return comparison
-        }
     }
 
-    /// Answer to `chunks`.
-    struct ChunkPage: Sendable {
+    /// The answer to `site.verifyChunks`.
+    struct ChunkPage: Codable, Sendable {
         /// Nil at the end.
         var next: ChunkPlace?
         var checked: UInt64 = 0
         /// What is missing here, or other bytes than its name says.
         var bad: [ChunkID] = []
-
-        func encode(into writer: inout ByteWriter) {
-            writer.bool(next != nil)
-            next?.encode(into: &writer)
-            writer.varint(checked)
-            writer.varint(bad.count)
-            for id in bad { writer.digest(id) }
-        }
-
-        static func decode(from reader: inout ByteReader) throws(DecodeError) -> ChunkPage {
-            var page = ChunkPage(next: try reader.bool() ? try ChunkPlace.decode(from: &reader) : nil)
-            page.checked = try reader.varint()
-            for _ in 0..<(try reader.count(itemBytes: Digest.byteCount)) { page.bad.append(try reader.digest()) }
-            return page
-        }
     }
 
     let chunks: NodeChunks
@@ -190,23 +112,5 @@ struct SiteVerifier: Sendable {
             skip -= model.record.chunks
         }
         return (found, nil)
-    }
-}
-
-extension FeedProof.Page {
-    func encode(into writer: inout ByteWriter) {
-        writer.varint(next)
-        writer.varint(wrong ?? 0)
-        writer.text(reason)
-        writer.varint(checked)
-    }
-
-    static func decode(from reader: inout ByteReader) throws(DecodeError) -> FeedProof.Page {
-        var page = FeedProof.Page(next: try reader.varint())
-        let wrong: UInt64 = try reader.varint()
-        page.wrong = wrong == 0 ? nil : wrong
-        page.reason = try reader.text()
-        page.checked = try reader.varint()
-        return page
     }
 }

@@ -7,10 +7,10 @@ import Testing
 
 extension ClusterTests.SiteTests {
     /// Requests that a stranger may send: any request about sites, with any numbers.
-    private func send(
-        _ kind: FrameKind, to store: Store, seconds: Int64 = 5, _ body: (inout ByteWriter) -> Void
+    private func send<Input, Answer>(
+        _ request: Request<Input, Answer>, _ input: Input, to store: Store, seconds: Int64 = 5
     ) async throws {
-        _ = try await store.router.send(kind, .written(body), to: .leader, deadline: .now() + .seconds(seconds))
+        _ = try await store.router.call(request, input, deadline: .now() + .seconds(seconds))
     }
 
     @Test func `a stranger's word of an epoch stops no write at either site`() async throws {
@@ -24,14 +24,14 @@ extension ClusterTests.SiteTests {
                 for epoch in [UInt64(2), 65_535, .max] {
                     let word = SiteWord(epoch: epoch, lineage: lineage, site: other)
                     let refused = await refusal {
-                        try await send(.siteEpoch, to: store, seconds: 1) { word.encode(into: &$0) }
+                        try await send(LinkRequests.epoch, word, to: store, seconds: 1)
                     }
                     #expect(refused?.code == .unavailable)
                     for role in [SiteRecord.Role.primary, .standby, .fenced] {
                         let report = SiteReport(
                             site: other, role: role, epoch: epoch, seen: epoch, lineage: lineage, position: position)
                         let poll = SitePoll(report: report, bytesMax: .max, endpoints: ["203.0.113.1:1"])
-                        _ = try? await send(.sitePoll, to: store) { poll.encode(into: &$0) }
+                        _ = try? await store.router.call(LinkRequests.poll, poll, deadline: .now() + .seconds(5))
                     }
                 }
             }
@@ -71,33 +71,41 @@ extension ClusterTests.SiteTests {
                 for first in numbers {
                     for second in numbers {
                         let place = SiteVerifier.ChunkPlace(name: "m", version: "1", ordinal: first)
-                        for step in [
-                            SiteVerifier.Step.rows(first: first, through: second), .chunks(place, stride: second),
-                        ] {
-                            _ = try? await send(.siteVerify, to: store) { step.encode(into: &$0) }
-                        }
-                        _ = try? await send(.siteOrphans, to: store) {
-                            $0.varint(first)
-                            $0.varint(second)
-                        }
-                        _ = try? await send(.siteChunks, to: store) {
-                            SiteChunksRequest(upload: UploadID(1, 1), number: first, first: second).encode(into: &$0)
-                        }
+                        try? await send(SiteRequests.verifyRows, RevisionSpan(first: first, through: second), to: store)
+                        try? await send(SiteRequests.verifyChunks, ChunkSample(from: place, stride: second), to: store)
+                        try? await send(SiteRequests.orphans, OrphanPlace(rewind: first, revision: second), to: store)
+                        let chunks = SiteChunksRequest(upload: UploadID(1, 1), number: first, first: second)
+                        _ = try? await store.router.call(LinkRequests.chunks, chunks, deadline: .now() + .seconds(5))
                     }
-                    _ = try? await send(.siteHashes, to: store) {
-                        $0.varint(1)
-                        $0.varint(first)
-                    }
-                    for verb in [
-                        SiteVerb.dropOrphans(through: first), .enroll(milliseconds: first),
-                        .pace(SitePace(bytesPerSecond: first)),
-                    ] {
-                        _ = try? await send(.siteVerb, to: store) { verb.encode(into: &$0) }
-                    }
+                    try? await send(LinkRequests.hashes, RevisionList(revisions: [first]), to: store)
+                    try? await send(SiteRequests.dropOrphans, RewindNumber(rewind: first), to: store)
+                    try? await send(SiteRequests.enroll, TokenLife(milliseconds: first), to: store)
+                    try? await send(SiteRequests.pace, LinkPace(bytesPerSecond: first), to: store)
                 }
             }
             try await here.put("a", "1")
             try await caughtUp(here, there)
+        }
+    }
+
+    @Test func `a site refuses lists that are too long, and times that no day has`() async throws {
+        try await withSites { _, _, _, there in
+            let most = [UInt64](repeating: .max, count: Limits.siteHashesMax)
+            try await send(LinkRequests.hashes, RevisionList(revisions: most), to: there)
+            let hashes = await refusal {
+                try await send(LinkRequests.hashes, RevisionList(revisions: most + [1]), to: there)
+            }
+            #expect(hashes?.code == .invalidArgument)
+            let endpoints = (0...Limits.membersMax).map { "127.0.0.1:\($0 + 1)" }
+            let followed = await refusal { try await there.followSite(at: endpoints, token: "none") }
+            #expect(followed?.code == .invalidArgument)
+            for (minute, count) in [(-1, 1), (Int.max, 1), (0, Limits.siteWindowsMax + 1)] {
+                let window = LinkPace.Window(fromMinute: minute, belowMinute: 9, bytesPerSecond: 1)
+                let paced = await refusal {
+                    try await there.paceSite(LinkPace(windows: Array(repeating: window, count: count)))
+                }
+                #expect(paced?.code == .invalidArgument)
+            }
         }
     }
 

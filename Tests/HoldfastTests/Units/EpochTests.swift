@@ -38,7 +38,8 @@ private final class LateTarget: RequestTarget {
     var counts: (written: Int, early: Int) { state.withLock { ($0.written, $0.early) } }
 
     func call(_ kind: FrameKind, _ body: ByteBuffer, deadline: NIODeadline) async throws(CallFailure) -> ByteBuffer {
-        guard kind == .siteEpoch else {
+        var body = body
+        guard kind == .call, (try? CallHead.decode(&body))?.name == LinkRequests.epoch.name else {
             state.withLock { state in
                 state.written += 1
                 if !state.isConfirmed { state.early += 1 }
@@ -54,7 +55,7 @@ private final class LateTarget: RequestTarget {
         }
         try? await Task.sleep(nanoseconds: 20_000_000)
         state.withLock { $0.isConfirmed = true }
-        return ByteBuffer()
+        return ByteBuffer(string: "{}")
     }
 
     func watch(

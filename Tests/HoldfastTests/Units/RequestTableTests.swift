@@ -89,7 +89,77 @@ import Testing
             try same(NodeRequests.settleOrphans, #"{"node":1}"#, "{}"),
             try same(NodeRequests.forgetOrphans, #"{"node":1}"#, "{}"),
         ]
-        #expect(Set(kept) == Set(RequestTable.handlers.filter { $0.kind == .call }.map(\.name)))
+        #expect(Set(kept + (try keptOfSites())) == Set(RequestTable.handlers.filter { $0.kind == .call }.map(\.name)))
+    }
+
+    private func keptOfSites() throws -> [String] {
+        let (zero, id) = (Digest.zero.hex, SiteID(1, 2).hex)
+        return [
+            try same(
+                SiteRequests.status, "{}",
+                #"{"epoch":1,"epochSeen":1,"isFrozen":false,"isReplaced":false,"lastDrill":{"begunMilliseconds":1,"chunksChecked":4,"failure":"","node":2,"revision":3,"seconds":1.5},"lineage":"ab","link":"seeding","missingBytes":9,"missingEntries":1,"missingVersions":["m@1"],"obstacle":"","pace":{"bytesPerSecond":9,"isPaused":false,"windows":[{"belowMinute":2,"bytesPerSecond":3,"fromMinute":1}]},"peer":["h:1"],"peerRevision":3,"rateBytesPerSecond":9,"recoveryPointSeconds":0.5,"retentionHeadroomBytes":4,"revision":2,"role":"standby","seeding":{"bytes":2,"changedRanges":4,"revision":3,"rows":1,"sameRanges":3}}"#
+            ),
+            try same(SiteRequests.enroll, #"{"milliseconds":9}"#, #"{"token":"t"}"#),
+            try same(SiteRequests.follow, #"{"endpoints":["h:1"],"token":"t"}"#, "{}"),
+            try same(SiteRequests.switchOver, "{}", "{}"),
+            try same(SiteRequests.promote, #"{"acceptsUnknownLoss":false,"milliseconds":9}"#, "{}"),
+            try same(SiteRequests.rejoin, "{}", "{}"),
+            try same(
+                SiteRequests.orphans, #"{"revision":2,"rewind":1}"#, #"{"orphans":[{"orphan":"/w==","rewind":1}]}"#),
+            try same(SiteRequests.dropOrphans, #"{"rewind":1}"#, "{}"),
+            try same(SiteRequests.limit, #"{"bytes":1,"milliseconds":2}"#, "{}"),
+            try same(SiteRequests.pause, "{}", "{}"),
+            try same(SiteRequests.resume, "{}", "{}"),
+            try same(
+                SiteRequests.pace,
+                #"{"bytesPerSecond":9,"isPaused":false,"windows":[{"belowMinute":2,"bytesPerSecond":3,"fromMinute":1}]}"#,
+                "{}"),
+            try same(
+                SiteRequests.drill, #"{"chunks":4}"#,
+                #"{"begunMilliseconds":1,"chunksChecked":4,"failure":"","node":2,"revision":3,"seconds":1.5}"#),
+            try same(
+                SiteRequests.compare, "{}",
+                #"{"chunks":2,"feedFloor":0,"hash":"\#(zero)","lack":"","otherHash":"\#(zero)","revision":1,"silence":""}"#
+            ),
+            try same(
+                SiteRequests.verifyRows, #"{"first":1,"through":2}"#, #"{"checked":1,"next":2,"reason":"r","wrong":2}"#),
+            try same(
+                SiteRequests.verifyChunks, #"{"from":{"name":"m","ordinal":2,"version":"1"},"stride":1}"#,
+                #"{"bad":["\#(zero)"],"checked":1,"next":{"name":"m","ordinal":2,"version":"1"}}"#),
+            try same(
+                LinkRequests.admit, #"{"endpoints":["h:1"],"site":"\#(id)","token":"t"}"#,
+                #"{"branches":[{"epoch":1,"hash":"\#(zero)","revision":0}],"endpoints":["h:2"],"epoch":1,"lineage":"\#(id)","site":"\#(id)"}"#
+            ),
+            try same(LinkRequests.missingVersions, "{}", #"{"versions":["m@1"]}"#),
+            try same(LinkRequests.epoch, #"{"epoch":1,"lineage":"\#(id)","site":"\#(id)"}"#, "{}"),
+            try same(LinkRequests.hashes, #"{"revisions":[1]}"#, #"{"hashes":["\#(zero)"]}"#),
+            try same(
+                LinkRequests.uploads, "{}",
+                #"{"commands":3,"epoch":1,"open":[{"chunks":2,"id":"\#(id)","number":1}],"revision":2}"#),
+        ]
+    }
+
+    @Test func `a promotion that does not say what it accepts is refused`() {
+        for text in ["{}", #"{"milliseconds":1}"#, #"{"acceptsUnknownLoss":false}"#] {
+            expectRefused(SiteRequests.promote, text)
+        }
+    }
+
+    @Test func `a client refuses the status of a site with an impossible time or a long list`() throws {
+        var sound = SiteStatus(
+            role: .standby, epoch: 1, lineage: "l", link: .connected, revision: 1, peer: [], isFrozen: false)
+        sound.lastDrill = SiteDrillResult(
+            SiteDrill(begun: .max, milliseconds: .max, node: 1, revision: 1, failure: "", chunks: 1))
+        #expect(try SiteRequests.status.answer(in: JSONForm.encode(sound)).checked() == sound)
+        let changes: [(inout SiteStatus) -> Void] = [
+            { $0.recoveryPointSeconds = -1 }, { $0.recoveryPointSeconds = 1e300 }, { $0.lastDrill?.seconds = 1e300 },
+            { $0.peer = Array(repeating: "h:1", count: 129) },
+        ]
+        for change in changes {
+            var status = sound
+            change(&status)
+            #expect(throws: HoldfastError.self) { try status.checked() }
+        }
     }
 
     /// Reads both documents, also with a field that this release does not know, and writes them again. Returns the request's name.
