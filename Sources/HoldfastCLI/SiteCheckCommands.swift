@@ -157,15 +157,16 @@ struct DrillDocument: Encodable {
 /// The document of `site status --why-not-promote --json`.
 struct ObjectionsDocument: Encodable {
     struct Item: Encodable {
-        var code: String
+        var id: String
         var text: String
+        var command: String?
     }
 
     var objections: [Item]
     var recoveryPointSeconds: Double?
 
-    init(_ objections: [SiteObjection], _ status: SiteStatus) {
-        self.objections = objections.map { Item(code: $0.code.rawValue, text: $0.text) }
+    init(_ objections: [Condition], _ status: SiteStatus) {
+        self.objections = objections.map { Item(id: $0.id, text: $0.text, command: $0.command) }
         recoveryPointSeconds = status.recoveryPointSeconds
     }
 
@@ -185,6 +186,7 @@ struct ObjectionsDocument: Encodable {
         guard !objections.isEmpty else {
             return ["nothing stands against promoting this site"] + (bound.map { [$0] } ?? [])
         }
-        return objections.map { "- \($0.text)" } + (bound.map { [$0] } ?? [])
+        let listed = objections.map { Visible.line("- \($0.text)" + ($0.command.map { " Next: \($0)" } ?? "")) }
+        return listed + (bound.map { [$0] } ?? [])
     }
 }

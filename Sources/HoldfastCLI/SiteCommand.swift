@@ -93,7 +93,7 @@ struct SiteCommand: ParsableCommand {
             let (site, cluster) = try await global.withStore { store in
                 (try await store.siteStatus(), try await store.status())
             }
-            let objections = SiteObjection.all(site, cluster)
+            let objections = site.objections(in: cluster)
             let document = ObjectionsDocument(objections, site)
             if global.json {
                 StandardOutput.json(document)

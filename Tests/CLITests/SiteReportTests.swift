@@ -23,8 +23,8 @@ import Testing
         return status
     }
 
-    private func codes(_ status: SiteStatus, _ cluster: ClusterStatus? = nil) -> [SiteObjection.Code] {
-        SiteObjection.all(status, cluster ?? self.cluster).map(\.code)
+    private func codes(_ status: SiteStatus, _ cluster: ClusterStatus? = nil) -> [String] {
+        status.objections(in: cluster ?? self.cluster).map(\.id)
     }
 
     @Test func `nothing stands against a whole standby whose primary is gone`() {
@@ -35,25 +35,35 @@ import Testing
     }
 
     @Test func `each thing that stands against a promotion is named`() {
-        #expect(codes(standby { $0.role = .alone }) == [.role])
-        #expect(codes(standby { $0.role = .primary }) == [.role])
-        #expect(codes(standby { $0.role = .fenced }) == [.role])
-        #expect(codes(standby { $0.isReplaced = true }) == [.role])
-        #expect(codes(standby { $0.link = .connected }) == [.primaryAnswers])
-        #expect(codes(standby { $0.link = .paused }) == [.primaryAnswers, .paused])
-        #expect(codes(standby { $0.link = .diverged }) == [.diverged])
-        #expect(codes(standby { $0.link = .reseedRequired }) == [.reseedRequired])
-        #expect(codes(standby { $0.recoveryPointSeconds = nil }) == [.lossUnknown])
-        #expect(codes(standby { $0.missingEntries = 4 }) == [.missing])
-        #expect(codes(standby { $0.peerRevision = 12 }) == [.missing], "what was heard last, of a primary that is gone")
-        #expect(codes(standby { $0.lastDrill = nil }) == [.drill])
-        #expect(codes(standby { $0.lastDrill?.failure = "no room" }) == [.drill])
+        #expect(codes(standby { $0.role = .alone }) == ["not-standby"])
+        #expect(codes(standby { $0.role = .primary }) == ["not-standby"])
+        #expect(codes(standby { $0.role = .fenced }) == ["site-fenced"])
+        #expect(codes(standby { $0.isReplaced = true }) == ["site-replaced"])
+        #expect(codes(standby { $0.link = .connected }) == ["primary-answers"])
+        #expect(codes(standby { $0.link = .paused }) == ["primary-answers", "site-paused"])
+        #expect(codes(standby { $0.link = .diverged }) == ["sites-diverged"])
+        #expect(codes(standby { $0.link = .reseedRequired }) == ["site-seeding"])
+        #expect(codes(standby { $0.recoveryPointSeconds = nil }) == ["loss-unknown"])
+        #expect(codes(standby { $0.missingEntries = 4 }) == ["standby-behind"])
+        #expect(
+            codes(standby { $0.peerRevision = 12 }) == ["standby-behind"],
+            "what was heard last, of a primary that is gone")
+        #expect(codes(standby { $0.lastDrill = nil }) == ["never-drilled"])
+        #expect(codes(standby { $0.lastDrill?.failure = "no room" }) == ["site-drill-failed"])
         var cluster = cluster
-        cluster.nodes[0].quarantined = true
         cluster.nodes[1].role = .unreachable
-        cluster.nodes[2].full = true
         cluster.nodes[2].complete = false
-        #expect(codes(standby(), cluster) == [.node, .node, .diskFull, .incomplete])
+        cluster.conditions = ConditionFacts(node: 1, quarantine: ("it differs", "rebuild")).conditions
+        cluster.conditions += ConditionFacts(node: 3, isDiskFull: true).conditions
+        cluster.conditions += cluster.nodes.compactMap(\.condition)
+        #expect(codes(standby(), cluster) == ["quarantined", "disk-full", "node-silent", "incomplete"])
+    }
+
+    @Test func `a condition stands against a promotion once, even if this release does not know it`() {
+        var cluster = cluster
+        let site = standby { $0.missingEntries = 4 }
+        cluster.conditions = site.conditions + [Condition(id: "later", severity: .info, text: "It is new.")]
+        #expect(codes(site, cluster) == ["standby-behind", "later"])
     }
 
     @Test func `what is missing is not called nothing where nobody counted it`() {
@@ -72,18 +82,17 @@ import Testing
     }
 
     @Test func `every objection has a sentence for people and a name for programs`() throws {
-        let objections = SiteObjection.all(
-            standby {
-                $0.link = .paused
-                $0.recoveryPointSeconds = nil
-                $0.lastDrill?.failure = "no room"
-            }, cluster)
+        let objections = standby {
+            $0.link = .paused
+            $0.recoveryPointSeconds = nil
+            $0.lastDrill?.failure = "no room"
+        }.objections(in: cluster)
         let document = ObjectionsDocument(objections, standby { $0.recoveryPointSeconds = nil })
         #expect(document.lines.count == 4 && document.lines.allSatisfy { $0.hasPrefix("- ") })
         let parsed = try object(JSON.text(document))
         #expect(parsed["recoveryPointSeconds"] is NSNull)
         let listed = try #require(parsed["objections"] as? [[String: String]])
-        #expect(listed.map { $0["code"] } == ["primaryAnswers", "paused", "lossUnknown", "drill"])
+        #expect(listed.map { $0["id"] } == ["primary-answers", "site-paused", "loss-unknown", "site-drill-failed"])
     }
 
     @Test func `what a verification found is said loudly, and only then`() {

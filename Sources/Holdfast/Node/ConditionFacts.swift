@@ -1,10 +1,11 @@
-/// What a node looks at, about once a second, to find out what is wrong.
+/// What a node looks at to find out what is wrong: about once a second, and whenever somebody asks.
 ///
-/// A new condition is a case of `Kind` and its sentence in `conditions`. Status, metrics and verbs read them from there.
+/// A new condition is a case of `Kind` and its sentence in `conditions`, here or in `SiteStatus`. Status, metrics and verbs read them from there.
 struct ConditionFacts: Sendable {
     /// Everything that can be wrong.
     enum Kind: String, CaseIterable {
         case diskFull = "disk-full"
+        case quorumDiskFull = "quorum-disk-full"
         case historiesDiffer = "histories-differ"
         case noLeader = "no-leader"
         case quarantined
@@ -21,15 +22,22 @@ struct ConditionFacts: Sendable {
         case siteIncomplete = "site-incomplete"
         case siteSeeding = "site-seeding"
         case sitePaused = "site-paused"
+        case siteReplaced = "site-replaced"
+        case standbyBehind = "standby-behind"
+        case lossUnknown = "loss-unknown"
 
         var severity: Condition.Severity {
             switch self {
-            case .diskFull, .historiesDiffer, .noLeader, .quarantined, .siteFenced, .sitesDiverged, .standbyStuck:
+            case .diskFull, .historiesDiffer, .noLeader, .quarantined, .siteFenced, .sitesDiverged, .standbyStuck,
+                .quorumDiskFull, .siteReplaced:
                 .critical
-            case .noVote, .nodeSilent, .siteDrillFailed, .siteSilent, .siteIncomplete: .warning
-            case .changingMembers, .incomplete, .upgradeUnfinished, .siteSeeding, .sitePaused: .info
+            case .noVote, .nodeSilent, .siteDrillFailed, .siteSilent, .siteIncomplete, .lossUnknown: .warning
+            case .changingMembers, .incomplete, .upgradeUnfinished, .siteSeeding, .sitePaused, .standbyBehind: .info
             }
         }
+
+        /// Whether an operator must know this before a forced promotion. A silent primary is the reason for one.
+        var standsAgainstPromotion: Bool { self != .siteSilent && self != .upgradeUnfinished }
     }
 
     var node: UInt64
@@ -45,33 +53,23 @@ struct ConditionFacts: Sendable {
     var cluster: ClusterFacts?
 
     struct ClusterFacts: Sendable {
-        var silentMembers: [UInt64] = []
+        var silentMembers: [(node: UInt64, endpoint: String)] = []
+        /// The voters whose disks are full, if the others are no quorum.
+        var fullQuorum: [UInt64] = []
         var areHistoriesTied = false
         var isChangingMembers = false
         /// The feature version in use, and the newest that the leader knows.
         var featureVersion: UInt32 = 0
         var knownFeatureVersion: UInt32 = 0
         /// Nil if the cluster belongs to no pair of sites.
-        var site: SiteFacts?
-    }
-
-    struct SiteFacts: Sendable {
-        var isFenced = false
-        var link = SiteStatus.Link.connected
-        /// Why this standby cannot take the next revision; empty if it can.
-        var obstacle = ""
-        /// Why the last drill failed; empty if it did not.
-        var drillFailure = ""
-        /// Versions whose chunks no quorum of this site has.
-        var missingVersions = 0
+        var site: SiteStatus?
     }
 
     /// What is wrong now. `since` is not known here.
     var conditions: [Condition] {
         var found: [Condition] = []
         func add(_ kind: Kind, node: UInt64?, _ text: String, _ command: String? = nil) {
-            found.append(
-                Condition(id: kind.rawValue, severity: kind.severity, node: node, text: text, command: command))
+            found.append(Condition(kind, node: node, text, command))
         }
         if !knowsLeader {
             add(.noLeader, node: node, "Node \(node) knows no leader, and accepts no writes. A quorum must run.")
@@ -85,19 +83,18 @@ struct ConditionFacts: Sendable {
                 "The disk of node \(node) is full: \(freeBytes >> 20) MiB are free. Puts and pushes are refused until there is room.",
                 "holdfast model list")
         }
-        if missingBytes > 0 {
-            add(
-                .incomplete, node: node,
-                "Node \(node) lacks \(missingBytes) bytes of published models, and fetches them from the others.")
-        }
+        if missingBytes > 0 { found.append(.incomplete(node, missingBytes: missingBytes)) }
         if isVoteWithheld {
             add(.noVote, node: node, "The vote of node \(node) does not count until the others have repaired its log.")
         }
         guard let cluster else { return found }
-        for silent in cluster.silentMembers {
+        found += cluster.silentMembers.map { .silent($0.node, at: $0.endpoint) }
+        if !cluster.fullQuorum.isEmpty {
+            let names = cluster.fullQuorum.map { String($0) }.joined(separator: ", ")
             add(
-                .nodeSilent, node: silent, "Node \(silent) does not answer. Start it, or replace it if it is lost.",
-                "holdfast cluster replace \(silent) ID=HOST:PORT")
+                .quorumDiskFull, node: nil,
+                "The disks of nodes \(names) are full, and the other nodes are no quorum. The leader refuses puts and pushes.",
+                "holdfast model list")
         }
         if cluster.areHistoriesTied {
             add(
@@ -121,69 +118,62 @@ struct ConditionFacts: Sendable {
     }
 }
 
-extension ConditionFacts.SiteFacts {
-    /// What is wrong between the two sites.
-    var conditions: [Condition] {
-        var found: [Condition] = []
-        func add(_ kind: ConditionFacts.Kind, _ text: String, _ command: String? = nil) {
-            found.append(Condition(id: kind.rawValue, severity: kind.severity, text: text, command: command))
+extension ClusterStatus.Node {
+    /// What the status of the whole cluster shows about this node, even if no node has found it.
+    var condition: Condition? {
+        if role == .unreachable { return .silent(id, at: endpoint) }
+        return complete ? nil : .incomplete(id, missingBytes: missingBytes)
+    }
+}
+
+extension Condition {
+    init(_ kind: ConditionFacts.Kind, node: UInt64?, _ text: String, _ command: String? = nil) {
+        self.init(id: kind.rawValue, severity: kind.severity, node: node, text: text, command: command)
+    }
+
+    fileprivate static func silent(_ node: UInt64, at endpoint: String) -> Condition {
+        Condition(
+            .nodeSilent, node: node,
+            "Node \(node) does not answer at \(endpoint). Start it, or replace it if it is lost.",
+            "holdfast cluster replace \(node) ID=HOST:PORT")
+    }
+
+    fileprivate static func incomplete(_ node: UInt64, missingBytes: UInt64) -> Condition {
+        Condition(
+            .incomplete, node: node,
+            missingBytes > 0
+                ? "Node \(node) lacks \(missingBytes) bytes of published models, and fetches them from the others."
+                : "Node \(node) has not confirmed yet that it has all published models.")
+    }
+
+    fileprivate func isSame(as other: Condition) -> Bool { id == other.id && node == other.node }
+}
+
+extension [Condition] {
+    /// This list with what a later look has found. A known condition keeps its time, and a new one begins at `now`.
+    func adding(_ found: [Condition], now: UInt64 = 0) -> [Condition] {
+        let dated = found.map { condition in
+            var dated = condition
+            dated.since = first(where: condition.isSame)?.since ?? now
+            return dated
         }
-        if isFenced {
-            add(
-                .siteFenced, "This site takes no writes, because the other one took over.", "holdfast site rejoin")
-        }
-        if !obstacle.isEmpty {
-            add(
-                .standbyStuck, "This site cannot take the primary's next revision: \(obstacle).", "holdfast site status"
-            )
-        }
-        if !drillFailure.isEmpty {
-            add(.siteDrillFailed, "The last drill of a takeover failed: \(drillFailure).", "holdfast site drill")
-        }
-        if missingVersions > 0 {
-            add(
-                .siteIncomplete,
-                "This site lacks chunks of \(missingVersions) published versions. If the other site is lost, these versions are lost too.",
-                "holdfast site status")
-        }
-        switch link {
-        case .none, .connected: break
-        case .unreachable: add(.siteSilent, "The other site does not answer.", "holdfast site status")
-        case .paused: add(.sitePaused, "The link to the other site is paused.", "holdfast site resume")
-        case .diverged: add(.sitesDiverged, "The two sites have different histories.", "holdfast site rejoin")
-        case .reseedRequired, .seeding:
-            add(.siteSeeding, "The standby was away for too long, and is being brought to what the primary is.")
-        }
-        return found
+        return dated + filter { !found.contains(where: $0.isSame) }
     }
 }
 
 /// The conditions that a node has found, and since when each has been there.
 struct ConditionLog: Sendable {
-    private struct Entry {
-        var condition: Condition
-        /// The last look did not find it.
-        var isMissed = false
-    }
+    private(set) var conditions: [Condition] = []
+    /// What the last regular look has found.
+    private var previous: [Condition] = []
 
-    private var entries: [Entry] = []
-
-    var conditions: [Condition] { entries.map(\.condition) }
-
-    /// Takes what a look has found. What only this look missed stays, so that nothing flickers.
+    /// Takes what a regular look has found. What only this look missed stays, so that nothing flickers.
     mutating func update(_ found: [Condition], now: UInt64) {
-        var next: [Entry] = []
-        for var condition in found {
-            condition.since = entries.first { Self.areSame($0.condition, condition) }?.condition.since ?? now
-            next.append(Entry(condition: condition))
-        }
-        for entry in entries where !entry.isMissed && !found.contains(where: { Self.areSame($0, entry.condition) }) {
-            next.append(Entry(condition: entry.condition, isMissed: true))
-        }
-        entries = next
+        let recent = found + previous
+        conditions = conditions.adding(found, now: now).filter { recent.contains(where: $0.isSame) }
+        previous = found
     }
 
-    private static func areSame(_ left: Condition, _ right: Condition) -> Bool {
-        left.id == right.id && left.node == right.node
-    }
+    /// Takes what a look between the regular ones has found. Such a look ends no condition.
+    mutating func add(_ found: [Condition], now: UInt64) { conditions = conditions.adding(found, now: now) }
 }

@@ -124,15 +124,24 @@ final class SpaceWatch: Sendable {
         }
         if isDue { check() }
         if gate.isFull { return refusal(free, gate) }
-        let voters = Set(members.voters + members.outgoingVoters)
-        guard !fullVoters.isDisjoint(with: voters), !members.isQuorum(voters.subtracting(fullVoters)) else {
-            return nil
-        }
-        let names = fullVoters.intersection(voters).sorted().map { String($0) }.joined(separator: ", ")
+        let full = Self.fullQuorum(fullVoters, members)
+        guard !full.isEmpty else { return nil }
+        let names = full.map { String($0) }.joined(separator: ", ")
         return HoldfastError(
             .resourceExhausted,
             "the disks of nodes \(names) are full, and without them there is no quorum: what needs room is refused; delete "
                 + "what is not needed, or give those disks room, and it goes on by itself", details: ["nodes": names])
+    }
+
+    /// The voters whose disks are full, if the others are no quorum; empty otherwise. Only the leader knows them.
+    func fullQuorum(of members: Members) -> [UInt64] {
+        Self.fullQuorum(state.withLock { $0.fullVoters.union($0.gate.isFull ? [node] : []) }, members)
+    }
+
+    private static func fullQuorum(_ full: Set<UInt64>, _ members: Members) -> [UInt64] {
+        guard !full.isEmpty else { return [] }
+        let voters = Set(members.voters + members.outgoingVoters)
+        return members.isQuorum(voters.subtracting(full)) ? [] : full.intersection(voters).sorted()
     }
 
     /// Why a chunk of so many bytes is not taken; nil if there is room for it. Asks the disk. Blocks.

@@ -73,7 +73,7 @@ extension NodeParts {
             leader: now.leadership.leader == noNode ? nil : now.leadership.leader,
             revision: nodes.map(\.revision).max() ?? 0, nodes: nodes)
         status.featureVersion = reports.map(\.featureVersion).max() ?? 0
-        let found = reports.flatMap(\.conditions)
+        let found = reports.flatMap(\.conditions).adding(nodes.compactMap(\.condition), now: WallClock.milliseconds)
         status.conditions = Condition.Severity.allCases.flatMap { severity in found.filter { $0.severity == severity } }
         return status
     }

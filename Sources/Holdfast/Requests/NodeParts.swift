@@ -22,6 +22,8 @@ final class NodeParts: Sendable {
     let site: SiteService
     let metricsText: @Sendable ([Condition]) -> String
     private let log = Mutex(ConditionLog())
+    /// The members without a connection at the last regular look. Only the control loop may ask `peers` for them.
+    private let silent = Mutex<[NodeID]>([])
 
     init(
         identity: NodeIdentity, endpoint: String, replica: Replica, state: MemberState, peers: Peers,
@@ -46,14 +48,26 @@ final class NodeParts: Sendable {
         self.metricsText = metricsText
     }
 
-    /// What is wrong here and, at the leader, with the cluster.
-    var conditions: [Condition] { log.withLock { $0.conditions } }
+    /// What is wrong here and, at the leader, with the cluster. The node looks again first, so the list misses nothing new.
+    var conditions: [Condition] {
+        let found = facts.conditions
+        return log.withLock { log in
+            log.add(found, now: WallClock.milliseconds)
+            return log.conditions
+        }
+    }
 
     /// Looks for what is wrong; about once a second, on the control loop.
     func lookForConditions() {
-        let now = state.now
-        let isLeader = now.leadership.role == .leader
         let connected = peers.connected
+        let others = state.now.members.everyone.filter { $0 != identity.node && !connected.contains($0) }
+        silent.withLock { $0 = others }
+        let found = facts.conditions
+        log.withLock { $0.update(found, now: WallClock.milliseconds) }
+    }
+
+    private var facts: ConditionFacts {
+        let now = state.now
         var facts = ConditionFacts(node: identity.node, knowsLeader: now.leadership.leader != noNode)
         if let reason = now.quarantine {
             let cause = seal.directory.repairMarks.last { $0.concernsRows }?.cause ?? .rows
@@ -62,13 +76,14 @@ final class NodeParts: Sendable {
         (facts.isDiskFull, facts.freeBytes) = space.report
         facts.missingBytes = chunks.completeness.missingBytes
         facts.isVoteWithheld = now.hasNoVote
-        if isLeader {
+        if now.leadership.role == .leader {
             facts.cluster = ConditionFacts.ClusterFacts(
-                silentMembers: now.members.everyone.filter { $0 != identity.node && !connected.contains($0) },
+                silentMembers: silent.withLock { $0 }.map { ($0, now.endpoint(of: $0) ?? "") },
+                fullQuorum: space.fullQuorum(of: now.members),
                 areHistoriesTied: now.isFeedTied, isChangingMembers: now.members.isJoint,
-                featureVersion: now.featureVersion, knownFeatureVersion: seal.known, site: site.facts)
+                featureVersion: now.featureVersion, knownFeatureVersion: seal.known,
+                site: now.site.role == .alone ? nil : site.knownStatus(now.site, at: now.applied.revision))
         }
-        let found = facts.conditions
-        log.withLock { $0.update(found, now: WallClock.milliseconds) }
+        return facts
     }
 }

@@ -5,9 +5,28 @@ extension SiteService {
     /// What this site is, as its leader knows it.
     func status() async throws(HoldfastError) -> SiteStatus {
         let view = try await view()
+        var status = knownStatus(
+            view.record, at: view.state.revision, missing: try await missingVersions(), held: view.progress.heldBytes)
+        status.seeding = view.seed.map { seed in
+            SiteStatus.Seeding(
+                revision: seed.target.revision, rows: seed.rows, bytes: seed.bytes, sameRanges: seed.sameRanges,
+                changedRanges: seed.changedRanges)
+        }
+        if status.role == .primary { status.retentionHeadroomBytes = view.progress.headroomBytes }
+        return status
+    }
+
+    /// The status as far as the leader knows it without reading rows. That is enough for its conditions.
+    ///
+    /// - Parameters:
+    ///   - missing: the versions that may lack chunks; nil for those of the last look.
+    ///   - held: the bytes of the feed that this site keeps for its standby.
+    func knownStatus(_ record: SiteRecord, at revision: Revision, missing: [String]? = nil, held: UInt64 = 0)
+        -> SiteStatus
+    {
         let known = leader.snapshot
         let role: SiteStatus.Role =
-            switch view.record.role {
+            switch record.role {
             case .alone: .alone
             case .primary: .primary
             case .standby: .standby
@@ -15,40 +34,34 @@ extension SiteService {
             }
         // A leader that has not asked yet has had no answer either.
         let link: SiteStatus.Link =
-            view.record.peer == nil ? .none : known.link == .none ? .unreachable : SiteStatus.Link(known.link)
+            record.peer == nil ? .none : known.link == .none ? .unreachable : SiteStatus.Link(known.link)
         var status = SiteStatus(
-            role: role, epoch: view.record.epoch, lineage: view.record.role == .alone ? "" : view.record.lineage.hex,
-            link: link, revision: view.state.revision,
-            peer: view.record.peer?.endpoints ?? [], isFrozen: view.record.switchover != nil)
+            role: role, epoch: record.epoch, lineage: record.role == .alone ? "" : record.lineage.hex,
+            link: link, revision: revision,
+            peer: record.peer?.endpoints ?? [], isFrozen: record.switchover != nil)
         status.peerRevision = known.report?.position.revision
         // Another primary, and a fenced site, follow nobody: revisions of theirs are none of this history.
         let follows = role == .standby || known.report?.role == .standby
         if let peer = status.peerRevision, follows, known.link == .connected || known.link == .paused {
             let (behind, ahead) =
-                role == .standby ? (view.state.revision, peer) : (peer, view.state.revision)
+                role == .standby ? (revision, peer) : (peer, revision)
             let missing = ahead > behind ? ahead - behind : 0
             // If there is a leap in between, the difference of the numbers is not the number of revisions.
             status.missingEntries = missing < Leaps.least ? missing : nil
-            let held = role == .standby ? known.heldBytes : view.progress.heldBytes
+            let held = role == .standby ? known.heldBytes : held
             // Nothing is counted once nothing is kept.
             status.missingBytes = status.missingEntries == 0 ? 0 : held > 0 ? held : nil
         }
-        status.missingVersions = try await missingVersions()
+        status.missingVersions = missing ?? leader.lastMissing
         // Missing chunks are a loss too, and no time says how old they are.
         status.recoveryPointSeconds =
-            status.missingVersions.isEmpty ? leader.recoveryPoint(view.record).map { Double($0) / 1_000_000_000 } : nil
-        status.epochSeen = view.record.seen
+            status.missingVersions.isEmpty ? leader.recoveryPoint(record).map { Double($0) / 1_000_000_000 } : nil
+        status.epochSeen = record.seen
         status.isReplaced = known.isReplaced
         status.obstacle = leader.obstacle
-        status.lastDrill = view.record.lastDrill.map(SiteDrillResult.init)
-        status.pace = LinkPace(view.record.pace)
-        status.rateBytesPerSecond = view.record.pace.rate(at: WallClock.milliseconds)
-        status.seeding = view.seed.map { seed in
-            SiteStatus.Seeding(
-                revision: seed.target.revision, rows: seed.rows, bytes: seed.bytes, sameRanges: seed.sameRanges,
-                changedRanges: seed.changedRanges)
-        }
-        if role == .primary { status.retentionHeadroomBytes = view.progress.headroomBytes }
+        status.lastDrill = record.lastDrill.map(SiteDrillResult.init)
+        status.pace = LinkPace(record.pace)
+        status.rateBytesPerSecond = record.pace.rate(at: WallClock.milliseconds)
         return status
     }
 }

@@ -52,18 +52,9 @@ final class SiteService: Sendable {
     /// What the leader of a standby says may be lost, in seconds, if that is known; and how many published versions no
     /// quorum here holds.
     var figures: (recoveryPointSeconds: Double?, missingVersions: Int) {
-        let missing = leader.missingCount
+        let missing = leader.lastMissing.count
         let point = missing == 0 ? leader.recoveryPoint(node.state.site) : nil
         return (point.map { Double($0) / 1_000_000_000 }, missing)
-    }
-
-    /// What can be wrong between the sites, as this leader knows it; nil if the cluster belongs to no pair.
-    var facts: ConditionFacts.SiteFacts? {
-        let record = node.state.site
-        guard record.role != .alone else { return nil }
-        return ConditionFacts.SiteFacts(
-            isFenced: record.role == .fenced, link: SiteStatus.Link(leader.snapshot.link), obstacle: leader.obstacle,
-            drillFailure: record.lastDrill?.failure ?? "", missingVersions: leader.missingCount)
     }
 
     /// Closes the connections to the other site.

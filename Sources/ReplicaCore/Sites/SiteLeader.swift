@@ -26,8 +26,8 @@ package final class SiteLeader<Node: SiteServices>: Sendable {
     let settings: SiteSettings
     private let other = Mutex(OtherSite())
     private let held = Mutex(HeldVersions())
-    /// How many published versions may lack chunks here, as of the last look.
-    private let missing = Mutex(0)
+    /// The published versions that may lack chunks here, as of the last look.
+    private let missing = Mutex<[String]>([])
     /// Why the last request to the other site failed.
     private let complaint = Mutex("")
     private let early: SiteEarly<Node>
@@ -60,7 +60,7 @@ package final class SiteLeader<Node: SiteServices>: Sendable {
         let begun = node.now
         guard node.leads, state.site.role != .alone || state.isSeeding else {
             other.withLock { $0 = OtherSite() }
-            missing.withLock { $0 = 0 }
+            missing.withLock { $0 = [] }
             await early.end()
             return settings.otherPause
         }
@@ -148,15 +148,15 @@ package final class SiteLeader<Node: SiteServices>: Sendable {
         snapshot.recoveryPoint(record, now: node.clocks)
     }
 
-    /// How many versions the last look found missing.
-    package var missingCount: Int { missing.withLock { $0 } }
+    /// The versions that the last look found missing.
+    package var lastMissing: [String] { missing.withLock { $0 } }
 
     /// Published versions of which no quorum here says that it holds every chunk: after a promotion they might not be
     /// pulled. None where all is well; the first ones, if they are many.
     package func missingVersions() async throws(Refusal) -> [String] {
         let (isWhole, through) = lookAtVersions()
         let missing = isWhole ? [] : try await versions(above: through)
-        self.missing.withLock { $0 = missing.count }
+        self.missing.withLock { $0 = missing }
         return missing
     }
 

@@ -113,7 +113,7 @@ extension ClusterTests.SiteTests {
             #expect(!standby.hasFork(1))
             let status = try await there.siteStatus()
             #expect(status.lastDrill == result)
-            #expect(SiteObjection.all(status, try await there.status()).contains { $0.code == .drill })
+            #expect(status.objections(in: try await there.status()).contains { $0.id == "site-drill-failed" })
         }
     }
 
@@ -169,7 +169,7 @@ extension ClusterTests.SiteTests {
             try await eventually("it says what is in the way") { try await !there.siteStatus().obstacle.isEmpty }
             let status = try await there.siteStatus()
             #expect(status.link == .connected, "the primary answers")
-            #expect(SiteObjection.all(status, try await there.status()).contains { $0.code == .stuck })
+            #expect(status.objections(in: try await there.status()).contains { $0.id == "standby-stuck" })
             _ = try await here.push(directory, as: "m", options: PushOptions(version: "1"))
             try await caughtUp(here, there)
             #expect(try await there.siteStatus().obstacle.isEmpty)
@@ -189,6 +189,24 @@ extension ClusterTests.SiteTests {
             #expect(refused?.message.contains("m@1") == true, "\(String(describing: refused))")
             try await there.promoteSite(acceptingLossOf: nil)
             try await there.put("a", "1")
+        }
+    }
+
+    @Test func `the list of conditions has what went wrong a moment ago`() async throws {
+        try await withSites(3) { _, standby, here, there in
+            try await here.put("a", "1")
+            try await caughtUp(here, there)
+            try await there.pauseSite(true)
+            try await eventually("the link is paused") { try await there.siteStatus().link == .paused }
+            #expect(try await there.status().conditions.contains { $0.id == "site-paused" })
+            try await here.put("b", "1")
+            try await eventually("the primary says that the standby is behind") {
+                try await here.status().conditions.contains { $0.id == "standby-behind" }
+            }
+            let follower = try await standby.follower()
+            try await standby.stop(follower)
+            let objections = try await there.siteStatus().objections(in: there.status())
+            #expect(objections.filter { $0.id == "node-silent" && $0.node == follower }.count == 1)
         }
     }
 
@@ -215,8 +233,8 @@ extension ClusterTests.SiteTests {
                 if site === standby {
                     let refused = await refusal { try await store.promoteSite(acceptingLossOf: 1_000) }
                     #expect(refused?.message.contains("m@1") == true)
-                    let objections = SiteObjection.all(try await store.siteStatus(), try await store.status())
-                    #expect(objections.contains { $0.code == .incomplete && $0.text.contains("m@1") })
+                    let objections = try await store.siteStatus().objections(in: store.status())
+                    #expect(objections.contains { $0.id == "site-incomplete" && $0.text.contains("m@1") })
                 } else {
                     let unread = await refusal { _ = try await store.verify(ModelReference(parsing: "m")) }
                     #expect(unread?.message.contains("If the other site has it, this site fetches it") == true)

@@ -1,3 +1,4 @@
+import ReplicaCore
 import Testing
 
 @testable import Holdfast
@@ -9,22 +10,45 @@ import Testing
             node: 2, knowsLeader: false, quarantine: ("its history differs", "holdfast cluster rebuild 2"),
             isDiskFull: true, freeBytes: 3 << 20, missingBytes: 7, isVoteWithheld: true,
             cluster: .init(
-                silentMembers: [1, 3], areHistoriesTied: true, isChangingMembers: true, featureVersion: 1,
+                silentMembers: [(1, "h:1"), (3, "h:3")], fullQuorum: [2, 3], areHistoriesTied: true,
+                isChangingMembers: true, featureVersion: 1,
                 knownFeatureVersion: 2,
-                site: .init(
-                    isFenced: true, link: .diverged, obstacle: "the disk is full", drillFailure: "no quorum",
-                    missingVersions: 3)))
+                site: site {
+                    $0.role = .fenced
+                    $0.obstacle = "the disk is full"
+                    $0.missingVersions = ["m@1"]
+                    $0.missingEntries = 3
+                    $0.lastDrill = SiteDrillResult(
+                        SiteDrill(begun: 0, milliseconds: 1, node: 2, revision: 1, failure: "no quorum", chunks: 0))
+                }))
+    }
+
+    private func site(_ change: (inout SiteStatus) -> Void = { _ in }) -> SiteStatus {
+        var status = SiteStatus(
+            role: .primary, epoch: 1, lineage: "l", link: .connected, revision: 9, peer: [], isFrozen: false)
+        change(&status)
+        return status
     }
 
     @Test func `every kind of condition is found, and a sound node has none`() {
         var found = facts.conditions
-        for link in SiteStatus.Link.allCases { found += ConditionFacts.SiteFacts(link: link).conditions }
+        for link in SiteStatus.Link.allCases { found += site { $0.link = link }.conditions }
+        found += site { $0.isReplaced = true }.conditions + site { $0.role = .standby }.conditions
         #expect(Set(found.map(\.id)) == Set(ConditionFacts.Kind.allCases.map(\.rawValue)))
         #expect(found.filter { $0.id == "node-silent" }.map(\.node) == [1, 3])
         #expect(found.first { $0.id == "quarantined" }?.command == "holdfast cluster rebuild 2")
         #expect(found.allSatisfy { $0.text.hasSuffix(".") })
-        let sound = ConditionFacts(node: 2, cluster: .init(featureVersion: 2, knownFeatureVersion: 2, site: .init()))
+        let sound = ConditionFacts(node: 2, cluster: .init(featureVersion: 2, knownFeatureVersion: 2, site: site()))
         #expect(sound.conditions.isEmpty)
+    }
+
+    @Test func `a look between the regular ones begins a condition, and ends none`() {
+        var log = ConditionLog()
+        let full = Condition(id: "disk-full", severity: .critical, node: 1, text: "5 MiB are free.")
+        log.add([full], now: 5)
+        for now: UInt64 in 6...9 { log.add([], now: now) }
+        log.update([full], now: 10)
+        #expect(log.conditions.map(\.since) == [5])
     }
 
     @Test func `a condition keeps its time until two looks have missed it`() {

@@ -1,0 +1,101 @@
+extension SiteStatus {
+    /// What stands against promoting this site by force. Empty if nothing does.
+    ///
+    /// These are the conditions of the site and of its cluster, and three that matter only for a promotion: `not-standby`,
+    /// `primary-answers` and `never-drilled`. `since` is 0 if the cluster does not list the condition.
+    ///
+    /// - Parameter cluster: the status of the same cluster.
+    public func objections(in cluster: ClusterStatus) -> [Condition] {
+        func objection(_ id: String, _ text: String, _ command: String? = nil) -> [Condition] {
+            [Condition(id: id, severity: .warning, text: text, command: command)]
+        }
+        switch role {
+        case .alone:
+            return objection("not-standby", "This cluster belongs to no pair of sites.", "holdfast site follow")
+        case .primary:
+            return objection(
+                "not-standby",
+                "This site is the primary already. Promote it only if the other site was promoted too, and this one must go on."
+            )
+        case .standby, .fenced: break
+        }
+        var found: [Condition] = []
+        if link == .connected || link == .paused {
+            let wait =
+                missingVersions.isEmpty && obstacle.isEmpty ? "" : "Wait until this site has fetched what it lacks. "
+            found += objection(
+                "primary-answers", "The other site answers. \(wait)Switch over at the other site, which loses nothing.",
+                "holdfast site switchover")
+        }
+        // The list of the cluster says nothing about the site if the leader did not answer in time.
+        found += cluster.conditions.adding(conditions).filter {
+            ConditionFacts.Kind(rawValue: $0.id)?.standsAgainstPromotion ?? true
+        }
+        if lastDrill == nil {
+            found += objection(
+                "never-drilled", "Nobody has tried whether this site can take over. A drill does not disturb the link.",
+                "holdfast site drill")
+        }
+        return found
+    }
+
+    /// What is wrong between the two sites.
+    var conditions: [Condition] {
+        var found: [Condition] = []
+        func add(_ kind: ConditionFacts.Kind, _ text: String, _ command: String? = nil) {
+            found.append(Condition(kind, node: nil, text, command))
+        }
+        switch link {
+        case .none, .connected: break
+        case .unreachable: add(.siteSilent, "The other site does not answer.", "holdfast site status")
+        case .paused: add(.sitePaused, "The link to the other site is paused.", "holdfast site resume")
+        case .diverged:
+            add(
+                .sitesDiverged,
+                "This site has revisions that the primary does not have. A rejoin keeps them as orphans.",
+                "holdfast site rejoin")
+        case .reseedRequired, .seeding:
+            add(
+                .siteSeeding,
+                "The primary has deleted changes that this site lacks. This site stays at revision \(revision) until it is seeded."
+            )
+        }
+        if isReplaced {
+            add(
+                .siteReplaced,
+                "Another cluster was enrolled in place of this site. Promote this one only if the other sites are gone for good."
+            )
+        } else if role == .fenced {
+            add(
+                .siteFenced, "This site takes no writes, because the other one took over in epoch \(epochSeen).",
+                "holdfast site rejoin")
+        } else if role == .standby, recoveryPointSeconds == nil, missingVersions.isEmpty {
+            add(
+                .lossUnknown,
+                "Nobody knows how much a promotion would lose, because this leader has not caught up with the primary. "
+                    + "Only '--accept-loss unknown' promotes this site.", "holdfast site status")
+        }
+        if !obstacle.isEmpty {
+            add(
+                .standbyStuck, "This site cannot take the primary's next revision: \(obstacle).", "holdfast site status"
+            )
+        }
+        if !missingVersions.isEmpty {
+            add(
+                .siteIncomplete,
+                "No quorum of this site reports that it has every chunk of \(missingVersions.joined(separator: ", ")). "
+                    + "If the other site is lost, these versions may be lost too.", "holdfast site status")
+        }
+        if let missingEntries, missingEntries > 0 {
+            add(.standbyBehind, "The standby lacks \(missingEntries) revisions of the primary.")
+        } else if role != .primary, let peerRevision, peerRevision > revision {
+            add(
+                .standbyBehind,
+                "The primary was last heard at revision \(peerRevision), and this site is at \(revision).")
+        }
+        if let lastDrill, !lastDrill.hasPassed {
+            add(.siteDrillFailed, "The last drill of a takeover failed: \(lastDrill.failure).", "holdfast site drill")
+        }
+        return found
+    }
+}
