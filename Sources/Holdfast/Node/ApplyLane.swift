@@ -23,7 +23,6 @@ final class ApplyLane: Sendable {
 
     init(rows: RowStore, applier: Applier, room: RoomWait, inbox: Inbox, figures: NodeFigures) {
         self.room = room
-        let again = Relay<@Sendable () -> Void>()
         let worker = ApplyWorker(rows: rows, applier: applier, room: room, inbox: inbox, figures: figures)
         lane = Lane("hf-apply") { queued in
             var group: [[Entry]] = []
@@ -42,9 +41,9 @@ final class ApplyLane: Sendable {
                 }
             }
             worker.apply(group)
-            if worker.isSweeping { again.body?() }
+        } next: {
+            worker.isSweeping ? .sweep : nil
         }
-        again.set { [weak lane] in lane?.submit(.sweep) }
     }
 
     /// Queues entries in log order.

@@ -13,10 +13,18 @@ package final class Lane<Item: Sendable>: Sendable {
     private let queue: LaneQueue<Item>
 
     /// Starts the thread; `name` shows in `top -H` (15 characters). `body` gets every item that gathered, never none, and runs only on the thread.
-    package init(_ name: String, body: @escaping @Sendable (_ items: inout [Item]) -> Void) {
+    ///
+    /// - Parameter next: runs on the thread after `body`. If work is left, it returns an item, which the lane queues behind the others.
+    package init(
+        _ name: String, body: @escaping @Sendable (_ items: inout [Item]) -> Void,
+        next: @escaping @Sendable () -> Item? = { nil }
+    ) {
         let queue = LaneQueue<Item>()
         self.queue = queue
-        let held = HeldBody(body)
+        let held = HeldBody<Item> { items in
+            body(&items)
+            if let item = next() { _ = queue.submit(item) }
+        }
         LaneThread.start(name) {
             Self.drain(queue, held)
             queue.ended()

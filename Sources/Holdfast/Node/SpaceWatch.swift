@@ -35,11 +35,11 @@ final class SpaceWatch: Sendable {
     private let rowsWait: RoomWait
     private let logger: Logger
     private let state: Mutex<State>
-    private let looks = Relay<@Sendable () -> Void>()
-    private let compactions = Relay<@Sendable () -> Void>()
-    private let lane: Lane<Void>
+    private let onFault: @Sendable (HoldfastError) -> Void
+    /// Looks at the disk. The watch submits itself, and one look serves all requests that gathered.
+    private let lane = Lane<SpaceWatch>("hf-space") { $0.first?.look() }
     /// Writes the rows' tables anew, which may take long.
-    private let compaction: Lane<Void>
+    private let compaction = Lane<SpaceWatch>("hf-room") { $0.first?.compact() }
 
     /// - Parameter onFault: called on the watch's thread when the rows cannot be written for another reason than a full disk.
     init(
@@ -53,15 +53,12 @@ final class SpaceWatch: Sendable {
         self.rowsWait = rowsWait
         self.logger = logger
         state = Mutex(State(gate: SpaceGate(reserveBytes: UInt64(directory.reserveBytes)), freeBytes: .max))
-        compaction = Lane("hf-room") { [compactions] _ in compactions.body?() }
-        lane = Lane("hf-space") { [looks] _ in looks.body?() }
-        compactions.set { [weak self] in self?.compact() }
-        looks.set { [weak self] in self?.look(onFault) }
-        look(onFault)
+        self.onFault = onFault
+        look()
     }
 
     /// Asks for a look; returns at once.
-    func check() { lane.submit(()) }
+    func check() { lane.submit(self) }
 
     /// Old history is gone from the rows. Once the disk is full their tables are written anew: by itself RocksDB gives the room back
     /// only when enough new rows come, and they are refused.
@@ -85,7 +82,7 @@ final class SpaceWatch: Sendable {
             state.compactionTried = now
             return true
         }
-        if isDue { compaction.submit(()) }
+        if isDue { compaction.submit(self) }
     }
 
     /// How long a full disk is left alone between two attempts to write the tables anew.
@@ -171,7 +168,7 @@ final class SpaceWatch: Sendable {
         }
     }
 
-    private func look(_ onFault: (HoldfastError) -> Void) {
+    private func look() {
         if let error = rows.backgroundError, error.cause != .noSpace {
             onFault(HoldfastError(error.cause == .corruption ? .corrupted : .unavailable, error.message))
         }
