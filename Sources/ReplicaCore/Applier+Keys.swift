@@ -80,32 +80,22 @@ extension Applier {
         group.overlay.put(group.rowKey, group.rowHead, value)
         know(versions, new, &group)
         group.effects.put(space, key: key, value: value, lease: lease)
-        if group.output.collectsEvents {
-            let kv = KeyValue(
-                key: key, value: value, createRevision: new.createRevision, modRevision: revision, version: new.version,
-                lease: lease)
-            group.output.events.append(WatchEvent(kind: .put, space: space, kv: kv))
-        }
     }
 
     /// Writes a deletion at `nextRevision`; false if the key does not exist.
     private mutating func remove(_ key: Bytes, _ group: inout ApplyGroup) throws(RowError) -> Bool {
         let versions = RowKey.versions(of: key, in: .user)
         guard try current(versions, group).isLive else { return false }
-        writeTombstone(of: key, versions, &group)
+        writeTombstone(versions, &group)
         return true
     }
 
-    private mutating func writeTombstone(of key: Bytes, _ versions: [UInt8], _ group: inout ApplyGroup) {
+    private mutating func writeTombstone(_ versions: [UInt8], _ group: inout ApplyGroup) {
         group.rowKey.removeAll(keepingCapacity: true)
         group.rowKey.append(contentsOf: versions)
         RowKey.append(revision: nextRevision, to: &group.rowKey)
         group.overlay.put(group.rowKey, VersionRecord.tombstone)
         know(versions, .absent(since: nextRevision), &group)
-        if group.output.collectsEvents {
-            let kv = KeyValue(key: key, value: [], createRevision: 0, modRevision: nextRevision, version: 0)
-            group.output.events.append(WatchEvent(kind: .delete, space: .user, kv: kv))
-        }
     }
 
     /// Deletes the keys meant at `nextRevision`, as one effect; how many there were.
@@ -128,7 +118,7 @@ extension Applier {
             let versions = RowKey.versions(of: kv.key, in: .user)
             // An earlier deletion of the same command may have removed it.
             if let known = knownKeys[versions], !known.isLive { continue }
-            writeTombstone(of: kv.key, versions, &group)
+            writeTombstone(versions, &group)
             count += 1
         }
         if count > 0 { group.effects.delete(.user, keys) }

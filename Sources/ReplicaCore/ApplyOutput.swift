@@ -49,9 +49,7 @@ package struct ApplyOutput: Sendable {
 
     /// One for each command, in log order.
     package var outcomes: [CommandOutcome] = []
-    /// Changes of keys in revision order, without `previous`; those of one revision lie side by side.
-    package var events: [WatchEvent] = []
-    /// One for each revision made, in order.
+    /// One for each revision made, in order. The simulator checks them, even if the same group compacts or rewinds the feed.
     package var chain: [ChainLink] = []
     package var uploads: [UploadChange] = []
     package var models: [ModelChange] = []
@@ -61,17 +59,12 @@ package struct ApplyOutput: Sendable {
     package var compacted: UInt64?
     /// A rewind, or the end of a seed: what was known of higher revisions does not hold any more.
     package var rewound: Rewound?
-    /// Fill `events`; off where nobody watches.
-    package var collectsEvents: Bool
 
-    package init(collectsEvents: Bool = true) {
-        self.collectsEvents = collectsEvents
-    }
+    package init(collectsEvents _: Bool = false) {}
 
     /// Empties everything for the next group.
     package mutating func reset() {
         outcomes.removeAll(keepingCapacity: true)
-        events.removeAll(keepingCapacity: true)
         chain.removeAll(keepingCapacity: true)
         uploads.removeAll()
         models.removeAll()

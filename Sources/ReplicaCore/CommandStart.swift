@@ -1,13 +1,11 @@
 /// How everything was when a command began, so that the command can be undone.
 struct CommandStart {
     fileprivate let rows: Overlay.Mark
-    fileprivate let events: Int
     /// What was known before each write of the command. The oldest write comes first.
     fileprivate var known: [(versions: [UInt8], state: Applier.KeyState?)] = []
 
     init(_ group: inout ApplyGroup) {
         rows = group.overlay.mark()
-        events = group.output.events.count
     }
 }
 
@@ -22,7 +20,6 @@ extension Applier {
     mutating func undo(_ group: inout ApplyGroup) {
         guard let start = group.start else { return }
         group.overlay.undo(to: start.rows)
-        group.output.events.removeLast(group.output.events.count - start.events)
         for (versions, state) in start.known.reversed() { knownKeys[versions] = state }
         // Forgets the effects.
         begin(&group)

@@ -158,7 +158,9 @@ import Testing
             #expect(outcomes[2].refusal?.code == .resourceExhausted)
             #expect(Array(outcomes[3...]) == Array(expected[3...]))
             #expect(tried.rows.rows.elementsEqual(never.rows.rows) { $0.key == $1.key && $0.value == $1.value })
-            #expect(tried.output.events == never.output.events && tried.output.chain == never.output.chain)
+            #expect(tried.output.chain == never.output.chain)
+            let start = try #require(never.output.chain.first).revision - 1
+            #expect(try tried.events(after: start) == never.events(after: start))
         }
     }
 

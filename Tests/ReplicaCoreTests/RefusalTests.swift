@@ -89,7 +89,8 @@ import Testing
         _ = try replica.put("a", "1")
         let reads = then([.range(RangeQuery(.prefix([]))), .delete(.key("b".asBytes))])
         let result = try #require(try replica.run(reads).transaction)
-        #expect(result.revision == 1 && replica.output.chain.isEmpty && replica.output.events.isEmpty)
+        #expect(result.revision == 1 && replica.output.chain.isEmpty)
+        #expect(try replica.events(after: 1).isEmpty)
         #expect(result.results.last == .deleted(count: 0))
         guard case .range(let range)? = result.results.first else {
             Issue.record("no range")

@@ -155,6 +155,11 @@ struct TestReplica {
         try range(RangeQuery(.key(key.asBytes), revision: revision)).kvs.first
     }
 
+    /// What a watch sees of the revisions after this one.
+    func events(after revision: UInt64, in space: Keyspace = .user) throws -> [WatchEvent] {
+        try FeedReader.events(from: revision + 1, keys: .prefix([]), space: space, at: point, rows: rows).events
+    }
+
     mutating func restart() throws { applier = try Applier(loading: rows) }
 
     /// Runs whole sweep passes to the end.

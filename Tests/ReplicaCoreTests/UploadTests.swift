@@ -285,8 +285,8 @@ import Testing
     @Test func `publishing and retiring are watched in the system keyspace and unseen in the user's`() throws {
         var replica = try TestReplica()
         try push(&replica, 1)
-        #expect(replica.output.events.map(\.space) == [.system])
-        let live = try #require(replica.output.events.first)
+        #expect(try replica.events(after: 0, in: .system).map(\.space) == [.system])
+        let live = try #require(try replica.events(after: 0, in: .system).first)
         #expect(ModelVersion(live.kv)?.version == "1")
         _ = try replica.run(.retire(name: "m", version: "1"))
         func events(_ space: Keyspace) throws -> [WatchEvent] {

@@ -97,7 +97,7 @@ private final class ApplyWorker: @unchecked Sendable {
     ) {
         guard !hasFailed, !queued.isEmpty else { return }
         let entries = queued.joined().map { CommittedEntry($0) }
-        var output = ApplyOutput(collectsEvents: false)
+        var output = ApplyOutput()
         batch.reset(keepingCapacity: true)
         reader.refresh()
         do {

@@ -109,7 +109,7 @@ struct Recovery {
     ) throws -> Applier {
         var applier = try Applier(loading: rows)
         var reader = rows.reader()
-        var output = ApplyOutput(collectsEvents: false)
+        var output = ApplyOutput()
         let last = stores.start.lastIndex
         while applier.state.index < last {
             let entries = try stores.log.read(from: applier.state.index + 1, to: last, bytesMax: 16 << 20)
