@@ -60,14 +60,8 @@ package struct Checkpoint: Sendable {
             }
             try FileTree.syncDirectory(directory)
             return Checkpoint(made.manifest, at: path)
-        } catch let error as FileError {
-            throw SnapshotError(error)
-        } catch let error as RowStoreError {
-            throw SnapshotError(error)
-        } catch let error as RowError {
-            throw SnapshotError(error.isCorruption ? .corrupted : .inputOutput, error.message)
         } catch {
-            throw SnapshotError(.inputOutput, "a checkpoint cannot be made: \(error)")
+            throw SnapshotError(any: error)
         }
     }
 
@@ -120,12 +114,8 @@ package struct Checkpoint: Sendable {
                     try FileTree.removeTree(directory + "/" + name)
                 }
             }
-        } catch let error as FileError {
-            throw SnapshotError(error)
-        } catch let error as SnapshotError {
-            throw error
         } catch {
-            throw SnapshotError(.inputOutput, "\(error)")
+            throw SnapshotError(any: error)
         }
         return found.sorted { $0.index > $1.index }
     }

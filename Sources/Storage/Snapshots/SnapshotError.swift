@@ -1,3 +1,5 @@
+internal import ReplicaCore
+
 /// Why a state snapshot could not be made, read, fetched or installed.
 package struct SnapshotError: Error, Sendable, Equatable, CustomStringConvertible {
     /// What kind of failure it is.
@@ -22,6 +24,18 @@ package struct SnapshotError: Error, Sendable, Equatable, CustomStringConvertibl
     package init(_ cause: Cause, _ message: String) {
         self.cause = cause
         self.message = message
+    }
+
+    /// What a step that uses both files and rows has failed with.
+    init(any error: any Error) {
+        switch error {
+        case let error as SnapshotError: self = error
+        case let error as FileError: self.init(error)
+        case let error as RowStoreError: self.init(error)
+        case let error as DirectoryError: self.init(error)
+        case let error as RowError: self.init(error.isCorruption ? .corrupted : .inputOutput, error.message)
+        default: self.init(.inputOutput, "state snapshot: \(error)")
+        }
     }
 
     init(_ error: FileError) {

@@ -256,12 +256,8 @@ package final class SnapshotFileReader {
             defer { buffer.deallocate() }
             guard try file.read(into: buffer, at: Int(offset)) == count else { throw damaged(path) }
             return Array(buffer)
-        } catch let error as FileError {
-            throw SnapshotError(error)
-        } catch let error as SnapshotError {
-            throw error
         } catch {
-            throw SnapshotError(.inputOutput, "\(error)")
+            throw SnapshotError(any: error)
         }
     }
 

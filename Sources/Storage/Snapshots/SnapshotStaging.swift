@@ -89,12 +89,8 @@ package final class SnapshotStaging: Sendable {
             try part.sync()
             try FileTree.rename(partPath(file), to: path + "/" + file.digest.hex)
             try FileTree.syncDirectory(path)
-        } catch let error as FileError {
-            throw SnapshotError(error)
-        } catch let error as SnapshotError {
-            throw error
         } catch {
-            throw SnapshotError(.inputOutput, "\(error)")
+            throw SnapshotError(any: error)
         }
     }
 
@@ -119,14 +115,8 @@ package final class SnapshotStaging: Sendable {
                 if (error as? SnapshotError)?.cause == .corrupted { try FileTree.removeTree(path) }
                 throw error
             }
-        } catch let error as FileError {
-            throw SnapshotError(error)
-        } catch let error as DirectoryError {
-            throw SnapshotError(error)
-        } catch let error as SnapshotError {
-            throw error
         } catch {
-            throw SnapshotError(.inputOutput, "\(error)")
+            throw SnapshotError(any: error)
         }
     }
 
@@ -181,14 +171,8 @@ package final class SnapshotStaging: Sendable {
             var options = RowStoreOptions()
             options.isReadOnly = true
             return try body(try RowStore(path: view, options: options))
-        } catch let error as FileError {
-            throw SnapshotError(error)
-        } catch let error as RowStoreError {
-            throw SnapshotError(error)
-        } catch let error as RowError {
-            throw SnapshotError(error.isCorruption ? .corrupted : .inputOutput, error.message)
         } catch {
-            throw SnapshotError(.inputOutput, "\(error)")
+            throw SnapshotError(any: error)
         }
     }
 

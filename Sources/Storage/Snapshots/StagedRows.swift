@@ -42,16 +42,8 @@ package final class StagedRows: Sendable {
             try rows.flush()
             try FileTree.syncDirectory(path)
             try FileTree.syncDirectory(FileTree.parent(of: path))
-        } catch let error as SnapshotError {
-            throw error
-        } catch let error as RowStoreError {
-            throw SnapshotError(error)
-        } catch let error as RowError {
-            throw SnapshotError(error.isCorruption ? .corrupted : .inputOutput, error.message)
-        } catch let error as FileError {
-            throw SnapshotError(error)
         } catch {
-            throw SnapshotError(.inputOutput, "\(error)")
+            throw SnapshotError(any: error)
         }
     }
 
