@@ -58,6 +58,8 @@ let package = Package(
         // Judges histories of real processes; used by its tests and by the campaign.
         .target(name: "Linearizability", path: "Tests/Linearizability"),
 
+        // Rows in memory; used by tests of the state machine and of the row store, and by the fuzzer.
+        .target(name: "TestRows", dependencies: ["ReplicaCore"], path: "Tests/TestRows"),
         // Runs tasks in a fixed order; used by the simulator, and by tests of procedures.
         .target(name: "OrderedTasks", path: "Tests/OrderedTasks"),
         // The simulator: whole clusters in one process, for tests and as a program.
@@ -69,10 +71,10 @@ let package = Package(
 
         .testTarget(name: "LinearizabilityTests", dependencies: ["Linearizability", "Processes"]),
         .testTarget(name: "RaftCoreTests", dependencies: ["RaftCore"]),
-        .testTarget(name: "ReplicaCoreTests", dependencies: ["ReplicaCore", "OrderedTasks"]),
+        .testTarget(name: "ReplicaCoreTests", dependencies: ["ReplicaCore", "OrderedTasks", "TestRows"]),
         .testTarget(name: "SimulationTests", dependencies: ["Simulation"]),
         .testTarget(name: "StorageLogTests", dependencies: ["Storage"], exclude: ["Golden"]),
-        .testTarget(name: "StorageTests", dependencies: ["Storage"]),
+        .testTarget(name: "StorageTests", dependencies: ["Storage", "TestRows"]),
         .testTarget(
             name: "TransportTests", dependencies: ["Transport", .product(name: "NIOEmbedded", package: "swift-nio")]),
         .testTarget(name: "ModelTests", dependencies: ["Holdfast"]),
@@ -105,7 +107,7 @@ if Context.environment["HOLDFAST_FUZZ"] == "1" {
     }
     package.targets.append(
         .executableTarget(
-            name: "Fuzz", dependencies: counted.map { .byName(name: $0) } + nio, path: "Tests/Fuzz",
+            name: "Fuzz", dependencies: (counted + ["TestRows"]).map { .byName(name: $0) } + nio, path: "Tests/Fuzz",
             exclude: ["Corpus"],
             swiftSettings: [.unsafeFlags(["-sanitize=fuzzer", "-parse-as-library"])],
             linkerSettings: [.unsafeFlags(["-sanitize=fuzzer", "-use-ld=lld"])]))

@@ -12,7 +12,6 @@ final class DaemonLog: Sendable {
         var waiting: [UInt8] = []
         var dropped = 0
         var repeated = RepeatedLines()
-        var isWriting = false
         var isClosed = false
     }
 

@@ -1,3 +1,4 @@
+import TestRows
 import NIOCore
 
 @testable import Holdfast

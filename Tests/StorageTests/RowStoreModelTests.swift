@@ -1,3 +1,4 @@
+import TestRows
 import ReplicaCore
 import Testing
 

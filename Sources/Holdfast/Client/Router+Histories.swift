@@ -64,9 +64,6 @@ extension Router {
         state.withLock { if $0.word == word { $0.told.insert(target.name) } }
     }
 
-    /// The highest epoch of a pair of sites that this client has seen; 0 for none.
-    var knownEpoch: UInt64 { state.withLock { $0.word?.epoch ?? 0 } }
-
     /// Keeps the highest epoch; `name` is who told it.
     func note(_ word: SiteWord, from name: String) {
         state.withLock { state in

@@ -23,7 +23,7 @@ extension ClusterTests.SiteTests {
             try await eventually("the watch has seen it") { watcher.changes.count == 2 }
             try await eventually("the client has seen the epoch") {
                 _ = try await both.store.status()
-                return both.store.router.knownEpoch > 1
+                return both.store.router.state.withLock { $0.word?.epoch ?? 0 } > 1
             }
             try await standby.stop(1)
             try await primary.start(1)
