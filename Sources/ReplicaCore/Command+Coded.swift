@@ -52,8 +52,7 @@ extension Command: Coded {
             writer.byte(Tag.uploadAdd)
             writer.identifier(id)
             writer.varint(first)
-            writer.varint(ids.count)
-            for id in ids { writer.digest(id) }
+            ids.encode(into: &writer)
         case .uploadAbort(let id):
             writer.byte(Tag.uploadAbort)
             writer.identifier(id)
@@ -97,11 +96,7 @@ extension Command: Coded {
         case Tag.uploadAdd:
             let id = try reader.identifier()
             let first = try reader.varint()
-            let count = try reader.count(itemBytes: Digest.byteCount)
-            var ids: [ChunkID] = []
-            ids.reserveCapacity(count)
-            for _ in 0..<count { ids.append(try reader.digest()) }
-            return .uploadAdd(id, first: first, ids: ids)
+            return .uploadAdd(id, first: first, ids: try .decode(from: &reader))
         case Tag.uploadAbort: return .uploadAbort(try reader.identifier())
         case Tag.uploadExpire: return .uploadExpire(before: try reader.varint())
         case Tag.publish: return .publish(try Publication.decode(from: &reader))
@@ -131,11 +126,7 @@ extension Publication: Coded {
         writer.varint(bytes)
         writer.varint(chunks)
         writer.varint(files)
-        writer.varint(durableOn.count)
-        for receipt in durableOn {
-            writer.varint(receipt.node)
-            writer.identifier(receipt.incarnation)
-        }
+        durableOn.encode(into: &writer)
     }
 
     package static func decode(from reader: inout ByteReader) throws(DecodeError) -> Publication {
@@ -148,10 +139,20 @@ extension Publication: Coded {
             chunks: try reader.varint(),
             files: try reader.varint(),
             durableOn: [])
-        for _ in 0..<(try reader.count(itemBytes: 1 + Identifier.byteCount)) {
-            publication.durableOn.append(
-                Receipt(node: try reader.varint(), incarnation: try reader.identifier()))
-        }
+        publication.durableOn = try .decode(from: &reader)
         return publication
+    }
+}
+
+extension Publication.Receipt: Coded {
+    package static var codedName: String { "receipt" }
+
+    package func encode(into writer: inout ByteWriter) {
+        writer.varint(node)
+        writer.identifier(incarnation)
+    }
+
+    package static func decode(from reader: inout ByteReader) throws(DecodeError) -> Self {
+        Self(node: try reader.varint(), incarnation: try reader.identifier())
     }
 }

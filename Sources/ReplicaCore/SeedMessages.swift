@@ -62,16 +62,13 @@ package struct SeedRowsRequest: Coded, Sendable, Hashable {
         writer.varint(epoch)
         target.encode(into: &writer)
         writer.string(from)
-        writer.varint(leaves.count)
-        for leaf in leaves { leaf.encode(into: &writer) }
+        leaves.encode(into: &writer)
     }
 
     package static func decode(from reader: inout ByteReader) throws(DecodeError) -> SeedRowsRequest {
         var request = SeedRowsRequest(
             epoch: try reader.varint(), target: try SitePosition.decode(from: &reader), from: try reader.string())
-        for _ in 0..<(try reader.count(itemBytes: 1 + Digest.byteCount)) {
-            request.leaves.append(try SeedLeaf.decode(from: &reader))
-        }
+        request.leaves = try .decode(from: &reader)
         guard request.leaves.count <= Limits.seedLeavesMax else { throw .invalid(what: "number of ranges") }
         // Bounds of other kinds would select other rows, and those would look damaged.
         let bounds = request.leaves.map(\.below) + (request.from == SeedRecord.start ? [] : [request.from])

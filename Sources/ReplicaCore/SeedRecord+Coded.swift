@@ -79,11 +79,7 @@ extension SeedStep: Coded {
             writer.varint(span.removed.count)
             for key in span.removed { writer.string(key) }
         }
-        writer.varint(durableOn.count)
-        for receipt in durableOn {
-            writer.varint(receipt.node)
-            writer.identifier(receipt.incarnation)
-        }
+        durableOn.encode(into: &writer)
     }
 
     package static func decode(from reader: inout ByteReader) throws(DecodeError) -> SeedStep {
@@ -93,9 +89,7 @@ extension SeedStep: Coded {
             for _ in 0..<(try reader.count(itemBytes: 1)) { span.removed.append(try reader.string()) }
             step.spans.append(span)
         }
-        for _ in 0..<(try reader.count(itemBytes: 1 + Identifier.byteCount)) {
-            step.durableOn.append(Publication.Receipt(node: try reader.varint(), incarnation: try reader.identifier()))
-        }
+        step.durableOn = try .decode(from: &reader)
         return step
     }
 }

@@ -178,17 +178,14 @@ extension SiteStage: Coded {
         writer.text(name)
         writer.text(version)
         writer.varint(first)
-        writer.varint(ids.count)
-        for id in ids { writer.digest(id) }
+        ids.encode(into: &writer)
     }
 
     package static func decode(from reader: inout ByteReader) throws(DecodeError) -> SiteStage {
         var stage = SiteStage(
             upload: try reader.identifier(), number: try reader.varint(), name: try reader.text(),
             version: try reader.text(), first: try reader.varint(), ids: [])
-        let count = try reader.count(itemBytes: Digest.byteCount)
-        stage.ids.reserveCapacity(count)
-        for _ in 0..<count { stage.ids.append(try reader.digest()) }
+        stage.ids = try .decode(from: &reader)
         return stage
     }
 }
@@ -202,11 +199,7 @@ extension SiteShipment: Coded {
         writer.varint(entries.count)
         for entry in entries { writer.string(entry.bytes) }
         writer.digest(hash)
-        writer.varint(durableOn.count)
-        for receipt in durableOn {
-            writer.varint(receipt.node)
-            writer.identifier(receipt.incarnation)
-        }
+        durableOn.encode(into: &writer)
         writer.varint(compactRevision)
         writer.varint(feedFloor)
     }
@@ -217,10 +210,7 @@ extension SiteShipment: Coded {
         var entries: [FeedEntry] = []
         for _ in 0..<(try reader.count(itemBytes: 1)) { entries.append(FeedEntry(bytes: try reader.string())) }
         var shipment = SiteShipment(epoch: epoch, after: after, entries: entries, hash: try reader.digest())
-        for _ in 0..<(try reader.count(itemBytes: 1 + Identifier.byteCount)) {
-            shipment.durableOn.append(
-                Publication.Receipt(node: try reader.varint(), incarnation: try reader.identifier()))
-        }
+        shipment.durableOn = try .decode(from: &reader)
         shipment.compactRevision = try reader.varint()
         shipment.feedFloor = try reader.varint()
         return shipment
