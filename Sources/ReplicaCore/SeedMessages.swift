@@ -1,5 +1,7 @@
 /// The primary's state at one revision, to which a seed brings a standby.
-package struct SeedTarget: Sendable, Hashable {
+package struct SeedTarget: Coded, Sendable, Hashable {
+    package static var codedName: String { "target of a seed" }
+
     package var position: SitePosition
     /// The primary's feed row of it.
     package var feedRow: Bytes
@@ -27,7 +29,9 @@ package struct SeedTarget: Sendable, Hashable {
 }
 
 /// Asks which rows of the primary, as of one revision, differ from those of the standby. The ranges follow each other.
-package struct SeedRowsRequest: Sendable, Hashable {
+package struct SeedRowsRequest: Coded, Sendable, Hashable {
+    package static var codedName: String { "request for rows" }
+
     package var epoch: UInt64
     /// As of there, in the history that this chain hash ends.
     package var target: SitePosition
@@ -58,16 +62,13 @@ package struct SeedRowsRequest: Sendable, Hashable {
         writer.varint(epoch)
         target.encode(into: &writer)
         writer.string(from)
-        writer.varint(leaves.count)
-        for leaf in leaves { leaf.encode(into: &writer) }
+        leaves.encode(into: &writer)
     }
 
     package static func decode(from reader: inout ByteReader) throws(DecodeError) -> SeedRowsRequest {
         var request = SeedRowsRequest(
             epoch: try reader.varint(), target: try SitePosition.decode(from: &reader), from: try reader.string())
-        for _ in 0..<(try reader.count(itemBytes: 1 + Digest.byteCount)) {
-            request.leaves.append(try SeedLeaf.decode(from: &reader))
-        }
+        request.leaves = try .decode(from: &reader)
         guard request.leaves.count <= Limits.seedLeavesMax else { throw .invalid(what: "number of ranges") }
         // Bounds of other kinds would select other rows, and those would look damaged.
         let bounds = request.leaves.map(\.below) + (request.from == SeedRecord.start ? [] : [request.from])

@@ -94,7 +94,7 @@ extension Process {
 extension SimulatedRows {
     /// Applies a group of entries, and writes what it changes.
     mutating func apply(_ entries: [CommittedEntry], with applier: inout Applier) throws(RowError) -> ApplyOutput {
-        var output = ApplyOutput(collectsEvents: false)
+        var output = ApplyOutput()
         var batch = WriteBatch()
         try applier.apply(entries, reader: self, hash: QuickHash.self, into: &batch, output: &output)
         try write(batch)

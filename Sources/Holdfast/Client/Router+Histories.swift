@@ -57,16 +57,12 @@ extension Router {
         guard let word = state.withLock({ $0.told.contains(target.name) ? nil : $0.word }) else { return }
         do throws(CallFailure) {
             _ = try await target.call(
-                .siteEpoch, .written { word.encode(into: &$0) },
-                deadline: min(deadline, .now() + .milliseconds(Self.attemptMilliseconds)))
+                LinkRequests.epoch, word, deadline: min(deadline, .now() + .milliseconds(Self.attemptMilliseconds)))
         } catch {
             throw CallFailure(error: error.error, mayHaveHappened: false, isAnswer: error.isAnswer)
         }
         state.withLock { if $0.word == word { $0.told.insert(target.name) } }
     }
-
-    /// The highest epoch of a pair of sites that this client has seen; 0 for none.
-    var knownEpoch: UInt64 { state.withLock { $0.word?.epoch ?? 0 } }
 
     /// Keeps the highest epoch; `name` is who told it.
     func note(_ word: SiteWord, from name: String) {
