@@ -33,6 +33,9 @@ package struct CompactionSweep: Sendable {
 
     private init() {}
 
+    /// Whether the next step begins a pass.
+    var isIdle: Bool { phase == .idle }
+
     /// Appends one bounded step to `batch`. The caller writes the batch before the next step, and makes no step while a
     /// group is applied but not written. Returns true at the end of a pass; the next step then begins another. A new
     /// pass is worthwhile after a compaction, a closed upload or a retired version.
@@ -182,12 +185,5 @@ extension CompactionSweep: Coded {
         sweep.cursor = Array(try reader.string())
         sweep.tombstone = Array(try reader.string())
         return sweep
-    }
-}
-
-extension ApplyOutput {
-    /// Whether the group may have left rows that nothing can read any more.
-    package var leavesRowsToSweep: Bool {
-        compacted != nil || !models.isEmpty || uploads.contains { if case .closed = $0 { true } else { false } }
     }
 }

@@ -49,21 +49,18 @@ extension Process {
                     state: applier.replicated, outcomes: output.outcomes, configurations: output.configurations)))
         noteChunks(output)
         for outcome in output.configurations { world.checkConfigured(outcome, self) }
-        if output.leavesRowsToSweep { sweepRows() }
+        sweep.applied(output)
+        sweepStep()
         turn()
         startApplying()
     }
 
-    /// A whole pass over the rows that nothing can read any more.
-    private func sweepRows() {
+    private func sweepStep() {
+        guard sweep.isDue else { return }
         do throws(RowError) {
-            var sweep = try CompactionSweep(loading: rows)
-            var isOver = false
-            while !isOver {
-                var batch = WriteBatch()
-                isOver = try sweep.step(at: applier.readPoint, rowsMax: 64, rows: rows, into: &batch)
-                try rows.write(batch)
-            }
+            var batch = WriteBatch()
+            _ = try sweep.step(at: applier.readPoint, rowsMax: 16, rows: rows, into: &batch)
+            try rows.write(batch)
         } catch {
             world.fail("node \(id) cannot sweep: \(error.message)")
         }
@@ -86,6 +83,7 @@ extension Process {
     /// Looks after rows, log and chunks now and then.
     func care() {
         tell(.care(writtenBytes: .max / 2, bytesPoint: 0))
+        sweepStep()
         careForMemory()
         careForChunks()
     }

@@ -93,6 +93,7 @@ extension Process {
         incoming = nil
         node.durableRows = checkpoint.rows
         rows = checkpoint.rows
+        sweep = SweepSchedule()
         // A flush of the rows before says nothing of these.
         flushing = nil
         do throws(RowError) {

@@ -41,6 +41,7 @@ final class Process {
     /// What the apply thread has to do, and what it does now.
     var applyQueue: [CommittedEntry] = []
     var isApplying = false
+    var sweep = SweepSchedule()
     /// Fetched rows are put in force once everything before them is applied.
     var isInstallDue = false
     /// The rows that are being flushed.

@@ -75,11 +75,10 @@ private final class ApplyWorker: @unchecked Sendable {
     private let inbox: Inbox
     private var hasFailed = false
     /// Rows that nothing can read any more are removed between groups, a bounded step at a time.
-    private var sweep: CompactionSweep?
-    private var isSweepDue = true
+    private var sweep = SweepSchedule()
 
     /// Whether there is more to sweep than the last step did.
-    var isSweeping: Bool { isSweepDue && !hasFailed }
+    var isSweeping: Bool { sweep.isDue && !hasFailed }
 
     init(
         rows: RowStore, applier: Applier, room: RoomWait, inbox: Inbox, figures: NodeFigures
@@ -103,14 +102,10 @@ private final class ApplyWorker: @unchecked Sendable {
         do {
             try applier.apply(entries, reader: reader, hash: SHA256.self, into: &batch, output: &output)
             guard try write() else { return }
-        } catch let error as RowError {
-            return fail(error.message, error.isCorruption)
-        } catch let error as RowStoreError {
-            return fail(error.message, error.cause == .corruption)
         } catch {
-            return fail("\(error)", false)
+            return fail(error)
         }
-        if output.leavesRowsToSweep { isSweepDue = true }
+        sweep.applied(output)
         figures.appliedGroups.increment()
         figures.appliedEntries.increment(by: entries.count)
         inbox.member?.applied(AppliedGroup(state: applier.replicated, output: output))
@@ -131,13 +126,10 @@ private final class ApplyWorker: @unchecked Sendable {
             rows.replace(with: staged.rows)
             applier = loaded
             reader.refresh()
-            sweep = nil
-            isSweepDue = true
+            sweep = SweepSchedule()
             inbox.member?.installed(loaded.replicated)
-        } catch let error as RowError {
-            fail(error.message, error.isCorruption)
         } catch {
-            fail("\(error)", false)
+            fail(error)
         }
     }
 
@@ -151,8 +143,7 @@ private final class ApplyWorker: @unchecked Sendable {
             rows.replace(with: rebuilt.staged.rows, settingAside: rebuilt.aside)
             applier = loaded
             reader.refresh()
-            sweep = nil
-            isSweepDue = true
+            sweep = SweepSchedule()
             rebuilt.end(.success(loaded.replicated))
         } catch {
             rebuilt.end(.failure(error))
@@ -182,28 +173,27 @@ private final class ApplyWorker: @unchecked Sendable {
         guard isSweeping else { return }
         do {
             reader.refresh()
-            var sweep = try self.sweep ?? CompactionSweep(loading: reader)
             batch.reset(keepingCapacity: true)
             let isOver = try sweep.step(at: applier.readPoint, rows: reader, into: &batch)
             guard try write() else { return }
-            isSweepDue = !isOver
-            self.sweep = sweep
             if isOver {
                 // What the view shows could not be let go by RocksDB.
                 reader.release()
                 inbox.member?.swept()
             }
-        } catch let error as RowError {
-            fail(error.message, error.isCorruption)
-        } catch let error as RowStoreError {
-            fail(error.message, error.cause == .corruption)
         } catch {
-            fail("\(error)", false)
+            fail(error)
         }
     }
 
     /// What the rows refused for another reason than a full disk cannot be skipped: the node stops, and the log applies it again after the next start.
-    private func fail(_ message: String, _ isCorruption: Bool) {
+    private func fail(_ error: any Error) {
+        let (message, isCorruption) =
+            switch error {
+            case let error as RowError: (error.message, error.isCorruption)
+            case let error as RowStoreError: (error.message, error.cause == .corruption)
+            default: ("\(error)", false)
+            }
         hasFailed = true
         inbox.member?.applyFailed(
             HoldfastError(isCorruption ? .corrupted : .unavailable, "apply failed: \(message)"))
