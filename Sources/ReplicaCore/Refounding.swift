@@ -5,8 +5,11 @@ extension Applier {
     ///
     /// Nobody may ever have applied anything in that lineage. The caller makes the batch
     /// durable before the node starts.
+    ///
+    /// - Parameter leaps: false if `applySurvivingLog` has made the leap already.
     package static func refound<Rows: RowReader & ~Copyable>(
-        as node: UInt64, at endpoint: String, lineage: Lineage, rows: borrowing Rows, into batch: inout WriteBatch
+        as node: UInt64, at endpoint: String, lineage: Lineage, leaps: Bool, rows: borrowing Rows,
+        into batch: inout WriteBatch
     ) throws(RowError) {
         precondition(lineage != .zero && node != 0, "a new cluster needs a lineage and a member")
         let state = try AppliedState(loading: rows)
@@ -33,7 +36,7 @@ extension Applier {
         }
         batch.put(RowKey.lineage, [1] + lineage.bytes)
         // The lost members may have acknowledged writes that this node lacks. These had the next revisions.
-        batch.put(RowKey.leapDue, [1])
+        if leaps { batch.put(RowKey.leapDue, [1]) }
         for report in try ModelReader.completeness(rows: rows) where report.node != node {
             batch.delete(RowKey.completeness(report.node))
         }

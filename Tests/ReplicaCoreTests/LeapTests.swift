@@ -199,7 +199,8 @@ import Testing
             if isRestored {
                 NewLineage.begin(Lineage(9, 9), member: 1, leaps: true, into: &batch)
             } else {
-                try Applier.refound(as: 1, at: "host:1", lineage: Lineage(9, 9), rows: replica.rows, into: &batch)
+                try Applier.refound(
+                    as: 1, at: "host:1", lineage: Lineage(9, 9), leaps: true, rows: replica.rows, into: &batch)
             }
             try replica.rows.write(batch)
             try replica.restart()

@@ -61,7 +61,8 @@ extension World {
         }
         recoveredThrough.append(gap?.after ?? applier.state.revision)
         var batch = WriteBatch()
-        try Applier.refound(as: node.id, at: "node-\(node.id)", lineage: lineage, rows: rows, into: &batch)
+        try Applier.refound(
+            as: node.id, at: "node-\(node.id)", lineage: lineage, leaps: gap == nil, rows: rows, into: &batch)
         try rows.write(batch)
         let state = applier.state
         _ = try log.carryOut([.reset(sequence: 0, index: state.index, term: state.term)])

@@ -84,16 +84,17 @@ struct Recovery {
                 mark = RecoveryMark(lineage: try Identifier.random(), endpoint: endpoint)
             }
             try directory.beginRecovery(mark)
-            let state = try applyAll(to: stores.rows, lineage: mark.lineage).applier.state
+            let (applier, gap) = try applyAll(to: stores.rows, lineage: mark.lineage)
             if stores.applier.lineage != mark.lineage {
                 var batch = WriteBatch()
                 try Applier.refound(
-                    as: directory.identity.node, at: mark.endpoint, lineage: mark.lineage, rows: stores.rows,
+                    as: directory.identity.node, at: mark.endpoint, lineage: mark.lineage, leaps: gap == nil,
+                    rows: stores.rows,
                     into: &batch)
                 try stores.rows.write(batch)
             }
             try stores.rows.flush()
-            try beginLog(after: state)
+            try beginLog(after: applier.state)
             return (mark.lineage, try directory.endRecovery(mark))
         } catch {
             throw HoldfastError(opening: error, at: path)
