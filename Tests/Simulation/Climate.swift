@@ -8,6 +8,10 @@ package enum FaultKind: Int, CaseIterable, Sendable {
     case suspension
     /// All nodes but one are lost, and an operator makes a new cluster of what this one has. Never in a pair of sites.
     case recovery
+    /// A node serves nothing for a while, and keeps its log for a rebuild.
+    case quarantine
+    /// A node stops in order, or because its rows have failed.
+    case shutdown
 
     /// The bit of the kind in a set.
     var bit: UInt32 { 1 << UInt32(rawValue) }
@@ -74,7 +78,7 @@ package struct Climate: Sendable {
             : [.transfer, .membership, .membership, .bitFlip, .lostDisk, .setBack, .recovery]
         kinds = []
         for _ in 0..<3 { kinds.append(sure.remove(at: dice.below(sure.count))) }
-        others += sure
+        others += sure + [.quarantine, .shutdown]
         for _ in 0..<dice.below(6) where !others.isEmpty {
             let kind = others.remove(at: dice.below(others.count))
             if !kinds.contains(kind) { kinds.append(kind) }

@@ -25,7 +25,7 @@ enum Happening {
     case peerGone(NodeID, UInt32, NodeID)
     /// A task of a node may have waited long enough.
     case waitsDue(NodeID, UInt32)
-    /// An answer reaches a task of a node.
+    /// Something that a process has waited for goes on.
     case resume(NodeID, UInt32, () -> Void)
     case request(NodeID, Request)
     case answer(Ticket, Answer, from: NodeID)

@@ -55,6 +55,7 @@ extension Process {
 
     /// The rows hold what a read must see.
     func serve(_ caller: Caller) {
+        if engine.condition.isQuarantined { world.fail("node \(id) serves a read while it is quarantined") }
         guard case .read(let read) = caller else { return answer(caller, .done) }
         if !applier.site.acknowledges, let fence = applier.site.refusalOfWrites {
             return world.answer(read.ticket, .outcome(.refused(fence)), from: id)

@@ -54,6 +54,8 @@ extension World {
         case .failedWrite: victim.disk.callsUntilFailure = own.below(4)
         case .bitFlip: return damage(victim, &own)
         case .setBack: return planSetBack(victim, &own)
+        case .quarantine: return victim.process?.quarantine(for: own.between(100_000, 6_000_000)) ?? false
+        case .shutdown: victim.process?.shutDown(own.pick([.drain, .fail]), within: own.between(1_000, 2_000_000))
         case .lostDisk:
             guard canLose(victim) else { return false }
             lose(victim)
@@ -174,5 +176,25 @@ extension World {
     /// The configuration of the highest applied index.
     var newestMembers: Members {
         checks.configurations.newest ?? Members(voters: (1...UInt64(climate.voters)).map { $0 })
+    }
+}
+
+extension Process {
+    fileprivate func quarantine(for time: UInt64) -> Bool {
+        guard !engine.condition.isQuarantined else { return false }
+        for input in [Engine.Input.quarantine(true), .lend(waiting.add(.command(.nobody)))] { tell(input) }
+        let end = { for input in [Engine.Input.giveBack, .checkpointGone, .quarantine(false)] { self.tell(input) } }
+        world.schedule(.resume(id, life, end), after: time)
+        return true
+    }
+
+    fileprivate func shutDown(_ reason: Engine.Input, within time: UInt64) {
+        tell(reason)
+        let end = { [self] in
+            tell(.stop)
+            if !engine.isQuiet { world.fail("node \(id) has stopped, and somebody still waits for it") }
+            world.crash(node, restartAfter: time)
+        }
+        world.schedule(.resume(id, life, end), after: time)
     }
 }

@@ -66,16 +66,21 @@ extension World {
         leader.changesUnderWay += 1
         services.run { () throws(Refusal) in
             try await Reconfiguration.carryOut(request, at: services, patience: .seconds(2))
-        } then: { _ in
+        } then: { result in
+            if case .success = result, !request.isFulfilled(by: services.state.members) {
+                services.world.fail("\(request) is called done, and the members are \(services.state.members)")
+            }
             services.process.changesUnderWay -= 1
             services.world.lastChange = services.world.now
         }
         return true
     }
 
-    /// Whether a quorum of these voters has sound disks.
+    /// Whether the operator dares to ask for these voters. The plan must notice lost nodes by itself, but it cannot
+    /// know of damage that nobody has found yet.
     private func survives(_ voters: [NodeID]) -> Bool {
-        Members(voters: voters).isQuorum(voters.filter { node($0).isSound })
+        voters.allSatisfy { node($0).isSound || node($0).isGone }
+            || Members(voters: voters).isQuorum(voters.filter { node($0).isSound })
     }
 
     /// Who leads the highest term and is not stopped.
@@ -93,5 +98,13 @@ extension World {
             let isNew = leader.applier.roster[node.id] == nil
             if isNew ? isCalm && members.learners.isEmpty : dice.chance(perMille: 400) && canLose(node) { lose(node) }
         }
+    }
+}
+
+extension MembershipRequest {
+    fileprivate func isFulfilled(by members: Members) -> Bool {
+        if members.isJoint || leaver.map(members.contains) == true { return false }
+        if case .promote(let node) = self { return members.voters.contains(node) }
+        return newcomer.map { members.contains($0.node) } ?? true
     }
 }

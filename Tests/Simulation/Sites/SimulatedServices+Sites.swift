@@ -15,7 +15,7 @@ extension SimulatedServices: SiteServices {
 
     // MARK: The other site
 
-    var endpoints: [String] { TwoSites.endpoints(of: own.place) }
+    var endpoints: [String] { ended == nil ? sites.endpoints[own.place] : [] }
 
     func hear(_ epoch: UInt64) {
         guard ended == nil else { return }

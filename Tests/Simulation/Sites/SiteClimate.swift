@@ -9,11 +9,15 @@ package enum SiteFaultKind: Int, CaseIterable, Sendable {
     /// All nodes of a site are set back together to an earlier state of their disks, under the same identity.
     case setBack
     case switchover, force, rejoin
+    /// An operator pauses the link, or lets it go on.
+    case pause
+    /// The nodes of a site get other addresses.
+    case move
     /// What is kept for the standby is capped at little, and history is given up.
     case caps
 
-    /// The bit of the kind in a set, beside those of `FaultKind`.
-    var bit: UInt32 { 1 << UInt32(rawValue + 18) }
+    /// The bit of the kind in a set.
+    var bit: UInt32 { 1 << UInt32(rawValue) }
 }
 
 /// What one seed's two sites are like.

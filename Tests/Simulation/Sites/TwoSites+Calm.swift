@@ -62,6 +62,7 @@ extension TwoSites {
         }
         if first.site.epoch != second.site.epoch { return "epochs \(first.site.epoch) and \(second.site.epoch)" }
         if first.site.switchover != nil || second.site.switchover != nil { return "a switchover is under way" }
+        if [second.site.peer?.endpoints, first.site.peer?.endpoints] != endpoints { return "a site has old addresses" }
         if first.seed != nil || second.seed != nil { return "a site is being seeded" }
         if first.position != second.position {
             return "site A is at revision \(first.position.revision), site B at \(second.position.revision)"

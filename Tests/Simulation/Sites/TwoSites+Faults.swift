@@ -42,6 +42,8 @@ extension TwoSites {
         case .rejoin:
             guard isJoined, let record = leader(of: place)?.applier.site, record.role != .primary else { return false }
             rejoin(place)
+        case .pause: ask(place, .pace(SitePace(isPaused: leader(of: place)?.applier.site.pace.isPaused == false)))
+        case .move: endpoints[place] = ["\(Self.name(of: place)):\(strikes + 1)"]
         case .caps:
             guard isJoined, let place = primary else { return false }
             ask(place, .limit(SiteCaps(bytes: own.between(200, 4_000), milliseconds: own.between(5_000, 1_000_000))))

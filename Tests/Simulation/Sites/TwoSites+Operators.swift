@@ -49,7 +49,7 @@ extension TwoSites {
         else { return }
         let record = first.applier.site
         let token = Digest(7, 7, 7, seed)
-        let peer = SitePeer(site: theirs, endpoints: Self.endpoints(of: 1))
+        let peer = SitePeer(site: theirs, endpoints: endpoints[1])
         if record.role == .alone || (record.peer == nil && record.enrolment == nil) {
             ask(0, .enroll(token: token, expires: .max))
         } else if record.peer == nil {
@@ -59,7 +59,7 @@ extension TwoSites {
                 1,
                 .follow(
                     SiteFollow(
-                        primary: SitePeer(site: ours, endpoints: Self.endpoints(of: 0)), lineage: report.lineage,
+                        primary: SitePeer(site: ours, endpoints: endpoints[0]), lineage: report.lineage,
                         epoch: report.epoch,
                         position: .start, branches: record.branches)))
         }
@@ -70,6 +70,7 @@ extension TwoSites {
         guard isJoined else { return }
         let records = (0..<2).compactMap { leader(of: $0)?.applier.site }
         guard records.count == 2 else { return }
+        for place in 0..<2 where records[place].pace.isPaused { ask(place, .pace(SitePace())) }
         if records.allSatisfy({ $0.role != .primary }) {
             let since = headlessSince ?? now
             headlessSince = since

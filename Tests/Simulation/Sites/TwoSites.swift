@@ -28,6 +28,8 @@ package final class TwoSites {
     /// The limits of the program's procedures.
     let settings: SiteSettings
     var link = Link()
+    /// Where the nodes of each site are.
+    var endpoints = [["A:1"], ["B:1"]]
     /// Site 0 enrolls the other; it begins odd epochs.
     private(set) var worlds: [World] = []
     var customers: [any Customer] = []
@@ -172,9 +174,6 @@ package final class TwoSites {
 
     /// The name that a site goes by.
     static func id(of place: Int) -> SiteID { SiteID(0x517E, UInt64(place) + 1) }
-
-    /// Where the nodes of a site are.
-    static func endpoints(of place: Int) -> [String] { place == 0 ? ["a:1"] : ["b:1"] }
 
     /// Counts a fault, wherever it strikes; false if it is to be left out.
     func countsFault() -> Bool {
