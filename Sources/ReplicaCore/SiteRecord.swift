@@ -146,9 +146,9 @@ package struct SiteRecord: Sendable, Hashable {
     package func mayAcknowledge(heard: UInt64) -> Bool { role == .alone || (role == .primary && heard <= epoch) }
 
     /// Whether the other site can know the epochs that it claims. A forced epoch contains the time, and every other
-    /// epoch is the next number after a known one. So an epoch beyond any real time is a lie or damage. So is an epoch
-    /// of which the other site has only heard, if it is far above its own, unless a forced promotion can have begun it:
-    /// this site may have done so itself, before its disks were set back.
+    /// epoch is the next number after a known one. So an epoch beyond any real time is a lie or damage. The other
+    /// site may have heard of an epoch far above its own only if it is a forced one. A site whose disks were set back has
+    /// forgotten its own forced epochs, so it must believe these.
     package func believes(_ other: SiteReport) -> Bool {
         func leap(_ epoch: UInt64, above known: UInt64) -> UInt64 { epoch > known ? epoch - known : 0 }
         let mayBeForced = other.seen > Limits.siteNumberedEpochMax && other.seen <= Limits.siteForcedEpochMax

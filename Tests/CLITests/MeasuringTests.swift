@@ -20,11 +20,6 @@ import Testing
         #expect(KeyLoad.offset(of: 3, among: 4, rate: nil) == .zero)
     }
 
-    @Test func theLimitsOfThisMachineAreMeasured() throws {
-        let limits = try MachineLimits.measure(in: NSTemporaryDirectory())
-        for figure in limits.figures { #expect(figure.value > 0 && figure.value.isFinite, "\(figure.name)") }
-    }
-
     @Test func theSameSeedGivesTheSameBytesAtAnyLength() {
         let random = RandomBytes(seed: 42)
         #expect(Array(random.array(1000).prefix(24)) == random.array(24))

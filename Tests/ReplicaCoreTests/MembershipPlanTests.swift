@@ -10,7 +10,7 @@ import Testing
         var view = MembershipView(
             node: 1, members: Members(voters: [1, 2, 3], learners: [4]), roster: Roster(),
             endpoints: [1: "h:1", 2: "h:2", 3: "h:3", 4: "h:4"], isChanging: false, answering: [1, 2, 3, 4],
-            caughtUp: [1, 2, 3, 4], complete: [1, 2, 3, 4], looked: [1, 2, 3, 4, 5])
+            caughtUp: [1, 2, 3, 4], complete: [1, 2, 3, 4], orphaned: [], looked: [1, 2, 3, 4, 5])
         change(&view)
         return view
     }

@@ -40,7 +40,7 @@ final class ChunkKeeper: Sendable {
 
     init(
         store: ChunkStore, commands: any CommandPlane, writers: Int, readers: Int,
-        roomRefusal: @escaping @Sendable (Int) -> HoldfastError? = { _ in nil }
+        roomRefusal: @escaping @Sendable (Int) -> HoldfastError?
     ) {
         self.roomRefusal = roomRefusal
         self.store = store

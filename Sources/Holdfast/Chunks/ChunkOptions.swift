@@ -15,15 +15,13 @@ package struct ChunkOptions: Sendable {
     /// How long an announcement of chunks waits for the rows that name them; then a publish finds what it told of.
     package var announcementMilliseconds: Int64 = 1_000
     /// Why a chunk of so many bytes is not taken because the disk is full; nil if there is room. Asked on a writer thread; may block.
-    package var roomRefusal: @Sendable (Int) -> HoldfastError? = { _ in nil }
+    package let roomRefusal: @Sendable (Int) -> HoldfastError?
     /// Whether the disk is full: then it is swept often.
-    package var isFull: @Sendable () -> Bool = { false }
+    package let isFull: @Sendable () -> Bool
     /// Milliseconds of a clock that nobody sets: how long an upload was idle does not depend on the time of day.
     package var uptime: @Sendable () -> UInt64 = {
         var time = timespec()
         clock_gettime(CLOCK_MONOTONIC, &time)
         return UInt64(time.tv_sec) * 1_000 + UInt64(time.tv_nsec) / 1_000_000
     }
-
-    package init() {}
 }

@@ -7,7 +7,7 @@ extension NodeChunks {
     /// Brings these chunks here: what another member has from there, and only the rest from elsewhere, once, as `LinkChunk`s. No row needs to
     /// name them: a pin keeps them. Each is tried; throws why one of them cannot be had.
     func gather(
-        _ ids: [ChunkID], isEarly: Bool, at node: SiteNode,
+        _ ids: [ChunkID], isEarly: Bool, at node: NodeServices,
         from elsewhere: @escaping @Sendable (ChunkID) async throws(HoldfastError) -> ByteBuffer
     ) async throws(HoldfastError) {
         let missing = try await lacking(ids)

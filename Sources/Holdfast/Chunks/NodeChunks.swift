@@ -23,7 +23,7 @@ package final class NodeChunks: Sendable {
     /// A chunk plane over the node's store and its neighbours. It must be ended with `stop()`, started or not.
     package init(
         store: ChunkStore, commands: any CommandPlane, peers: any PeerPlane,
-        options: ChunkOptions = ChunkOptions(), logger: Logger
+        options: ChunkOptions, logger: Logger
     ) {
         self.commands = commands
         keeper = ChunkKeeper(

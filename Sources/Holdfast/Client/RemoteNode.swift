@@ -50,7 +50,7 @@ final class RemoteNode: RequestTarget {
 
     init(
         _ endpoint: Endpoint, loops: ClientLoops, settings: TransportSettings,
-        check: @escaping @Sendable (PeerIdentity) -> TransportError? = { _ in nil },
+        check: @escaping @Sendable (PeerIdentity) -> TransportError?,
         hello: @escaping @Sendable (Purpose) -> Hello
     ) {
         self.endpoint = endpoint

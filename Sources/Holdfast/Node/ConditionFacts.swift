@@ -119,7 +119,7 @@ struct ConditionFacts: Sendable {
 }
 
 extension ClusterStatus.Node {
-    /// What the status of the whole cluster shows about this node, even if no node has found it.
+    /// A condition that follows from this node's line in the status: it is silent, or incomplete.
     var condition: Condition? {
         if role == .unreachable { return .silent(id, at: endpoint) }
         return complete ? nil : .incomplete(id, missingBytes: missingBytes)
@@ -167,7 +167,7 @@ struct ConditionLog: Sendable {
     /// What the last regular look has found.
     private var previous: [Condition] = []
 
-    /// Takes what a regular look has found. What only this look missed stays, so that nothing flickers.
+    /// Takes what a regular look has found. A condition ends when two looks in a row miss it, so that nothing flickers.
     mutating func update(_ found: [Condition], now: UInt64) {
         let recent = found + previous
         conditions = conditions.adding(found, now: now).filter { recent.contains(where: $0.isSame) }

@@ -29,10 +29,8 @@ extension Engine.Settings {
 
 extension ChunkOptions {
     init(_ configuration: NodeConfiguration, _ space: SpaceWatch) {
-        self.init()
+        self.init(roomRefusal: { space.refusal(ofChunk: $0) }, isFull: { space.report.isFull })
         uploadIdleMilliseconds = UInt64(max(configuration.uploadIdleMilliseconds, 0))
         sweepMilliseconds = UInt64(max(configuration.sweepMilliseconds, 1))
-        isFull = { space.report.isFull }
-        roomRefusal = { space.refusal(ofChunk: $0) }
     }
 }

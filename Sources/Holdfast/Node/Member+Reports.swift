@@ -157,7 +157,7 @@ extension Member {
             }
             // The repair throws only if the node stops.
             guard (try? await LogRepair(node: services).run()) != nil else { return }
-            // First, so that whoever sees the vote sees the repair as well.
+            // First, so that the metric shows the repair when the status shows the vote.
             services.replica.figures.logRepairs.increment()
             state.update { $0.hasNoVote = false }
         }

@@ -41,7 +41,7 @@ final class Member: Sendable {
     let space: SpaceWatch
     private let parts: NodeParts
     private let feedCheck: FeedCheck
-    let services: SiteNode
+    let services: NodeServices
     private let startCheck: StartCheck
     let recollection: Recollection
     let orphans: NodeOrphans
@@ -190,7 +190,8 @@ final class Member: Sendable {
         router = Router([LocalTarget(name: "\(endpoint)", inbox: inbox)], learns: false, logger: logger) {
             endpoint, _ in
             // Whoever is there may answer.
-            RemoteNode(endpoint, loops: loops, settings: settings) { hello($0, 0, endpoint) }
+            RemoteNode(
+                endpoint, loops: loops, settings: settings, check: { _ in nil }, hello: { hello($0, 0, endpoint) })
         }
         router.know(state.now.others(than: identity.node))
         let commands = MemberCommands(
@@ -226,7 +227,7 @@ final class Member: Sendable {
 
         // The other site, changes of the members, and the requests about all of it.
         let looks = DiskLooks(node: identity.node, chunks: chunks, peers: peers)
-        services = SiteNode(
+        services = NodeServices(
             directory: stores.directory, replica: replica, member: state, commands: commands, chunks: chunks,
             looks: looks, connections: SiteConnections(loops: loops, settings: settings, logger: logger), logger: logger
         )

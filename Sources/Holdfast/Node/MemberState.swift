@@ -153,7 +153,7 @@ final class MemberCommands: CommandPlane {
     func waitApplied(_ index: LogIndex, deadline: NIODeadline) async throws(HoldfastError) {
         if appliedIndex >= index { return }
         guard !state.now.isStopped else { throw HoldfastError(.unavailable, "node \(node) is stopping") }
-        // Whether the wait was late or the node stops, the rows say how far it came.
+        // The wait also ends at the deadline, and when the node stops. So only the applied index counts.
         _ = try? await replica.ask { .wait($0, for: index, until: deadline.uptimeNanoseconds) }
         guard appliedIndex >= index else {
             throw HoldfastError(.unavailable, "node \(node) has not applied index \(index) in time")

@@ -4,8 +4,8 @@ internal import ReplicaCore
 internal import Storage
 internal import Transport
 
-// What changes of the members and the repair of a log have of this node.
-extension SiteNode: MemberServices {
+// The services that `Reconfiguration` and `LogRepair` need.
+extension NodeServices: MemberServices {
     func inspect<Value: Sendable>(_ body: @escaping @Sendable (borrowing Engine) -> Value) async -> Value {
         await replica.loop.run { body(replica.engine) }
     }

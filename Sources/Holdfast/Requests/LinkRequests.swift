@@ -67,7 +67,7 @@ enum LinkRequests {
 
     private static func answer<Input, Answer>(
         _ request: BinaryRequest<Input, Answer>,
-        _ body: @escaping @Sendable (Input, SiteSource<SiteNode>, Duration) async throws(Refusal) -> Answer
+        _ body: @escaping @Sendable (Input, SiteSource<NodeServices>, Duration) async throws(Refusal) -> Answer
     ) -> Handler {
         .frame(request.kind, request.name, for: request.access) { (payload, call) async throws(HoldfastError) in
             let input = try request.input(in: payload)
@@ -82,7 +82,7 @@ enum LinkRequests {
 extension Call {
     /// Asks this node about its site. The body is told how long the caller still waits.
     func askSite<Answer>(
-        _ body: (SiteSource<SiteNode>, Duration) async throws(Refusal) -> Answer
+        _ body: (SiteSource<NodeServices>, Duration) async throws(Refusal) -> Answer
     ) async throws(HoldfastError) -> Answer {
         try await parts.site.node.answering { () throws(Refusal) in try await body(parts.site.source, deadline.patience)
         }

@@ -18,7 +18,7 @@ final class NodeParts: Sendable {
     let seal: FeatureSeal
     let versions: PeerVersions
     let space: SpaceWatch
-    let services: SiteNode
+    let services: NodeServices
     let site: SiteService
     let metricsText: @Sendable ([Condition]) -> String
     private let log = Mutex(ConditionLog())
@@ -28,7 +28,7 @@ final class NodeParts: Sendable {
     init(
         identity: NodeIdentity, endpoint: String, replica: Replica, state: MemberState, peers: Peers,
         chunks: NodeChunks, integrity: IntegrityService, orphans: NodeOrphans, snapshots: SnapshotShelf,
-        seal: FeatureSeal, versions: PeerVersions, space: SpaceWatch, services: SiteNode, site: SiteService,
+        seal: FeatureSeal, versions: PeerVersions, space: SpaceWatch, services: NodeServices, site: SiteService,
         metricsText: @escaping @Sendable ([Condition]) -> String
     ) {
         self.identity = identity

@@ -5,15 +5,15 @@ internal import ReplicaCore
 /// Brings back chunks of published versions that no member of this cluster has any more, from the other site: at a standby and at a primary
 /// alike. The leader does it, once and at the link's pace; the other members take them from the leader, as they take all that they lack.
 final class SiteRepair: Sendable {
-    private let node: SiteNode
-    private let leader: SiteLeader<SiteNode>
+    private let node: NodeServices
+    private let leader: SiteLeader<NodeServices>
     private let logger: Logger
 
     /// How often to check whether chunks are missing, in seconds. After failures the pause grows.
     private static let pause: UInt64 = 1
     private static let pauseMax: UInt64 = 60
 
-    init(node: SiteNode, leader: SiteLeader<SiteNode>, logger: Logger) {
+    init(node: NodeServices, leader: SiteLeader<NodeServices>, logger: Logger) {
         self.node = node
         self.leader = leader
         self.logger = logger

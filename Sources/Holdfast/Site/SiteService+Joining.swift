@@ -22,7 +22,9 @@ extension SiteService {
         guard let report = view.report else { throw HoldfastError(.unavailable, "the cluster has no lineage yet") }
         // A new cluster has nothing that the primary does not have, wherever its feed begins.
         guard relation != .diverged else {
-            throw HoldfastError(.incompatible, "the primary says that a new cluster has another history than itself")
+            throw HoldfastError(
+                .incompatible,
+                "the beginning of the primary's history is damaged; run 'holdfast site verify' at the primary")
         }
         return SiteWelcome(
             site: report.site, endpoints: node.endpoints, lineage: report.lineage, epoch: report.epoch,

@@ -8,9 +8,9 @@ internal import Synchronization
 /// The work of several steps is in the procedures of `ReplicaCore/Sites`. Here are the verbs, which the handlers of
 /// `SiteRequests` and `LinkRequests` call.
 final class SiteService: Sendable {
-    let node: SiteNode
-    let source: SiteSource<SiteNode>
-    let leader: SiteLeader<SiteNode>
+    let node: NodeServices
+    let source: SiteSource<NodeServices>
+    let leader: SiteLeader<NodeServices>
     let fork: SiteFork
     let looks: DiskLooks
     let isDrilling = Mutex(false)
@@ -26,7 +26,7 @@ final class SiteService: Sendable {
     /// How long to wait for members that apply what was published last.
     private static let lookPatience = TimeAmount.seconds(1)
 
-    init(node: SiteNode, fork: SiteFork, looks: DiskLooks, logger: Logger) {
+    init(node: NodeServices, fork: SiteFork, looks: DiskLooks, logger: Logger) {
         self.node = node
         self.fork = fork
         self.looks = looks

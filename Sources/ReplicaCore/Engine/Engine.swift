@@ -191,10 +191,6 @@ package struct Engine: ~Copyable {
     }
 
     /// Whether consensus took a message; a message that no sound member sends, or a leader that contradicts what is committed here, is reported.
-    func isPossible(_ answer: Effect?) -> Bool {
-        if case .dropped(.impossible) = answer { false } else { true }
-    }
-
     mutating func believe(_ answer: Effect?, of message: Message) -> Bool {
         guard case .dropped(let refusal) = answer else { return true }
         switch refusal {

@@ -12,7 +12,7 @@ package import RaftCore
 package struct LogRepair<Node: MemberServices>: Sendable {
     private let node: Node
     private let patience = Duration.seconds(2)
-    private let pause = Duration.milliseconds(100)
+    private let pause = Duration.milliseconds(50)
 
     package init(node: Node) { self.node = node }
 
@@ -26,7 +26,7 @@ package struct LogRepair<Node: MemberServices>: Sendable {
         // Without this node's vote there may be no leader that names an index.
         while try await !isRepaired(through: index ?? .max) {
             if index == nil { index = try await askLeader() }
-            try await node.sleep(pause)
+            try await node.sleep(index == nil ? pause * 5 : pause)
         }
         while await !removesMark() { try await node.sleep(patience) }
         await node.tell(.allowVotes)
@@ -46,7 +46,7 @@ package struct LogRepair<Node: MemberServices>: Sendable {
         return index
     }
 
-    /// Whether the log holds everything through `index`, or what it lacks is lost to all who vote.
+    /// Whether the log holds everything through `index`, or no voter can bring the lost entries back.
     private func isRepaired(through index: LogIndex) async throws(Refusal) -> Bool {
         try await node.inspect { engine in engine.hasLostForGood ? true : engine.raft.holds(committedThrough: index) }
     }

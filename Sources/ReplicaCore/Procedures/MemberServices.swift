@@ -1,6 +1,6 @@
 package import RaftCore
 
-/// What procedures about the members of a cluster use besides: this node's engine, and questions to other nodes.
+/// The services that change and repair members: this node's engine, and questions to other nodes.
 package protocol MemberServices: Services {
     /// Looks at the engine between two of its inputs.
     func inspect<Value: Sendable>(

@@ -44,7 +44,7 @@ struct MembershipView: Sendable {
     /// their disks.
     var complete: Set<NodeID>
     /// Members that have committed writes which the others lack.
-    var orphaned: Set<NodeID> = []
+    var orphaned: Set<NodeID>
     /// Members that have just looked at their disks.
     var looked: Set<NodeID> = []
 }

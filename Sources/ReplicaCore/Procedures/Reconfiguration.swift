@@ -10,7 +10,7 @@ package struct Reconfiguration<Node: MemberServices>: Sendable {
     private let end: UInt64
     /// Up to which revision each member has found every chunk on its disk, and until when this answer counts.
     private var looks: [NodeID: (through: UInt64, until: UInt64)] = [:]
-    /// When each member was first asked for a look that it still owes. One look may take longer than one question.
+    /// When the leader first asked each member that has not answered yet. A slow look then counts for the next question.
     private var askedAt: [NodeID: UInt64] = [:]
 
     /// How long a member may be silent before a change that needs it is refused.

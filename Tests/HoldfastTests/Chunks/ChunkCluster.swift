@@ -81,7 +81,7 @@ final class ChunkCluster: Sendable {
 
     /// Nothing sweeps unless the test says so.
     static var quietOptions: ChunkOptions {
-        var options = ChunkOptions()
+        var options = ChunkOptions(roomRefusal: { _ in nil }, isFull: { false })
         options.sweepMilliseconds = 3_600_000
         options.writerThreads = 2
         options.readerThreads = 1

@@ -17,7 +17,7 @@ import Transport
         let loop = MultiThreadedEventLoopGroup.singleton.next()
         let node = RemoteNode(
             Endpoint(host: "127.0.0.1", port: port), loops: ClientLoops(request: loop, bulk: loop),
-            settings: TransportSettings(logger: quiet)
+            settings: TransportSettings(logger: quiet), check: { _ in nil }
         ) { Hello(purpose: $0, identity: PeerIdentity(role: .client)) }
         let failures = Shared<[HoldfastError.Code]>([])
         let asked = Shared(0)

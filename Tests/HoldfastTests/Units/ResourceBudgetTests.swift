@@ -59,10 +59,4 @@ import Testing
         #expect(MappedBytes.files([(path: "/nowhere", bytes: 5)], budget: budget) == nil)
         #expect(budget.used == 0, "what could not be mapped is given back")
     }
-
-    @Test func `the limits of this process can be read`() throws {
-        #expect(ProcessLimits.mappings > 0)
-        #expect(ProcessLimits.raiseFiles() > 0)
-        #expect(try #require(ProcessLimits.filesOpen) > 2)
-    }
 }

@@ -2,7 +2,7 @@ internal import NIOCore
 internal import ReplicaCore
 
 // Questions to the other site.
-extension SiteNode {
+extension NodeServices {
     /// How long to wait for an answer.
     private static let patience = TimeAmount.seconds(3)
     /// Two megabytes of rows are read and hashed for one answer, and sent.

@@ -4,8 +4,8 @@ internal import RaftCore
 internal import ReplicaCore
 internal import Storage
 
-/// What the procedures of a pair of sites have of this node: its rows, its proposals, its chunks, and the other site.
-struct SiteNode: SiteServices {
+/// Gives procedures this node's rows, proposals, chunks and engine, and its connections to the other site.
+struct NodeServices: SiteServices {
     typealias Hash = SHA256
 
     let directory: DataDirectory
