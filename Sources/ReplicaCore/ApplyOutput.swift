@@ -60,7 +60,7 @@ package struct ApplyOutput: Sendable {
     /// A rewind, or the end of a seed: what was known of higher revisions does not hold any more.
     package var rewound: Rewound?
 
-    package init(collectsEvents _: Bool = false) {}
+    package init() {}
 
     /// Empties everything for the next group.
     package mutating func reset() {

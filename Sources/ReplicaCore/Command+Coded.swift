@@ -19,7 +19,6 @@ extension Command: Coded {
         static let complete: UInt8 = 14
         static let raiseFeatures: UInt8 = 38
         static let site: UInt8 = 40
-        static let completeAfterRewind: UInt8 = 41
     }
 
     package func encode(into writer: inout ByteWriter) {
@@ -67,11 +66,11 @@ extension Command: Coded {
             writer.text(name)
             writer.text(version)
         case .complete(let node, let incarnation, let through, let rewound):
-            writer.byte(rewound == 0 ? Tag.complete : Tag.completeAfterRewind)
+            writer.byte(Tag.complete)
             writer.varint(node)
             writer.identifier(incarnation)
             writer.varint(through)
-            if rewound > 0 { writer.varint(rewound) }
+            writer.varint(rewound)
         case .raiseFeatures(let version):
             writer.byte(Tag.raiseFeatures)
             writer.fixed32(version)
@@ -102,9 +101,6 @@ extension Command: Coded {
         case Tag.publish: return .publish(try Publication.decode(from: &reader))
         case Tag.retire: return .retire(name: try reader.text(), version: try reader.text())
         case Tag.complete:
-            return .complete(
-                node: try reader.varint(), incarnation: try reader.identifier(), through: try reader.varint())
-        case Tag.completeAfterRewind:
             return .complete(
                 node: try reader.varint(), incarnation: try reader.identifier(), through: try reader.varint(),
                 rewound: try reader.varint())

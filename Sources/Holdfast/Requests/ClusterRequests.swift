@@ -165,22 +165,3 @@ extension MembershipReport {
         }
     }
 }
-
-extension SiteWord: Codable {
-    private enum Name: String, CodingKey { case epoch, lineage, site }
-
-    init(from decoder: any Decoder) throws {
-        let fields = try decoder.container(keyedBy: Name.self)
-        self.init(
-            epoch: try fields.decode(UInt64.self, forKey: .epoch),
-            lineage: try fields.decode(Lineage.self, forKey: .lineage),
-            site: try fields.decode(SiteID.self, forKey: .site))
-    }
-
-    func encode(to encoder: any Encoder) throws {
-        var fields = encoder.container(keyedBy: Name.self)
-        try fields.encode(epoch, forKey: .epoch)
-        try fields.encode(lineage, forKey: .lineage)
-        try fields.encode(site, forKey: .site)
-    }
-}

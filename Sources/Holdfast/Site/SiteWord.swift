@@ -1,7 +1,7 @@
 internal import ReplicaCore
 
 /// The highest epoch that somebody has seen of a pair of sites, and who began it.
-struct SiteWord: Sendable, Hashable {
+struct SiteWord: Codable, Sendable, Hashable {
     var epoch: UInt64
     var lineage: Lineage
     var site: SiteID
