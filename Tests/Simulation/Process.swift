@@ -71,6 +71,7 @@ final class Process {
 
     /// What the checkers saw last.
     var seenCommit: LogIndex
+    var committedBeforeRepair: LogIndex = 0
     var seenLeadership: Leadership
 
     init(
@@ -227,7 +228,10 @@ final class Process {
         tell(.logRead(for: target, first: first, entries))
     }
 
-    func repairLog() { services.run { [services] () throws(Refusal) in try await LogRepair(node: services).run() } }
+    func repairLog() {
+        committedBeforeRepair = world.committed
+        services.run { [services] () throws(Refusal) in try await LogRepair(node: services).run() }
+    }
 
     /// Hands leadership to a member.
     func transfer(to node: NodeID) {

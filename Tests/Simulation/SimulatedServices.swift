@@ -110,6 +110,9 @@ final class SimulatedServices: MemberServices, @unchecked Sendable {
 
     func removeRepairMark() throws(Refusal) {
         guard ended == nil else { throw .stopping }
+        if process.node.durable.last < process.committedBeforeRepair {
+            world.fail("node \(process.id) ends its repair without entry \(process.committedBeforeRepair)")
+        }
         process.node.lostLog = nil
         process.node.isMarked = false
     }
