@@ -40,7 +40,8 @@ extension Raft {
     /// Whether everything through `index` is here, durable and committed. Then a new log has every entry that was
     /// committed by counting on the damaged one.
     package func holds(committedThrough index: LogIndex) -> Bool {
-        log.commit >= index && log.persistedThrough >= index
+        // Both indexes count a state snapshot before it is durable.
+        log.incoming == nil && log.commit >= index && log.persistedThrough >= index
     }
 }
 
