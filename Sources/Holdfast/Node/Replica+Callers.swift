@@ -40,6 +40,12 @@ extension Replica {
         proposeReading()
     }
 
+    /// Takes a command; `reply` is answered when it is applied, or at once where this node does not lead.
+    func propose(_ envelope: [UInt8], isWrite: Bool = false, reply: Reply) {
+        taken += 1
+        take(.command(waiting.add(.command(reply)), envelope: envelope, isWrite: isWrite))
+    }
+
     /// Proposes the waiting commands that may now enter the log.
     func proposeReading() {
         while let next = readingCommands.next() {

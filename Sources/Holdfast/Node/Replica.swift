@@ -37,7 +37,7 @@ final class Replica: @unchecked Sendable {
     /// Commands that also read, and wait while too many of these are under way.
     var readingCommands = ReadingCommands()
     /// Commands that were taken since the last turn, for the metric.
-    private var taken = 0
+    var taken = 0
 
     /// Why nothing is answered from the rows here; nil as a rule.
     private var quarantine: HoldfastError?
@@ -164,12 +164,6 @@ final class Replica: @unchecked Sendable {
     /// Looks after the length of the log; called about once a second.
     func care() {
         take(.care(writtenBytes: log.figures.writtenBytes, bytesPoint: log.point(keepingBytes: logBytesMax)))
-    }
-
-    /// Takes a command; `reply` is answered when it is applied, or at once where this node does not lead.
-    func propose(_ envelope: [UInt8], isWrite: Bool = false, reply: Reply) {
-        taken += 1
-        take(.command(waiting.add(.command(reply)), envelope: envelope, isWrite: isWrite))
     }
 
     // MARK: Carrying out
