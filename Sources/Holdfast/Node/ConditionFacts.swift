@@ -24,6 +24,7 @@ struct ConditionFacts: Sendable {
         case sitePaused = "site-paused"
         case siteReplaced = "site-replaced"
         case standbyBehind = "standby-behind"
+        case noStandby = "no-standby"
         case lossUnknown = "loss-unknown"
 
         var severity: Condition.Severity {
@@ -31,7 +32,8 @@ struct ConditionFacts: Sendable {
             case .diskFull, .historiesDiffer, .noLeader, .quarantined, .siteFenced, .sitesDiverged, .standbyStuck,
                 .quorumDiskFull, .siteReplaced:
                 .critical
-            case .noVote, .nodeSilent, .siteDrillFailed, .siteSilent, .siteIncomplete, .lossUnknown: .warning
+            case .noVote, .nodeSilent, .siteDrillFailed, .siteSilent, .siteIncomplete, .noStandby, .lossUnknown:
+                .warning
             case .changingMembers, .incomplete, .upgradeUnfinished, .siteSeeding, .sitePaused, .standbyBehind: .info
             }
         }

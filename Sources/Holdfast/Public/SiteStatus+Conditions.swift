@@ -31,7 +31,7 @@ extension SiteStatus {
         found += cluster.conditions.adding(conditions).filter {
             ConditionFacts.Kind(rawValue: $0.id)?.standsAgainstPromotion ?? true
         }
-        if lastDrill == nil {
+        if lastDrill == nil, role == .standby {
             found += objection(
                 "never-drilled", "Nobody has tried whether this site can take over. A drill does not disturb the link.",
                 "holdfast site drill")
@@ -48,7 +48,8 @@ extension SiteStatus {
         switch link {
         case .none, .connected: break
         case .unreachable: add(.siteSilent, "The other site does not answer.", "holdfast site status")
-        case .paused: add(.sitePaused, "The link to the other site is paused.", "holdfast site resume")
+        case .paused:
+            add(.sitePaused, "The link to the other site is paused. Resume it at the standby.", "holdfast site resume")
         case .diverged:
             add(
                 .sitesDiverged,
@@ -75,6 +76,12 @@ extension SiteStatus {
                 "Nobody knows how much a promotion would lose, because this leader has not caught up with the primary. "
                     + "Only '--accept-loss unknown' promotes this site.", "holdfast site status")
         }
+        if role == .primary, link == .connected, peerRole == .fenced {
+            add(
+                .noStandby,
+                "The other site does not follow this one, so it gets no new writes. Rejoin at the other site.",
+                "holdfast site rejoin")
+        }
         if !obstacle.isEmpty {
             add(
                 .standbyStuck, "This site cannot take the primary's next revision: \(obstacle).", "holdfast site status"
@@ -87,7 +94,7 @@ extension SiteStatus {
                     + "If the other site is lost, these versions may be lost too.", "holdfast site status")
         }
         if let missingEntries, missingEntries > 0 {
-            add(.standbyBehind, "The standby lacks \(missingEntries) revisions of the primary.")
+            add(.standbyBehind, "The standby lacks \(missingEntries) of the primary's revisions.")
         } else if role != .primary, let peerRevision, peerRevision > revision {
             add(
                 .standbyBehind,

@@ -56,6 +56,8 @@ public struct SiteStatus: Codable, Sendable, Equatable {
     public var revision: Revision
     /// As the other site said last; nil if it never did.
     public var peerRevision: Revision?
+    /// The role of the other site, as it said last; nil if it never did.
+    public var peerRole: Role?
     /// Revisions that the standby lacks, as far as is known.
     public var missingEntries: UInt64?
     /// About so many bytes of the feed, chunks not counted; nil where the primary keeps nothing for the standby any more.

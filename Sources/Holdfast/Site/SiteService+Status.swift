@@ -25,13 +25,7 @@ extension SiteService {
         -> SiteStatus
     {
         let known = leader.snapshot
-        let role: SiteStatus.Role =
-            switch record.role {
-            case .alone: .alone
-            case .primary: .primary
-            case .standby: .standby
-            case .fenced: .fenced
-            }
+        let role = SiteStatus.Role(record.role)
         // A leader that has not asked yet has had no answer either.
         let link: SiteStatus.Link =
             record.peer == nil ? .none : known.link == .none ? .unreachable : SiteStatus.Link(known.link)
@@ -40,6 +34,7 @@ extension SiteService {
             link: link, revision: revision,
             peer: record.peer?.endpoints ?? [], isFrozen: record.switchover != nil)
         status.peerRevision = known.report?.position.revision
+        status.peerRole = known.report.map { SiteStatus.Role($0.role) }
         // Another primary, and a fenced site, follow nobody: revisions of theirs are none of this history.
         let follows = role == .standby || known.report?.role == .standby
         if let peer = status.peerRevision, follows, known.link == .connected || known.link == .paused {
@@ -77,6 +72,18 @@ extension SiteStatus.Link {
             case .diverged: .diverged
             case .reseedRequired: .reseedRequired
             case .seeding: .seeding
+            }
+    }
+}
+
+extension SiteStatus.Role {
+    fileprivate init(_ role: SiteRecord.Role) {
+        self =
+            switch role {
+            case .alone: .alone
+            case .primary: .primary
+            case .standby: .standby
+            case .fenced: .fenced
             }
     }
 }

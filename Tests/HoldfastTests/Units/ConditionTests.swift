@@ -34,6 +34,7 @@ import Testing
         var found = facts.conditions
         for link in SiteStatus.Link.allCases { found += site { $0.link = link }.conditions }
         found += site { $0.isReplaced = true }.conditions + site { $0.role = .standby }.conditions
+        found += site { $0.peerRole = .fenced }.conditions
         #expect(Set(found.map(\.id)) == Set(ConditionFacts.Kind.allCases.map(\.rawValue)))
         #expect(found.filter { $0.id == "node-silent" }.map(\.node) == [1, 3])
         #expect(found.first { $0.id == "quarantined" }?.command == "holdfast cluster rebuild 2")
