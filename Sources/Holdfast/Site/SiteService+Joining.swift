@@ -53,8 +53,16 @@ extension SiteService {
                         + "follow")
             }
         }
-        let welcome = try await node.connections.router(to: endpoints).call(
-            LinkRequests.admit, SiteApplicant(token: token, site: own, endpoints: node.endpoints), deadline: deadline)
+        let welcome: SiteWelcome
+        do throws(HoldfastError) {
+            welcome = try await node.connections.router(to: endpoints).call(
+                LinkRequests.admit, SiteApplicant(token: token, site: own, endpoints: node.endpoints),
+                deadline: deadline)
+        } catch {
+            // With `unavailable`, the caller would ask again until its time is over, and never hear the reason.
+            guard error.code == .unavailable else { throw error }
+            throw HoldfastError(.preconditionFailed, "the primary does not answer; check its address: \(error.message)")
+        }
         // The commands below are refused if the welcome names too many addresses.
         let primary = SitePeer(site: welcome.site, endpoints: welcome.endpoints)
         if view.record.peer != nil {
