@@ -101,8 +101,8 @@ struct RecoverVerb: AsyncParsableCommand {
         }
         if survivor.unconfirmedEntries > 0 {
             lines.append(
-                "  Its last \(survivor.unconfirmedEntries) entries are not known to be committed; they are kept, also those whose "
-                    + "clients were told that the outcome is unknown.")
+                "  It does not know whether the last \(survivor.unconfirmedEntries) of its entries were committed. They are kept."
+            )
         }
         if survivor.confirmedRevision < survivor.revision {
             lines.append(

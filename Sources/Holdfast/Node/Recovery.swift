@@ -59,13 +59,17 @@ struct Recovery {
             if outcome.index <= committed { members = outcome.members }
         }
         let state = applier.state
-        let others = Set(members.everyone + applier.members.everyone).subtracting([identity.node])
+        // An interrupted recovery may have removed the others from the rows already.
+        let isRefounded = try stores.directory.recovery.map { $0.lineage == applier.lineage } ?? false
+        let removed = applier.roster.records.filter { isRefounded && $0.removed == applier.roster.index }.map(\.node)
+        let others = Set(members.everyone + applier.members.everyone + removed).subtracting([identity.node])
         let confirmed = gap?.after ?? state.revision
         let unconfirmed = try ModelReader.list(at: ReadPoint(state), rows: rows).filter {
             $0.publishedRevision > confirmed
         }
         return SurvivorReport(
-            node: identity.node, cluster: identity.cluster, lineage: applier.lineage?.hex ?? "",
+            node: identity.node, cluster: identity.cluster,
+            lineage: (isRefounded ? stores.directory.lineage : applier.lineage)?.hex ?? "",
             endpoint: endpoint(applier.roster) ?? "", others: others.sorted(), lastIndex: state.index,
             lastTerm: state.term, unconfirmedEntries: state.index - min(state.index, committed),
             revision: gap?.withoutLeap(state.revision) ?? state.revision, confirmedRevision: confirmed,
