@@ -6,18 +6,34 @@ struct KeptSeedsTests {
     @Test(
         "a seed that dies without a safety check lives with it",
         arguments: [
-            (1, "written-taken-for-durable, half-an-install-promised"),
             (1, "told-before-it-is-durable, votes-asked-for-early, log-goes-on-behind-a-snapshot"),
-            (2, "read-before-it-is-applied"),
-            (13, "recovery-counts-on"),
-            (18, "commands-outlive-their-leader, lost-read-round-waited-for"),
-            (21, "compacted-before-the-flush"),
-            (27, "written-during-an-install"),
-            (348, "lost-snapshot-waited-for"),
-            (644, "installed-before-the-vote-is-durable"),
+            (1, "written-taken-for-durable, half-an-install-promised, change-done-too-early"),
+            (2, "read-before-it-is-applied, commands-outlive-their-leader"),
+            (11, "compacted-before-the-flush"),
+            (12, "written-during-an-install, votes-before-its-repair, repaired-by-half-a-snapshot"),
+            (14, "newcomer-offered-an-old-snapshot"),
+            (18, "lost-read-round-waited-for"),
+            (41, "left-behind-its-snapshot"),
+            (53, "recovery-counts-on"),
+            (115, "lost-snapshot-waited-for"),
+            (841, "installed-before-the-vote-is-durable"),
         ] as [(UInt64, String)])
     func keptSeed(_ seed: UInt64, _ mutations: String) {
         let violation = World(seed: seed).run()
+        #expect(violation == nil, "seed \(seed), see \(mutations)")
+    }
+
+    @Test(
+        "two sites that die without a safety check live with it",
+        arguments: [
+            (1, "feed-before-admission-not-counted"),
+            (2, "applied-before-commit, recovery-point-before-a-quorum"),
+            (8, "followed-with-more, seed-left-behind"),
+            (9, "granted-and-used-anywhere"),
+            (10, "answered-after-a-higher-epoch"),
+        ] as [(UInt64, String)])
+    func keptSites(_ seed: UInt64, _ mutations: String) {
+        let violation = TwoSites(seed: seed).run()
         #expect(violation == nil, "seed \(seed), see \(mutations)")
     }
 }

@@ -3,14 +3,6 @@ internal import Testing
 
 /// Two sites in one world.
 struct SiteWorldTests {
-    /// Each of them dies without a check that no test before it needs: of the epochs that were heard of, when an answer leaves
-    /// (42). The others showed a bug, or a mistake of a checker, on the day when the simulator began to run the program's procedures.
-    @Test("two sites that broke a promise once break none", arguments: [42, 126, 510, 1401] as [UInt64])
-    func keptSeed(_ seed: UInt64) {
-        let violation = TwoSites(seed: seed).run()
-        #expect(violation == nil)
-    }
-
     @Test("the storms of a few seeds reach all that two sites are about, and break nothing")
     func reach() {
         var sum = SiteTally()
