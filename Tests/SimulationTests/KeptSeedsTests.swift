@@ -31,6 +31,8 @@ struct KeptSeedsTests {
             (8, "followed-with-more, seed-left-behind"),
             (9, "granted-and-used-anywhere"),
             (10, "answered-after-a-higher-epoch"),
+            (642, "recovery-point-of-a-later-answer"),
+            (1438, "seed-of-another-history"),
         ] as [(UInt64, String)])
     func keptSites(_ seed: UInt64, _ mutations: String) {
         let violation = TwoSites(seed: seed).run()
