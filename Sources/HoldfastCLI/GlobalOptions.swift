@@ -17,6 +17,10 @@ struct GlobalOptions: ParsableArguments {
     @Flag(help: "Print JSON: one document, or one line per event.")
     var json = false
 
+    /// Tables read it as `Screen.isWide`.
+    @Flag(help: "Show all columns of a table, and shorten nothing.")
+    var wide = false
+
     @Option(help: ArgumentHelp("How long one request may take (default 30; HOLDFAST_TIMEOUT).", valueName: "seconds"))
     var timeout: Double?
 

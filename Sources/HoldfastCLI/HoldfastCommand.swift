@@ -36,10 +36,12 @@ struct HoldfastCommand: AsyncParsableCommand {
         }
         do {
             var command = try parseAsRoot(arguments)
-            if var asynchronous = command as? any AsyncParsableCommand {
-                try await asynchronous.run()
-            } else {
-                try command.run()
+            try await Screen.$isWide.withValue(arguments.prefix { $0 != "--" }.contains("--wide")) {
+                if var asynchronous = command as? any AsyncParsableCommand {
+                    try await asynchronous.run()
+                } else {
+                    try command.run()
+                }
             }
             if let fault = StandardOutput.fault {
                 throw Failure.file("some of the output could not be written to standard output: \(fault)")

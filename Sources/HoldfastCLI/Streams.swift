@@ -18,11 +18,16 @@ enum StandardOutput {
     /// Whether a person sees standard output.
     static var isTerminal: Bool { isatty(STDOUT_FILENO) == 1 }
 
-    /// Writes one line for people; control characters are written out (`Visible`).
-    static func line(_ text: String) { bytes(Array((Visible.line(text) + "\n").utf8)) }
+    /// Writes one line for people. Control characters are written out (`Visible`), and it fits a terminal (`Screen`).
+    static func line(_ text: String) { self.text(Visible.line(text)) }
 
-    /// Writes several lines for people; control characters are written out (`Visible`).
-    static func text(_ text: String) { bytes(Array((Visible.text(text) + "\n").utf8)) }
+    /// Writes several lines for people, each as `line` does.
+    static func text(_ text: String) {
+        bytes(Array((Screen.fitted(Visible.text(text), to: STDOUT_FILENO) + "\n").utf8))
+    }
+
+    /// Writes one line of data, such as a row of a table, and never breaks it. Control characters are written out.
+    static func unbroken(_ text: String) { bytes(Array((Visible.line(text) + "\n").utf8)) }
 
     /// Writes exactly these bytes.
     static func bytes(_ bytes: [UInt8]) {
@@ -48,17 +53,13 @@ enum StandardError {
     static var isTerminal: Bool { isatty(STDERR_FILENO) == 1 }
 
     /// The width of the terminal in columns, or 80 where it does not say.
-    static var columns: Int {
-        var size = winsize()
-        guard ioctl(STDERR_FILENO, UInt(TIOCGWINSZ), &size) == 0, size.ws_col > 0 else { return 80 }
-        return Int(size.ws_col)
-    }
+    static var columns: Int { Screen.columns(of: STDERR_FILENO) ?? Screen.usualColumns }
 
-    /// Writes one line for people; control characters are written out (`Visible`).
-    static func line(_ text: String) { write(Visible.line(text) + "\n") }
+    /// Writes one line for people. Control characters are written out (`Visible`), and it fits a terminal (`Screen`).
+    static func line(_ text: String) { self.text(Visible.line(text)) }
 
-    /// Writes several lines for people; control characters are written out (`Visible`).
-    static func text(_ text: String) { write(Visible.text(text) + "\n") }
+    /// Writes several lines for people, each as `line` does.
+    static func text(_ text: String) { write(Screen.fitted(Visible.text(text), to: STDERR_FILENO) + "\n") }
 
     private static let gaveUpWaiting = Atomic<Bool>(false)
 
