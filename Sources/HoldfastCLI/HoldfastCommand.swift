@@ -52,12 +52,8 @@ struct HoldfastCommand: AsyncParsableCommand {
         }
     }
 
-    /// Whether `--version` stands alone: `model push` has an option of that name with a value.
-    static func asksForVersion(_ arguments: [String]) -> Bool {
-        let options = arguments.prefix { $0 != "--" }
-        guard options.contains("--version") else { return false }
-        return !(options.contains("model") && options.contains("push"))
-    }
+    /// Whether `--version` stands without a verb. After a verb it names the version of a model, or is a mistake.
+    static func asksForVersion(_ arguments: [String]) -> Bool { arguments.filter { $0 != "--json" } == ["--version"] }
 
     /// Prints `error` where it belongs and returns the exit status that it means.
     private static func report(_ error: any Error, json: Bool) -> Int32 {

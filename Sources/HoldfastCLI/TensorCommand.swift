@@ -18,8 +18,8 @@ struct TensorListVerb: AsyncParsableCommand {
         abstract: "List the tensors of a version.",
         discussion: "Example:\n  holdfast tensor list all-minilm@1 --json")
 
-    @Argument(help: "The model; without a version the highest published and not retired.")
-    var model: String
+    @OptionGroup
+    var model: ModelArgument
     @OptionGroup(title: "Global options")
     var global: GlobalOptions
 
@@ -30,7 +30,7 @@ struct TensorListVerb: AsyncParsableCommand {
     }
 
     func run() async throws {
-        let reference = try ModelReference(parsing: model)
+        let reference = try model.reference()
         let found = try await global.withStore { store in try await store.model(reference) }
         if global.json {
             StandardOutput.json(
@@ -63,8 +63,8 @@ struct TensorRead: AsyncParsableCommand {
               holdfast tensor read all-minilm@1 embeddings.LayerNorm.weight --out weight.bin
             """)
 
-    @Argument(help: "The model; without a version the highest published and not retired.")
-    var model: String
+    @OptionGroup
+    var model: ModelArgument
     @Argument(help: "The tensor's name.")
     var tensor: String
     @Option(help: ArgumentHelp("The model's file, where several have a tensor of that name.", valueName: "path"))
@@ -77,7 +77,7 @@ struct TensorRead: AsyncParsableCommand {
     var global: GlobalOptions
 
     func run() async throws {
-        let reference = try ModelReference(parsing: model)
+        let reference = try model.reference()
         try await global.withStore { store in
             let found = try await store.model(reference)
             let read = try await found.tensor(tensor, in: file)

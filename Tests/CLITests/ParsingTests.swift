@@ -69,7 +69,7 @@ private func parse<Command>(_ type: Command.Type, _ arguments: String...) throws
 
     @Test func aVersionOfAModelIsNotTheVersionOfTheProgram() throws {
         #expect(HoldfastCommand.asksForVersion(["--version"]))
-        #expect(HoldfastCommand.asksForVersion(["key", "--version"]))
+        #expect(!HoldfastCommand.asksForVersion(["model", "pull", "n", "--version", "2", "dir"]))
         #expect(!HoldfastCommand.asksForVersion(["model", "push", "n", "p", "--version", "3"]))
         #expect(!HoldfastCommand.asksForVersion(["key", "put", "k", "--", "--version"]))
         let push = try parse(ModelPush.self, "model", "push", "n", "p", "--version", "3")

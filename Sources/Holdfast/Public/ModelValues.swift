@@ -11,11 +11,11 @@ public struct ModelReference: Sendable, Hashable, CustomStringConvertible {
         self.version = version
     }
 
-    /// Parses `NAME` or `NAME@VERSION`; throws `invalidArgument` for anything else.
+    /// Parses `NAME`, `NAME@VERSION` or `NAME:VERSION`; throws `invalidArgument` for anything else.
     public init(parsing text: String) throws(HoldfastError) {
-        let parts = text.split(separator: "@", maxSplits: 1, omittingEmptySubsequences: false)
+        let parts = text.split(maxSplits: 1, omittingEmptySubsequences: false) { $0 == "@" || $0 == ":" }
         guard let first = parts.first, !first.isEmpty, parts.count == 1 || !parts[1].isEmpty else {
-            throw HoldfastError(.invalidArgument, "'\(text)' is not a model reference; write NAME or NAME@VERSION")
+            throw HoldfastError(.invalidArgument, "'\(text)' does not name a model. Write NAME or NAME@VERSION.")
         }
         name = String(first)
         version = parts.count == 2 ? String(parts[1]) : nil
