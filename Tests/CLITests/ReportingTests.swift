@@ -1,4 +1,5 @@
 import Foundation
+import Synchronization
 import Testing
 
 @testable import Holdfast
@@ -104,8 +105,37 @@ func object(_ text: String) throws -> [String: any Sendable] {
 
     @Test func theBarShowsShareRateAndRemainingTime() {
         let text = bar(50_000_000, 200_000_000).text(columns: 100)
-        #expect(text.contains(" 25%  50.0 MB of 200.0 MB  25.0 MB/s  6.0 s left"))
+        #expect(text.contains(" 25% of 200.0 MB, 25.0 MB/s, 6.0 s left"))
         #expect(text.hasPrefix("push m ["))
+    }
+
+    @Test func bytesThatWereThereAlreadyHaveNoSpeed() {
+        var drawn = bar(50_000_000, 200_000_000)
+        drawn.progress?.presentBytes = 50_000_000
+        #expect(drawn.text(columns: 80).hasSuffix("25% of 200.0 MB, 50.0 MB already there"))
+        drawn.progress?.presentBytes = 40_000_000
+        #expect(drawn.text(columns: 80).hasSuffix("40.0 MB already there, 5.00 MB/s"))
+    }
+
+    @Test func withoutATerminalALineComesEveryTenSecondsAlsoWhileNothingMoves() {
+        // The test's time lies in the future, so the real timer finds nothing due.
+        let start = ContinuousClock.now + .seconds(86_400)
+        let lines = Mutex<[String]>([])
+        let progress = Progress("push m", style: .log, at: start) { line in lines.withLock { $0.append(line) } }
+        for second in 0...45 {
+            let now = start + .seconds(second)
+            if second <= 12 { progress.update(TransferProgress(doneBytes: UInt64(second), totalBytes: 40), at: now) }
+            if second == 25 {
+                progress.update(TransferProgress(doneBytes: 40, totalBytes: 40, phase: .publishing), at: now)
+            }
+            if second == 35 { progress.finish() }
+            progress.tick(at: now)
+        }
+        #expect(
+            lines.withLock { $0 } == [
+                "push m: 25% of 40 B, 1 B/s, 30 s left\n", "push m: 30% of 40 B, no progress for 8.0 s\n",
+                "push m: 100%, waiting for a majority of nodes to store it (5.0 s)\n",
+            ])
     }
 
     @Test func theBarNeverFillsTheLastColumn() {

@@ -87,6 +87,9 @@ package final class PushLedger: Sendable {
     private func report(_ bytes: UInt64, _ state: inout State) {
         guard bytes > 0 else { return }
         state.doneBytes += bytes
-        progress?(TransferProgress(doneBytes: state.doneBytes, totalBytes: totalBytes))
+        progress?(
+            TransferProgress(
+                doneBytes: state.doneBytes, totalBytes: totalBytes, presentBytes: state.doneBytes - state.newBytes,
+                phase: state.doneBytes == totalBytes ? .publishing : .moving))
     }
 }

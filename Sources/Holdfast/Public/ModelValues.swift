@@ -136,15 +136,33 @@ public struct PullResult: Sendable, Hashable {
 
 /// How far a push, a pull or a verification is.
 public struct TransferProgress: Sendable, Hashable {
+    /// What a transfer is busy with.
+    public enum Phase: Sendable, Hashable {
+        /// It reads local files to find out what must be moved. The count of bytes begins again after this phase.
+        case comparing
+        /// It sends or fetches bytes.
+        case moving
+        /// A push has sent everything, and waits until a majority of the nodes has stored it.
+        case publishing
+        /// A pull has fetched everything, and puts the files in place.
+        case placing
+    }
+
     /// Bytes done, of files; bytes that were there already count at once.
     public var doneBytes: UInt64
     /// Bytes of all files.
     public var totalBytes: UInt64
+    /// The part of `doneBytes` that was there already and was not moved.
+    public var presentBytes: UInt64
+    /// What the transfer is busy with.
+    public var phase: Phase
 
     /// Progress of so many bytes.
-    public init(doneBytes: UInt64, totalBytes: UInt64) {
+    public init(doneBytes: UInt64, totalBytes: UInt64, presentBytes: UInt64 = 0, phase: Phase = .moving) {
         self.doneBytes = doneBytes
         self.totalBytes = totalBytes
+        self.presentBytes = presentBytes
+        self.phase = phase
     }
 }
 
