@@ -6,7 +6,12 @@ extension Applier {
         if let refusal = try refusal(of: wanted, from: upload, &group) { return .refused(refusal) }
         let version: String
         if let chosen = wanted.version ?? upload.version {
+            guard chosen != AliasTable.latest, try aliases(of: wanted.name, &group)[chosen] == nil else {
+                return .refused(.isAlias(wanted.name, chosen))
+            }
             version = chosen
+        } else if wanted.reusesLatest, let last = try latest(of: wanted.name, &group), last.record.root == wanted.root {
+            version = last.version
         } else {
             let next = try nextWholeNumber(of: wanted.name, &group)
             guard next <= ModelName.wholeNumberMax else {
@@ -17,10 +22,7 @@ extension Applier {
         }
         if let existing = try model(wanted.name, version, &group) {
             guard existing.record.root == wanted.root else {
-                return .refused(
-                    Refusal(
-                        .alreadyExists,
-                        "\(wanted.name)@\(version) exists with other content; versions are immutable, choose another"))
+                return .refused(.hasOtherContent(wanted.name, version))
             }
             guard !existing.record.isRetired else {
                 return .refused(Refusal(.alreadyExists, "\(wanted.name)@\(version) is retired; choose another version"))
@@ -30,7 +32,7 @@ extension Applier {
         }
         let record = ModelRecord(
             root: wanted.root, bytes: wanted.bytes, chunks: wanted.chunks, files: wanted.files, upload: upload.id,
-            uploadNumber: upload.number, time: group.time, isRetired: false)
+            uploadNumber: upload.number, time: group.time, isRetired: false, notes: wanted.notes)
         let model = try write(record, wanted.name, version, publishedRevision: nextRevision, &group)
         close(place, as: version, &group)
         tell(of: model, &group)
@@ -119,6 +121,7 @@ extension Applier {
     ) throws(RowError) -> ModelVersion {
         begin(&group)
         try put(ModelName.key(name, version), record.encoded()[...], lease: 0, in: .system, &group)
+        try log(record.isRetired ? .deleted : .published, name, version: version, &group)
         let revision = commit(&group)
         return ModelVersion(
             name: name, version: version, record: record, publishedRevision: publishedRevision, modRevision: revision)

@@ -272,6 +272,7 @@ package struct Applier: Sendable {
         case .complete(let node, let incarnation, let through, let rewound):
             return complete(
                 Completeness(node: node, incarnation: incarnation, through: through), rewound: rewound, &group)
+        case .alias(let asked): return try change(asked, &group)
         case .raiseFeatures(let version): return raiseFeatures(to: version, &group)
         case .site(let command): return try perform(command, &group)
         case .openSession, .closeSession: preconditionFailure("sessions are handled before")

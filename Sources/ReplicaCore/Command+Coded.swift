@@ -17,6 +17,7 @@ extension Command: Coded {
         static let publish: UInt8 = 12
         static let retire: UInt8 = 13
         static let complete: UInt8 = 14
+        static let alias: UInt8 = 20
         static let raiseFeatures: UInt8 = 38
         static let site: UInt8 = 40
     }
@@ -71,6 +72,9 @@ extension Command: Coded {
             writer.identifier(incarnation)
             writer.varint(through)
             writer.varint(rewound)
+        case .alias(let change):
+            writer.byte(Tag.alias)
+            change.encode(into: &writer)
         case .raiseFeatures(let version):
             writer.byte(Tag.raiseFeatures)
             writer.fixed32(version)
@@ -104,6 +108,7 @@ extension Command: Coded {
             return .complete(
                 node: try reader.varint(), incarnation: try reader.identifier(), through: try reader.varint(),
                 rewound: try reader.varint())
+        case Tag.alias: return .alias(try AliasChange.decode(from: &reader))
         case Tag.raiseFeatures: return .raiseFeatures(to: try reader.fixed32())
         case Tag.site: return .site(try SiteCommand.decode(from: &reader))
         case let tag: throw .unknownTag(what: codedName, tag)
@@ -123,6 +128,8 @@ extension Publication: Coded {
         writer.varint(chunks)
         writer.varint(files)
         durableOn.encode(into: &writer)
+        notes.encode(into: &writer)
+        writer.bool(reusesLatest)
     }
 
     package static func decode(from reader: inout ByteReader) throws(DecodeError) -> Publication {
@@ -136,6 +143,8 @@ extension Publication: Coded {
             files: try reader.varint(),
             durableOn: [])
         publication.durableOn = try .decode(from: &reader)
+        publication.notes = try .decode(from: &reader)
+        publication.reusesLatest = try reader.bool()
         return publication
     }
 }

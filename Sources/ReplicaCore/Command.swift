@@ -44,6 +44,7 @@ package enum Command: Sendable, Hashable {
     case uploadExpire(before: UInt64)
     case publish(Publication)
     case retire(name: String, version: String)
+    case alias(AliasChange)
     /// A node holds every byte that revisions through `through` name. `rewound` is the log index of the last rewind
     /// that the node knew when it looked; 0 for none. A report from before a later rewind does not count, because it is
     /// about a history that was undone.
@@ -60,7 +61,7 @@ extension Command {
     package var access: Access {
         switch self {
         case .put, .delete, .transaction, .compact, .openSession, .closeSession, .uploadBegin, .uploadAdd, .uploadAbort,
-            .retire:
+            .retire, .alias:
             .anyone
         case .complete, .lineage, .uploadExpire, .publish, .raiseFeatures, .site: .members
         }
@@ -79,7 +80,7 @@ extension Command {
     package var author: Author? {
         switch self {
         case .put, .delete, .transaction, .compact, .openSession, .closeSession, .uploadBegin, .uploadAdd, .uploadAbort,
-            .retire:
+            .retire, .alias:
             nil
         case .complete(let node, let incarnation, _, _): .member(node, incarnation)
         // A member that does not lead sends `holdForSeed` when a standby asks it for history, and `drilled` when it led
@@ -171,6 +172,9 @@ package struct Publication: Sendable, Hashable {
     package var chunks: UInt64
     package var files: UInt64
     package var durableOn: [Receipt]
+    package var notes = VersionNotes()
+    /// If no version is named and the highest one has the same content, the answer is that version.
+    package var reusesLatest = false
 
     package init(
         upload: UploadID,

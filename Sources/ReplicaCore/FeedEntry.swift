@@ -72,6 +72,7 @@ package struct FeedEntry: Sendable, Hashable {
                 throw .invalid(what: "entry of the feed that changes a key twice")
             }
         }
+        for case .put(.system, let key, let value, _) in effects { try ModelLog.check(key: key, value: value) }
         return (revision, effects)
     }
 }

@@ -52,6 +52,13 @@ package enum Limits {
     package static let nameBytesMax = 96
     /// A model's version.
     package static let versionBytesMax = 64
+    /// Aliases of one model, and the moves of each that rollbacks can undo. Together they are a row of at most 75 kB.
+    package static let aliasesMax = 64
+    package static let rollbacksMax = 16
+    /// The message and the labels of a version: less than 5 kB together, and less than 16 kB as JSON.
+    package static let messageBytesMax = 1_024
+    package static let labelsMax = 16
+    package static let labelValueBytesMax = 128
     /// Members of a configuration, counted over every role.
     package static let membersMax = 128
     /// The highest ID that a node may have. Other languages can hold it in their largest signed integer, and UInt64 has

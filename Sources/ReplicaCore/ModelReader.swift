@@ -21,7 +21,7 @@ package enum ModelReader {
         }
     }
 
-    /// One version (retired or not), or with nil the highest that is published and not retired; nil if there is none.
+    /// The version, deleted or not, that has this name or this alias; nil stands for `latest`.
     package static func resolve<Rows: RowReader & ~Copyable>(
         name: String,
         version: String?,
@@ -29,21 +29,44 @@ package enum ModelReader {
         rows: borrowing Rows
     ) throws(RowError) -> ModelVersion? {
         guard ModelName.isValid(name) else { return nil }
-        if let version {
-            return try ErasedRows.with(rows) { rows throws(RowError) in
-                try Self.version(name, version, at: point.revision, rows: rows)
+        return try ErasedRows.with(rows) { rows throws(RowError) in
+            guard let version, version != AliasTable.latest else {
+                return try latest(of: name, bytesMax: .max, at: point, rows: rows)
             }
+            let named = try aliases(of: name, at: point.revision, rows: rows)[version]?.version
+            return try Self.version(name, named ?? version, at: point.revision, rows: rows)
         }
-        // Whole numbers rank above all others: usually the first one found is the answer.
-        var limit: UInt64 = 1
-        while true {
-            let page = try models(
-                .prefix(ModelName.wholeNumberKeys(of: name)), limit: limit, order: .descending, at: point, rows: rows)
-            if let highest = page.first(where: { !$0.record.isRetired }) { return highest }
-            if page.count < limit { break }
-            limit *= 8
+    }
+
+    /// The highest version that is not deleted; nil if there is none, or if `bytesMax` of versions do not show which.
+    static func latest<Rows: RowReader & ~Copyable>(
+        of name: String, bytesMax: Int, at point: ReadPoint, rows: borrowing Rows
+    ) throws(RowError) -> ModelVersion? {
+        // Whole numbers rank above all others, and so do their keys: usually the first one found is the answer.
+        for limit: UInt64 in [1, 64, 0] {
+            let query = RangeQuery(.prefix(ModelName.keys(of: name)), space: .system, limit: limit, order: .descending)
+            let page = try History.read(query, at: point, bytesMax: bytesMax, rows: rows)
+            let highest = try page.kvs.map(model).filter { $0.name == name && !$0.record.isRetired }
+                .max { ModelName.precedes($0.version, $1.version) }
+            if !page.more || highest.flatMap({ ModelName.wholeNumber($0.version) }) != nil { return highest }
         }
-        return try versions(of: name, at: point, rows: rows).last { !$0.record.isRetired }
+        return nil
+    }
+
+    /// Up to `limit` versions of one model or of all, deleted ones included, in the order of their keys. `next` is the
+    /// `after` of the next page; nil at the end.
+    package static func page<Rows: RowReader & ~Copyable>(
+        of name: String?, after: String?, limit: UInt64, at point: ReadPoint, rows: borrowing Rows
+    ) throws(RowError) -> (versions: [ModelVersion], next: String?) {
+        let prefix = name.map(ModelName.keys) ?? ModelName.allKeys
+        let found = try models(
+            .range(from: prefix + (after ?? "").utf8 + [0], below: prefix + [0xFF]), limit: limit, at: point, rows: rows
+        )
+        let last = found.last.map { ModelName.key($0.name, $0.version).dropFirst(prefix.count) }
+        return (
+            found.filter { name == nil || $0.name == name },
+            found.count < limit ? nil : last.map { String(decoding: $0, as: UTF8.self) }
+        )
     }
 
     /// The open uploads, by ID.
@@ -209,11 +232,10 @@ package enum ModelReader {
     private static func models<Rows: RowReader & ~Copyable>(
         _ keys: KeySelector,
         limit: UInt64 = 0,
-        order: RangeQuery.Order = .ascending,
         at point: ReadPoint,
         rows: borrowing Rows
     ) throws(RowError) -> [ModelVersion] {
-        let query = RangeQuery(keys, space: .system, limit: limit, order: order)
+        let query = RangeQuery(keys, space: .system, limit: limit)
         let page = try ErasedRows.with(rows) { rows throws(RowError) in
             try History.read(query, at: point, bytesMax: .max, rows: rows)
         }

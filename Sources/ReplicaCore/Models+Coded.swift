@@ -40,6 +40,7 @@ extension ModelRecord: Coded {
         writer.varint(uploadNumber)
         writer.varint(time)
         writer.bool(isRetired)
+        notes.encode(into: &writer)
     }
 
     package static func decode(from reader: inout ByteReader) throws(DecodeError) -> ModelRecord {
@@ -51,7 +52,8 @@ extension ModelRecord: Coded {
             upload: try reader.identifier(),
             uploadNumber: try reader.varint(),
             time: try reader.varint(),
-            isRetired: try reader.bool())
+            isRetired: try reader.bool(),
+            notes: try .decode(from: &reader))
     }
 }
 

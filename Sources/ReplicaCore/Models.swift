@@ -33,6 +33,7 @@ package struct ModelRecord: Sendable, Hashable {
     package var time: UInt64
     /// No longer chosen, and sweepable once the retiring is at or below the feed floor.
     package var isRetired: Bool
+    package var notes: VersionNotes
 
     package init(
         root: ChunkID,
@@ -42,7 +43,8 @@ package struct ModelRecord: Sendable, Hashable {
         upload: UploadID,
         uploadNumber: UInt64,
         time: UInt64,
-        isRetired: Bool
+        isRetired: Bool,
+        notes: VersionNotes = VersionNotes()
     ) {
         self.root = root
         self.bytes = bytes
@@ -52,6 +54,7 @@ package struct ModelRecord: Sendable, Hashable {
         self.uploadNumber = uploadNumber
         self.time = time
         self.isRetired = isRetired
+        self.notes = notes
     }
 }
 

@@ -25,6 +25,9 @@ extension Outcome: Coded {
         case .refused(let refusal):
             writer.byte(7)
             refusal.encode(into: &writer)
+        case .alias(let entry):
+            writer.byte(8)
+            entry.encode(into: &writer)
         }
     }
 
@@ -37,6 +40,7 @@ extension Outcome: Coded {
         case 5: return .uploadsClosed(count: try reader.varint())
         case 6: return .model(try ModelVersion.decode(from: &reader))
         case 7: return .refused(try Refusal.decode(from: &reader))
+        case 8: return .alias(try ModelLogEntry.decode(from: &reader))
         case let tag: throw .unknownTag(what: codedName, tag)
         }
     }

@@ -12,6 +12,8 @@ package enum Outcome: Sendable, Hashable {
     case uploadsClosed(count: UInt64)
     /// The version published, or retired.
     case model(ModelVersion)
+    /// What became of an alias. If it names the same version as before, no revision was made.
+    case alias(ModelLogEntry)
     case refused(Refusal)
 }
 

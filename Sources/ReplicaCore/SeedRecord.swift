@@ -100,10 +100,12 @@ package struct SeedSpan: Sendable, Hashable {
     package func publishes() throws(DecodeError) -> [SiteShipment.Publish] {
         var publishes: [SiteShipment.Publish] = []
         for row in rows {
-            guard let found = row.key.withUnsafeBytes({ RowKey.decodeVersion($0) }), found.space == .system,
-                let name = try ModelName.version(of: found.key[...])
+            guard let found = row.key.withUnsafeBytes({ RowKey.decodeVersion($0) }), found.space == .system
             else { continue }
+            let name = try ModelName.version(of: found.key[...])
             guard let record = row.value.withUnsafeBytes({ VersionRecord($0) }), !record.isTombstone else { continue }
+            try ModelLog.check(key: found.key[...], value: row.value.dropFirst(record.valueOffset))
+            guard let name else { continue }
             let model = try ModelRecord(decoding: row.value.dropFirst(record.valueOffset))
             if !model.isRetired {
                 publishes.append(SiteShipment.Publish(name: name.name, version: name.version, record: model))

@@ -72,6 +72,8 @@ extension Command {
     package var needsRoom: Bool {
         switch self {
         case .put, .uploadBegin, .uploadAdd, .site(.apply), .site(.stage): true
+        // A rollback must work on a full disk, and there can only be a few without a move in between.
+        case .alias(let change): change.step != .rollBack && change.step != .delete
         case .transaction(let transaction):
             (transaction.then + transaction.otherwise).contains { operation in
                 if case .put = operation { true } else { false }

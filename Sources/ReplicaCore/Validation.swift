@@ -24,7 +24,10 @@ extension Command {
                 return Refusal(.invalidArgument, "\(publication.durableOn.count) receipts; a cluster is smaller")
             }
             return Check.name(publication.name) ?? publication.version.flatMap(Check.version)
+                ?? publication.notes.refusal
         case .retire(let name, let version): return Check.name(name) ?? Check.version(version)
+        case .alias(let change):
+            return Check.name(change.name) ?? change.refusalOfAlias ?? change.versions.compactMap(Check.version).first
         case .lineage(let lineage):
             return lineage == .zero ? Refusal(.invalidArgument, "a lineage must not be zero") : nil
         case .raiseFeatures(let version):

@@ -159,7 +159,8 @@ import Testing
             upload: id, name: "m", version: "1", root: chunk, bytes: 1, chunks: 2, files: 3,
             durableOn: [.init(node: 1, incarnation: id)])
         #expect(
-            form(Command.publish(publication)) == "010c" + idHex + "016d010131" + chunkHex + "010203" + "0101" + idHex)
+            form(Command.publish(publication)) == "010c" + idHex + "016d010131" + chunkHex + "0102030101" + idHex
+                + "00000000")
         #expect(form(Command.retire(name: "m", version: "1")) == "010d016d0131")
         #expect(form(Command.complete(node: 2, incarnation: id, through: 9)) == "010e02" + idHex + "0900")
         #expect(

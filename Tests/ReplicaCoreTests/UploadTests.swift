@@ -285,7 +285,7 @@ import Testing
     @Test func `publishing and retiring are watched in the system keyspace and unseen in the user's`() throws {
         var replica = try TestReplica()
         try push(&replica, 1)
-        #expect(try replica.events(after: 0, in: .system).map(\.space) == [.system])
+        #expect(try replica.events(after: 0, in: .system).map(\.space) == [.system, .system])
         let live = try #require(try replica.events(after: 0, in: .system).first)
         #expect(ModelVersion(live.kv)?.version == "1")
         _ = try replica.run(.retire(name: "m", version: "1"))
@@ -298,7 +298,7 @@ import Testing
         #expect(try events(.user).isEmpty)
         #expect(try replica.range(RangeQuery(.prefix([]))).kvs.isEmpty)
         #expect(try replica.run(.delete(.prefix([]))) == .deleted(revision: 2, count: 0))
-        #expect(try replica.range(RangeQuery(.prefix([]), space: .system)).count == 1)
+        #expect(try replica.range(RangeQuery(.prefix([]), space: .system)).count == 3)
     }
 
     @Test func `versions sort naturally, and whole numbers above all others`() {

@@ -318,6 +318,7 @@ extension Outcome {
         case .done(let revision), .deleted(let revision, _): revision
         case .transaction(let result): result.revision
         case .model(let model): model.modRevision
+        case .alias(let entry): entry.revision
         case .upload, .uploadsClosed, .refused: nil
         }
     }

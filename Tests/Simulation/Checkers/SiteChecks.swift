@@ -177,6 +177,7 @@ extension TwoSites {
         case .done(let made), .deleted(let made, _): revision = made
         case .transaction(let result): revision = result.revision
         case .model(let model): revision = model.modRevision
+        case .alias(let entry): revision = entry.revision
         case .upload, .uploadsClosed, .refused: return
         }
         let place = process.world.place
