@@ -12,7 +12,7 @@ final class LoopTurns: @unchecked Sendable {
     /// When the loop began to handle requests without a pause; nil if it has done something else since.
     private var begun: NIODeadline?
     /// Connections that wait for their turn, in order.
-    private var waiting: [() -> Void] = []
+    private var waiting: CircularBuffer<() -> Void> = []
     private var isResumeDue = false
 
     init(_ loop: any EventLoop) { self.loop = loop }
@@ -20,7 +20,7 @@ final class LoopTurns: @unchecked Sendable {
     /// Whether there is time for more requests now.
     func hasTime() -> Bool {
         loop.preconditionInEventLoop()
-        let now = NIODeadline.now()
+        let now = loop.now
         if let begun { return now - begun < TransportLimits.requestTurn }
         begun = now
         // The loop runs this after it has read everything that was readable at this moment.
@@ -41,9 +41,10 @@ final class LoopTurns: @unchecked Sendable {
         // Not at once: the loop reads its sockets only when no task is due.
         loop.assumeIsolated().scheduleTask(in: TransportLimits.requestPause) {
             self.isResumeDue = false
-            let now = self.waiting
-            self.waiting = []
-            for goOn in now { goOn() }
+            // Those that wait get time of their own. Else connections with fresh input could take all of it.
+            self.begun = nil
+            // Whoever uses the time up waits again, behind those that had no turn.
+            while !self.waiting.isEmpty, self.hasTime() { self.waiting.removeFirst()() }
             self.resumeSoon()
         }
     }

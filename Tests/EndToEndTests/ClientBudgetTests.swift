@@ -127,7 +127,7 @@ extension EndToEndTests {
             }
             // The attackers take processor time from this client, too.
             let put = try await Program.run(
-                ["key", "put", "other", "v", "--timeout", "120"], environment: environment)
+                ["key", "put", "other", "v", "--timeout", "120"], environment: environment, seconds: 130)
             #expect(put.status == 0, "\(put.error)")
             for task in crowd { task.cancel() }
             for task in crowd { await task.value }
