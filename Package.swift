@@ -7,14 +7,14 @@ let nio: [Target.Dependency] = [
     .product(name: "NIOConcurrencyHelpers", package: "swift-nio"),
 ]
 let logging: Target.Dependency = .product(name: "Logging", package: "swift-log")
-let metrics: Target.Dependency = .product(name: "Metrics", package: "swift-metrics")
-let lifecycle: Target.Dependency = .product(name: "ServiceLifecycle", package: "swift-service-lifecycle")
+let metrics: Target.Dependency = .product(name: "CoreMetrics", package: "swift-metrics")
 
 let package = Package(
     name: "Holdfast",
     platforms: [.macOS(.v15)],
     products: [
         .library(name: "Holdfast", targets: ["Holdfast"]),
+        .library(name: "HoldfastService", targets: ["HoldfastService"]),
         .executable(name: "holdfast", targets: ["HoldfastCLI"]),
     ],
     dependencies: [
@@ -23,7 +23,6 @@ let package = Package(
         .package(url: "https://github.com/apple/swift-metrics", from: "2.13.0"),
         .package(url: "https://github.com/swift-server/swift-service-lifecycle", from: "2.13.0"),
         .package(url: "https://github.com/apple/swift-argument-parser", from: "1.8.2"),
-        .package(url: "https://github.com/jpsim/Yams", from: "6.2.2"),
     ],
     targets: [
         // C: processor instructions and Linux calls; libcrypto's SHA-256, libzstd.
@@ -40,13 +39,15 @@ let package = Package(
         .target(name: "Transport", dependencies: ["CHoldfast", logging] + nio),
         .target(
             name: "Holdfast",
-            dependencies: ["RaftCore", "ReplicaCore", "Storage", "Transport", "CHoldfast", logging, metrics, lifecycle]
-                + nio),
+            dependencies: ["RaftCore", "ReplicaCore", "Storage", "Transport", "CHoldfast", logging, metrics] + nio),
+        // A product of its own, so that only those who use a service group compile that library.
+        .target(
+            name: "HoldfastService",
+            dependencies: ["Holdfast", .product(name: "ServiceLifecycle", package: "swift-service-lifecycle")]),
         .executableTarget(
             name: "HoldfastCLI",
             dependencies: [
-                "Holdfast", "CHoldfast", "Yams", logging, lifecycle,
-                .product(name: "UnixSignals", package: "swift-service-lifecycle"),
+                "Holdfast", "CHoldfast", logging,
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
             ]),
 
@@ -78,7 +79,7 @@ let package = Package(
         .testTarget(
             name: "TransportTests", dependencies: ["Transport", .product(name: "NIOEmbedded", package: "swift-nio")]),
         .testTarget(name: "ModelTests", dependencies: ["Holdfast"]),
-        .testTarget(name: "HoldfastTests", dependencies: ["Holdfast"]),
+        .testTarget(name: "HoldfastTests", dependencies: ["Holdfast", "HoldfastService"]),
         .testTarget(name: "CLITests", dependencies: ["HoldfastCLI", "Processes"]),
 
         // Real processes of the built program; the tests depend on the program so that it is built with them.

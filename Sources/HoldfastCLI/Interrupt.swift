@@ -1,5 +1,4 @@
 internal import Foundation
-internal import UnixSignals
 
 /// Signals and the end of the program.
 enum Interrupt {
@@ -16,11 +15,37 @@ enum Interrupt {
     static func guarding<Result>(
         _ body: () async throws -> Result, onInterrupt: @escaping @Sendable () -> Int32
     ) async rethrows -> Result {
-        let signals = await UnixSignalsSequence(trapping: .sigint)
-        let watcher = Task {
-            for await _ in signals { exit(onInterrupt()) }
-        }
+        let watcher = watch([SIGINT]) { exit(onInterrupt()) }
         defer { watcher.cancel() }
         return try await body()
+    }
+
+    /// Runs `body`, and cancels it on SIGINT or SIGTERM. If it has not ended `limit` later, the program ends.
+    static func cancelling(within limit: Duration, _ body: @escaping @Sendable () async throws -> Void) async throws {
+        let work = Task(operation: body)
+        let watcher = watch([SIGINT, SIGTERM]) {
+            work.cancel()
+            try await Task.sleep(for: limit)
+            StandardError.waitsForReader = false
+            StandardError.text("The node did not stop in time, so it ends now. No acknowledged write is lost.")
+            exit(ExitStatus.failed)
+        }
+        defer { watcher.cancel() }
+        try await work.value
+    }
+
+    /// Calls `action` when one of the signals comes, until the task is cancelled.
+    private static func watch(
+        _ numbers: [Int32], action: @escaping @Sendable () async throws -> Void
+    ) -> Task<Void, any Error> {
+        let (signals, continuation) = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
+        // Dispatch sources may be used from any thread.
+        nonisolated(unsafe) let sources = numbers.map { DispatchSource.makeSignalSource(signal: $0, queue: .global()) }
+        for source in sources {
+            source.setEventHandler { continuation.yield() }
+            source.resume()
+        }
+        continuation.onTermination = { _ in for source in sources { source.cancel() } }
+        return Task { for await _ in signals { try await action() } }
     }
 }

@@ -2,7 +2,6 @@ internal import ArgumentParser
 internal import Foundation
 internal import Holdfast
 internal import Logging
-internal import ServiceLifecycle
 
 /// `holdfast serve`: the daemon, one member of a cluster.
 struct ServeCommand: AsyncParsableCommand {
@@ -77,15 +76,8 @@ struct ServeCommand: AsyncParsableCommand {
         logger.logLevel = level
         do {
             let node = try HoldfastNode(configuration, logger: logger)
-            var group = ServiceGroupConfiguration(
-                services: [
-                    .init(
-                        service: Daemon(node: node, logger: logger, allowsPlaintext: configuration.allowPlaintext),
-                        successTerminationBehavior: .gracefullyShutdownGroup)
-                ],
-                gracefulShutdownSignals: [.sigterm, .sigint], logger: Self.quiet(logger))
-            group.maximumGracefulShutdownDuration = Self.shutdownLimit
-            try await ServiceGroup(configuration: group).run()
+            let daemon = Daemon(node: node, logger: logger, allowsPlaintext: configuration.allowPlaintext)
+            try await Interrupt.cancelling(within: Self.shutdownLimit) { try await daemon.run() }
         } catch let error as HoldfastError where error.code != .invalidArgument {
             // A daemon that cannot go on has failed, whatever the reason is for a client.
             throw Failure(error, status: ExitStatus.failed)
@@ -123,24 +115,17 @@ struct ServeCommand: AsyncParsableCommand {
         }
         return try ServeSettings(flags: flags, environment: environment, file: text, fileName: path)
     }
-
-    /// The service group's own messages are of no use below a warning.
-    private static func quiet(_ logger: Logger) -> Logger {
-        var logger = logger
-        logger.logLevel = max(logger.logLevel, .warning)
-        return logger
-    }
 }
 
-/// Starts the node, says so, and runs it until the group shuts down.
-private struct Daemon: Service {
+/// Starts the node, says so, and runs it until the task is cancelled.
+private struct Daemon {
     let node: HoldfastNode
     let logger: Logger
     let allowsPlaintext: Bool
 
     func run() async throws {
         try await node.start()
-        await cancelWhenGracefulShutdown { await node.ready() }
+        await node.ready()
         guard let id = node.id, let endpoint = node.endpoint else {
             throw HoldfastError(.unavailable, "the node started without an address; this is a bug")
         }

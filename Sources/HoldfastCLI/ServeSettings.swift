@@ -1,7 +1,6 @@
 internal import Foundation
 internal import Holdfast
 internal import Logging
-internal import Yams
 
 /// The settings of `serve`, from flags, environment and file: the first that says something wins.
 struct ServeSettings {
@@ -106,31 +105,25 @@ struct ServeSettings {
         }
     }
 
-    /// Reads a mapping of scalars; a name that is unknown or stands twice is refused with its line.
+    /// Reads lines of the form `name: value`, which is the flat part of YAML. Anything else is refused with its line.
     private static func parse(_ text: String, _ fileName: String) throws(Failure) -> [Name: Value] {
-        let node: Node?
-        do {
-            node = try Yams.compose(yaml: text)
-        } catch {
-            throw .usage("\(fileName) is not YAML: \(error)")
-        }
-        // An empty file sets nothing.
-        guard let node, node.null == nil else { return [:] }
-        guard case .mapping(let mapping) = node else {
-            throw .usage("\(fileName) must hold 'name: value' lines, such as 'listen: 127.0.0.1:7001'")
-        }
+        let empty = /\s*(?:---\s*)?(?:#.*)?/
+        // A bare value begins with no character that means something in YAML, unless it is an IPv6 address.
+        let setting =
+            #/(\w+) *:\s+(?:"([^"\\]*)"|'([^']*)'|(\[[0-9a-fA-F:.]+\]:\d+|[^\s"'\[{&*!|>#].*?))(?:\s+#.*|\s*)/#
         var values: [Name: Value] = [:]
-        for (key, value) in mapping {
-            let place = key.mark.map { "\(fileName):\($0.line)" } ?? fileName
-            let word = key.string ?? ""
-            guard let name = Name(rawValue: word) else {
+        let lines = text.trimmingPrefix("\u{FEFF}").split(omittingEmptySubsequences: false, whereSeparator: \.isNewline)
+        for (number, line) in zip(1..., lines) where line.wholeMatch(of: empty) == nil {
+            let place = "\(fileName):\(number)"
+            guard let match = line.wholeMatch(of: setting), let value = match.2 ?? match.3 ?? match.4 else {
+                throw .usage("\(place): This is not one name with one value. Write it like 'data: /var/lib/holdfast'.")
+            }
+            guard let name = Name(rawValue: String(match.1)) else {
                 let known = Name.allCases.map(\.rawValue).joined(separator: ", ")
-                throw .usage("\(place): '\(word)' is no setting; the settings are \(known)")
+                throw .usage("\(place): '\(match.1)' is no setting. The settings are \(known).")
             }
-            guard case .scalar(let scalar) = value else {
-                throw .usage("\(place): '\(word)' takes one value, not a list or a mapping")
-            }
-            values[name] = Value(text: scalar.string, origin: "\(place): \(word)")
+            guard values.updateValue(Value(text: String(value), origin: "\(place): \(name)"), forKey: name) == nil
+            else { throw .usage("\(place): '\(name)' is set twice. Remove one of the two lines.") }
         }
         return values
     }

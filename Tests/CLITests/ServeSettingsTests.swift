@@ -74,6 +74,12 @@ import Testing
         }
     }
 
+    @Test(arguments: ["data: /a b#c", "data: /a b#c  # why\r\n", "data: '/a b#c'", "\u{FEFF}data:  \"/a b#c\" # why"])
+    func `quotes and comments are no part of a value`(_ text: String) throws {
+        let settings = try ServeSettings(flags: [:], environment: [:], file: text, fileName: "f")
+        #expect(directory(try settings.configuration()) == "/a b#c")
+    }
+
     @Test func anEmptyFileSetsNothing() throws {
         for text in ["", "# nothing\n", "---\n"] {
             let settings = try ServeSettings(flags: [.data: "/d"], environment: [:], file: text, fileName: "f")

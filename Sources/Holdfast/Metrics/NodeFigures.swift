@@ -1,4 +1,4 @@
-internal import Metrics
+internal import CoreMetrics
 
 /// The counters of a node; every name is explained in `Docs/Reference/Metrics.md`.
 final class NodeFigures: Sendable {

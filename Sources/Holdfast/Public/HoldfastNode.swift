@@ -3,7 +3,6 @@ public import Logging
 internal import NIOCore
 internal import NIOPosix
 internal import ReplicaCore
-public import ServiceLifecycle
 internal import Storage
 internal import Synchronization
 internal import Transport
@@ -16,9 +15,8 @@ internal import Transport
 /// let value = try await node.store.get("greeting")
 /// await node.stop()
 /// ```
-/// As a `Service` it starts in `run()` and stops when the service group shuts down gracefully. Every function may be called from
-/// any task.
-public final class HoldfastNode: Service, Sendable {
+/// Every function may be called from any task. For a service group, use `NodeService` of the product `HoldfastService`.
+public final class HoldfastNode: Sendable {
     private enum Phase {
         case idle
         case running(Running)
@@ -106,7 +104,10 @@ public final class HoldfastNode: Service, Sendable {
 
     /// Hands leadership over, answers what can be answered, flushes and closes; the directory may then be opened again. Calling it
     /// again does nothing.
-    public func stop() async { await shutDown()?.released() }
+    public func stop() async {
+        // A task of its own: a cancelled one would not wait for the hand-over.
+        await Task { await shutDown()?.released() }.value
+    }
 
     /// Everything of `stop`, and what must be let go until the directory may be opened again.
     private func shutDown() async -> HeldStores? {
@@ -127,27 +128,21 @@ public final class HoldfastNode: Service, Sendable {
         return taken.member.map { HeldStores($0.stores) }
     }
 
-    /// Runs the node as a service: starts, waits for graceful shutdown or a failure that the node cannot survive, stops.
-    public func run() async throws {
+    /// Starts the node, and stops it when the task is cancelled. Throws if the node cannot start or cannot go on.
+    public func run() async throws(HoldfastError) {
         try await start()
-        if let failure = await failure() {
-            await stop()
-            throw failure
-        }
+        let failure = await failure()
         await stop()
+        if let failure { throw failure }
     }
 
-    /// Waits until the node cannot go on (a disk that failed, a cluster that refuses it) and says why; nil when it was stopped or the
-    /// service group shuts down.
+    /// Waits until the node cannot go on, and says why: a disk has failed, or the cluster refuses the node. Returns nil
+    /// when the node is stopped or the task is cancelled.
     public func failure() async -> HoldfastError? {
         let fault = running.fault
-        return await withGracefulShutdownHandler {
-            await withTaskCancellationHandler {
-                await fault.wait()
-            } onCancel: {
-                fault.end()
-            }
-        } onGracefulShutdown: {
+        return await withTaskCancellationHandler {
+            await fault.wait()
+        } onCancel: {
             fault.end()
         }
     }
@@ -321,15 +316,7 @@ public final class HoldfastNode: Service, Sendable {
         let repair = RowsRepair(
             path: directory, configuration: configuration, budget: budget, loops: loops, settings: settings,
             logger: logger)
-        let result = await cancelWhenGracefulShutdown { () async -> Result<Void, HoldfastError> in
-            do throws(HoldfastError) {
-                try await repair.run()
-                return .success(())
-            } catch {
-                return .failure(error)
-            }
-        }
-        try result.get()
+        try await repair.run()
         return try await openStores(directory, budget, isLocal: isLocal)
     }
 

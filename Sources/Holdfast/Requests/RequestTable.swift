@@ -1,4 +1,4 @@
-internal import Metrics
+internal import CoreMetrics
 
 /// Everything that a node can be asked for. Dispatch, permission checks and metrics read this table.
 ///
