@@ -49,7 +49,8 @@ let package = Package(
             dependencies: [
                 "Holdfast", "CHoldfast", logging,
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
-            ]),
+            ], plugins: ["CommitPlugin"]),
+        .plugin(name: "CommitPlugin", capability: .buildTool(), path: "Sources/CommitPlugin"),
 
         // Benchmarks: programs that print figures.
         .executableTarget(name: "RaftBenchmark", dependencies: ["RaftCore"], path: "Tests/RaftBenchmark"),
@@ -112,4 +113,17 @@ if Context.environment["HOLDFAST_FUZZ"] == "1" {
             exclude: ["Corpus"],
             swiftSettings: [.unsafeFlags(["-sanitize=fuzzer", "-parse-as-library"])],
             linkerSettings: [.unsafeFlags(["-sanitize=fuzzer", "-use-ld=lld"])]))
+}
+
+// A program that needs nothing but glibc. Cluster/release names a directory with the static libraries.
+if let directory = Context.environment["HOLDFAST_PORTABLE"] {
+    let libraries = [
+        "rocksdb", "snappy", "lz4", "zstd", "z", "bz2", "gflags", "crypto", "Foundation", "CoreFoundation",
+        "FoundationInternationalization", "FoundationEssentials", "_FoundationICU", "_FoundationCShims",
+        "_FoundationCollections", "swiftSynchronization",
+    ]
+    let flags = ["-static-stdlib", "-L\(directory)", "\(directory)/arc4random.o", "-Xclang-linker", "-static-libgcc"]
+    for target in package.targets where target.name == "HoldfastCLI" {
+        target.linkerSettings = [.unsafeFlags(flags + libraries.map { "-l\($0)" })]
+    }
 }

@@ -2,6 +2,7 @@
 // allocation and provider look-up cost more than the hash itself.
 #define OPENSSL_SUPPRESS_DEPRECATED
 #include "CHoldfast.h"
+#include <openssl/crypto.h>
 #include <openssl/sha.h>
 
 _Static_assert(sizeof(SHA256_CTX) <= sizeof(chf_sha256_state), "libcrypto's SHA256_CTX grew");
@@ -18,3 +19,5 @@ void chf_sha256(const void *bytes, size_t count, uint8_t *digest) {
     chf_sha256_update(&state, bytes, count);
     chf_sha256_finish(&state, digest);
 }
+
+const char *chf_openssl_version(void) { return OpenSSL_version(OPENSSL_VERSION_STRING); }

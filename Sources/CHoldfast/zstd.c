@@ -18,3 +18,5 @@ int chf_zstd_expand(void *to, size_t capacity, const void *from, size_t count) {
     size_t written = ZSTD_decompress(to, capacity, from, count);
     return !ZSTD_isError(written) && written == capacity;
 }
+
+const char *chf_zstd_version(void) { return ZSTD_versionString(); }

@@ -12,12 +12,10 @@ struct HoldfastCommand: AsyncParsableCommand {
             Example:
               holdfast --endpoint 127.0.0.1:7001 model pull all-minilm ./model
               holdfast key put greeting hello --local ./data
-
-            --version prints the version of this program.
             """,
         subcommands: [
             NodeCommand.self, ServeCommand.self, KeyCommand.self, ModelCommand.self, TensorCommand.self,
-            ClusterCommand.self, SiteCommand.self, SnapshotCommand.self, BenchCommand.self,
+            ClusterCommand.self, SiteCommand.self, SnapshotCommand.self, BenchCommand.self, VersionCommand.self,
         ]
     )
 
@@ -25,15 +23,9 @@ struct HoldfastCommand: AsyncParsableCommand {
     @OptionGroup(title: "Global options")
     var global: GlobalOptions
 
-    /// What `holdfast --version` prints.
-    static let versionText = "0.1.0"
-
     /// Parses and runs `arguments` (without the program's name), reports what failed, and returns the exit status.
     static func perform(_ arguments: [String]) async -> Int32 {
-        if asksForVersion(arguments) {
-            StandardOutput.line("holdfast \(versionText)")
-            return ExitStatus.ok
-        }
+        let arguments = asksForVersion(arguments) ? ["version"] + arguments.dropFirst() : arguments
         do {
             var command = try parseAsRoot(arguments)
             try await Screen.$isWide.withValue(arguments.prefix { $0 != "--" }.contains("--wide")) {
@@ -52,8 +44,8 @@ struct HoldfastCommand: AsyncParsableCommand {
         }
     }
 
-    /// Whether `--version` stands without a verb. After a verb it names the version of a model, or is a mistake.
-    static func asksForVersion(_ arguments: [String]) -> Bool { arguments.filter { $0 != "--json" } == ["--version"] }
+    /// Whether the first word asks for the version of the program. After a verb, `--version` names that of a model.
+    static func asksForVersion(_ arguments: [String]) -> Bool { ["--version", "-v"].contains(arguments.first) }
 
     /// Prints `error` where it belongs and returns the exit status that it means.
     private static func report(_ error: any Error, json: Bool) -> Int32 {

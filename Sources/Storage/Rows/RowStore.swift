@@ -250,3 +250,8 @@ extension RowError {
 private func versionText(_ version: Int32) -> String {
     "\(version / 10000).\(version / 100 % 100).\(version % 100)"
 }
+
+extension RowStore {
+    /// The version of RocksDB that is linked, such as "7.8.3".
+    package static var libraryVersion: String { versionText(hfr_version_linked()) }
+}
