@@ -258,6 +258,22 @@ import Testing
         #expect(opened.pinnedIncarnation(of: 1) == Incarnation(3, 4))
     }
 
+    @Test func `the reserve grows with the store, within the spare room and up to its limit`() throws {
+        let scratch = try TemporaryDirectory()
+        _ = try DataDirectory.format(at: scratch.path + "/data", DataDirectoryTests.request)
+        let opened = try DataDirectory.open(at: scratch.path + "/data", reserveBytes: 8 << 20)
+        let steps: [(stored: UInt64, spare: UInt64, size: Int)] = [(0, 99, 2), (1, 99, 4), (50, 1, 5), (50, 99, 8)]
+        for step in steps {
+            try opened.growReserve(for: step.stored << 20, spareBytes: step.spare << 20)
+            var status = stat()
+            #expect(stat(opened.layout.reserve, &status) == 0)
+            #expect(Int(status.st_size) == step.size << 20)
+        }
+        #expect(try opened.releaseReserve())
+        try opened.growReserve(for: .max, spareBytes: .max)
+        #expect(!opened.isReserveHeld, "a released reserve stays released in \(scratch.path)")
+    }
+
     @Test(.enabled(if: TemporaryDirectory.canMount, "only root may mount the small file system that this fills"))
     func `the reserve gives its space back on a full disk, and the node still starts there`() throws {
         let small = try TemporaryDirectory(tmpfsBytes: 8 << 20)

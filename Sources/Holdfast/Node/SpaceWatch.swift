@@ -193,16 +193,19 @@ final class SpaceWatch: Sendable {
         let look = SpaceGate.Look(
             freeBytes: measure(), isReserveHeld: directory.isReserveHeld,
             isWaiting: log.isOutOfSpace || rowsWait.isWaiting)
-        let (order, wasFull, isFull, low) = state.withLock { state in
+        let (order, wasFull, isFull, gate) = state.withLock { state in
             let wasFull = state.gate.isFull
             let order = state.gate.observe(look)
             state.freeBytes = look.freeBytes
-            return (order, wasFull, state.gate.isFull, state.gate.lowBytes)
+            return (order, wasFull, state.gate.isFull, state.gate)
         }
-        if wasFull != isFull { tell(isFull, look, low) }
+        if wasFull != isFull { tell(isFull, look, gate.lowBytes) }
         do throws(DirectoryError) {
             switch order {
-            case .keep: break
+            case .keep:
+                guard look.freeBytes > gate.highBytes else { break }
+                try directory.growReserve(
+                    for: log.usedBytes + rows.numbers.tableBytes, spareBytes: look.freeBytes - gate.highBytes)
             case .release:
                 if try directory.releaseReserve() {
                     logger.warning("the reserve was released: the disk is nearly at its end")

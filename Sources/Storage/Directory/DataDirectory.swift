@@ -27,7 +27,7 @@ package final class DataDirectory: Sendable {
     private let sealedVersion: Mutex<Int>
     /// The format versions that the caller takes.
     private let formatVersions: ClosedRange<Int>
-    /// Bytes that the reserve takes up.
+    /// Bytes that the reserve takes up at most.
     package let reserveBytes: Int
 
     /// Opens and locks a formatted directory.
@@ -188,6 +188,15 @@ package final class DataDirectory: Sendable {
             try reserve.restore()
         } catch {
             throw DirectoryError(error, doing: "take the reserve")
+        }
+    }
+
+    /// Lets the reserve grow with the bytes that log and rows hold. It takes at most `spareBytes` of the disk.
+    package func growReserve(for storedBytes: UInt64, spareBytes: UInt64) throws(DirectoryError) {
+        do {
+            try reserve.grow(for: Int(clamping: storedBytes), spareBytes: Int(clamping: spareBytes))
+        } catch {
+            throw DirectoryError(error, doing: "enlarge the reserve")
         }
     }
 

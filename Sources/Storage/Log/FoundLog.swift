@@ -46,7 +46,7 @@ struct FoundLog {
             guard let slot = SegmentFile.slot(name: name), let file = try LogFile(name, disk: disk) else { continue }
             let count = try file.read(into: block.bytes, at: 0)
             let header = SegmentHeader(UnsafeRawBufferPointer(rebasing: block.bytes[..<count]), seed: seed)
-            segments.append(SegmentFile(slot: slot, file: file))
+            segments.append(SegmentFile(slot: slot, file: file, bytes: min(try file.size(), Int(start.segmentBytes))))
             headers.append((slot, header))
         }
         self.segments = segments
@@ -56,13 +56,13 @@ struct FoundLog {
 
     /// The verdict on the frames. Changes nothing.
     func recover() throws(LogError) -> LogRecovery {
-        let buffer = PageBuffer(bytes: Int(start.segmentBytes))
+        let buffer = PageBuffer(bytes: max(segments.map(\.bytes).max() ?? 0, LogFormat.blockBytes))
         let ringBytes = HeaderRing.bytes(slots: Int(start.headerSlots))
         return try LogRecovery(
             start: start, commit: hardState.hardState.commit,
             ring: UnsafeRawBufferPointer(rebasing: ring.bytes[..<ringBytes]), headers: headers
         ) { slot, bytesMax throws(LogError) in
-            let count = min(bytesMax, Int(start.segmentBytes))
+            let count = min(bytesMax, buffer.bytes.count)
             let target = UnsafeMutableRawBufferPointer(rebasing: buffer.bytes[..<count])
             guard let segment = segments.first(where: { $0.slot == slot }) else {
                 return UnsafeRawBufferPointer(rebasing: buffer.bytes[..<0])
@@ -116,16 +116,16 @@ struct FoundLog {
         return mapped
     }
 
-    /// The segments that the log does not use, each of full size.
-    func free(beside recovery: LogRecovery) throws(LogError) -> [SegmentFile] {
+    /// The segments that the log does not use. One that was cut short is filled up to `bytesMin` and to a whole block.
+    func free(beside recovery: LogRecovery, bytesMin: Int) throws(LogError) -> [SegmentFile] {
         var free: [SegmentFile] = []
         for segment in segments where !recovery.segments.contains(where: { $0.slot == segment.slot }) {
-            let size = try segment.file.size()
-            if size < Int(start.segmentBytes) {
-                try zero(segment.file, from: size, to: Int(start.segmentBytes))
+            let bytes = min(max(LogFormat.wholeBlocks(segment.bytes), bytesMin), Int(start.segmentBytes))
+            if segment.bytes < bytes {
+                try zero(segment.file, from: segment.bytes, to: bytes)
                 try segment.file.flush()
             }
-            free.append(segment)
+            free.append(SegmentFile(slot: segment.slot, file: segment.file, bytes: bytes))
         }
         return free
     }

@@ -154,11 +154,15 @@ struct LogDisk: Sendable {
     /// If there is not enough room, fallocate(2) may take all that is left before it fails, and other writers would
     /// find none meanwhile. So look first.
     private func requireSpace(_ bytes: Int, for path: String) throws(LogError) {
+        guard try freeBytes() >= bytes else { throw .noSpace(detail: "allocate \(path)") }
+    }
+
+    /// Bytes that this process may still use on the disk.
+    func freeBytes() throws(LogError) -> Int {
+        if files != nil { return .max }
         var status = statvfs()
-        guard statvfs(directory, &status) == 0 else { throw Self.error("measure the disk of", path, errno) }
-        guard UInt64(status.f_bavail) * UInt64(status.f_frsize) >= UInt64(bytes) else {
-            throw .noSpace(detail: "allocate \(path)")
-        }
+        guard statvfs(directory, &status) == 0 else { throw Self.error("measure the disk of", directory, errno) }
+        return Int(clamping: UInt64(status.f_bavail) * UInt64(status.f_frsize))
     }
 
     func remove(_ path: String) throws(LogError) {

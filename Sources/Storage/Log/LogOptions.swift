@@ -1,8 +1,10 @@
 /// How a log store is laid out and paced.
 package struct LogOptions: Sendable {
-    /// Bytes of one segment file: a multiple of 4096, at least 8192, below 4 GiB. An entry
+    /// Bytes of the largest segment file: a multiple of 4096, at least 8192, below 4 GiB. An entry
     /// with its frame must fit in one.
     package var segmentBytes = 64 << 20
+    /// Bytes of the first two segments, a multiple of 4096. Each further one is twice as large, up to `segmentBytes`.
+    package var firstSegmentBytes = 1 << 20
     /// Segments kept ready beyond the one in use, so that a disk that fills up does not stop the log at once.
     package var spareSegments = 1
     /// Free segments kept for reuse after compaction; what is beyond is removed. At least `spareSegments`.

@@ -14,6 +14,8 @@ package struct SegmentHeader: Sendable, Equatable {
     package var lastTerm: Term
     /// Chain hash after that entry.
     package var chain: UInt64
+    /// How much shorter this segment is than the largest one of its log, in bytes.
+    package var shorterBy: UInt32 = 0
 
     package init(
         generation: UInt32, previousGeneration: UInt32, previousEnd: UInt32, lastIndex: LogIndex, lastTerm: Term,
@@ -38,6 +40,7 @@ package struct SegmentHeader: Sendable, Equatable {
         generation = bytes.word32(16)
         previousGeneration = bytes.word32(20)
         previousEnd = bytes.word32(24)
+        shorterBy = bytes.word32(28)
         lastIndex = bytes.word64(32)
         lastTerm = bytes.word64(40)
         chain = bytes.word64(48)
@@ -51,6 +54,7 @@ package struct SegmentHeader: Sendable, Equatable {
         block.put32(16, generation)
         block.put32(20, previousGeneration)
         block.put32(24, previousEnd)
+        block.put32(28, shorterBy)
         block.put64(32, lastIndex)
         block.put64(40, lastTerm)
         block.put64(48, chain)

@@ -91,7 +91,7 @@ package struct LogRecovery {
             scan(bytes)
             // Segments get their names at full size: no crash shortens one, and what is
             // gone may have been acknowledged.
-            if bytes.count < Int(start.segmentBytes) {
+            if bytes.count < Int(start.segmentBytes) - Int(next.header.shorterBy) {
                 throw .corrupted(index: lastIndex + 1, detail: "segment \(next.slot) ends at byte \(bytes.count)")
             }
         }

@@ -73,7 +73,8 @@ extension LogStore {
             start: found.start, segments: found.mapped(recovery), terms: recovery.terms, lastIndex: recovery.lastIndex)
         let shared = LogShared(map: map)
         let pool = SparePool(
-            disk: disk, segmentBytes: Int(found.start.segmentBytes), free: try found.free(beside: recovery),
+            disk: disk, segmentBytes: Int(found.start.segmentBytes),
+            free: try found.free(beside: recovery, bytesMin: options.firstSegmentBytes),
             nextSlot: found.nextSlot, options: options)
         let writer = LogWriter(
             shared: shared, pool: pool, start: start, hardState: hardState, ring: ring, recovery: recovery,

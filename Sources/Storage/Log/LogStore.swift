@@ -93,6 +93,9 @@ package final class LogStore: Sendable {
     /// Whether the writer waits for room on a full disk: nothing is made durable until there is some.
     package var isWaitingForSpace: Bool { pool.isWaitingForSpace }
 
+    /// Bytes that the entries take in their segments.
+    package var usedBytes: UInt64 { shared.map.withLock { $0.segments.reduce(0) { $0 + UInt64($1.end) } } }
+
     /// Index before the first readable entry.
     package var previousIndex: LogIndex { shared.map.withLock { $0.previousIndex } }
 

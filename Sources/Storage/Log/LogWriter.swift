@@ -164,14 +164,16 @@ final class LogWriter: @unchecked Sendable {
 
     /// The segment to write a frame of so many bytes to, a new one if it does not fit. Keeps (3).
     private func room(for bytes: Int) throws(LogError) -> Active {
-        if let active, active.position + bytes <= segmentBytes { return active }
+        if let active, active.position + bytes <= segmentBytes - Int(active.header.shorterBy) { return active }
         try write()
-        if pool.isEmpty { shared.figures.withLock { $0.spareWaits += 1 } }
-        let segment = try shared.watched { () throws(LogError) in try pool.take() }
-        let header = SegmentHeader(
+        let needed = LogFormat.wholeBlocks(LogFormat.firstFrame + bytes)
+        if !pool.hasSegment(of: needed) { shared.figures.withLock { $0.spareWaits += 1 } }
+        let segment = try shared.watched { () throws(LogError) in try pool.take(atLeast: needed) }
+        var header = SegmentHeader(
             generation: nextGeneration, previousGeneration: active?.header.generation ?? 0,
             previousEnd: UInt32(active?.position ?? 0), lastIndex: lastIndex, lastTerm: lastTerm,
             chain: chain)
+        header.shorterBy = UInt32(segmentBytes - (segment.bytes & ~(LogFormat.blockBytes - 1)))
         nextGeneration += 1
         let block = UnsafeMutableRawBufferPointer(rebasing: buffer.bytes[..<LogFormat.firstFrame])
         header.encode(into: block, seed: seed)

@@ -2,6 +2,8 @@
 struct SegmentFile: Sendable {
     let slot: Int
     let file: LogFile
+    /// The size of the file.
+    let bytes: Int
 
     static let prefix = "segment-"
 
@@ -27,8 +29,8 @@ final class SparePool: Sendable {
         var free: [SegmentFile]
         var surplus: [SegmentFile] = []
         var nextSlot: Int
-        /// The writer waits for a segment.
-        var isWanted = false
+        /// The writer waits for a segment of at least this size.
+        var wantedBytes: Int?
         var isOutOfSpace = false
         var retryAt: UInt64 = 0
         var failure: LogError?
@@ -38,6 +40,9 @@ final class SparePool: Sendable {
         /// The log closes: nobody waits any more for room on a full disk.
         var isDraining = false
         var isClosing = false
+
+        /// Where in `free` a segment of at least this size is.
+        func place(of bytes: Int) -> Int? { free.lastIndex { $0.bytes >= bytes } }
     }
 
     private enum Task {
@@ -52,12 +57,14 @@ final class SparePool: Sendable {
     private let monitor: Monitor<State>
     private let disk: LogDisk
     private let segmentBytes: Int
+    private let firstBytes: Int
     private let spares: Int
     private let freeMax: Int
 
     init(disk: LogDisk, segmentBytes: Int, free: [SegmentFile], nextSlot: Int, options: LogOptions) {
         self.disk = disk
         self.segmentBytes = segmentBytes
+        firstBytes = min(options.firstSegmentBytes, segmentBytes)
         spares = options.spareSegments
         freeMax = max(options.freeSegmentsMax, options.spareSegments)
         monitor = Monitor(State(free: free, nextSlot: nextSlot))
@@ -71,20 +78,23 @@ final class SparePool: Sendable {
     /// Free segments at hand.
     var count: Int { monitor.withLock { $0.free.count } }
 
-    /// Whether `take` would have to wait.
-    var isEmpty: Bool { monitor.withLock { $0.free.isEmpty } }
+    /// Whether `take` would find a segment of this size at once.
+    func hasSegment(of bytes: Int) -> Bool { monitor.withLock { $0.place(of: bytes) != nil } }
 
     /// Whether `take` waits for room on a full disk.
-    var isWaitingForSpace: Bool { monitor.withLock { $0.isWanted && $0.isOutOfSpace } }
+    var isWaitingForSpace: Bool { monitor.withLock { $0.wantedBytes != nil && $0.isOutOfSpace } }
 
     /// Takes a free segment. If there is none, it waits until one is created, on a full disk until there is room.
     /// Nothing of the entry was written yet, so waiting loses nothing.
     ///
     /// Throws `stopped` where the log closes meanwhile.
-    func take() throws(LogError) -> SegmentFile {
-        monitor.updateForAll { $0.isWanted = $0.free.isEmpty }
+    func take(atLeast bytes: Int) throws(LogError) -> SegmentFile {
+        monitor.updateForAll { $0.wantedBytes = $0.place(of: bytes) == nil ? bytes : nil }
         let result: Result<SegmentFile, LogError>? = monitor.wait { state in
-            if let segment = state.free.popLast() { return .success(segment) }
+            if let place = state.place(of: bytes) {
+                state.wantedBytes = nil
+                return .success(state.free.remove(at: place))
+            }
             if let failure = state.failure { return .failure(failure) }
             guard state.hasThread else {
                 return .failure(.noSpace(detail: "no segment is left in \(self.disk.directory)"))
@@ -92,16 +102,20 @@ final class SparePool: Sendable {
             if state.isClosing || (state.isDraining && state.isOutOfSpace) { return .failure(.stopped) }
             return nil
         }
-        monitor.updateForAll { $0.isWanted = false }
+        monitor.updateForAll { $0.wantedBytes = nil }
         guard let result else { throw .stopped }
         return try result.get()
     }
 
-    /// Takes back segments that the log no longer needs.
+    /// Takes back segments that the log no longer needs. If there are too many, the smallest are removed.
     func give(_ segments: [SegmentFile]) {
         monitor.updateForAll { state in
             for segment in segments {
-                if state.free.count < freeMax { state.free.append(segment) } else { state.surplus.append(segment) }
+                state.free.append(segment)
+                let least = state.free.map(\.bytes).min()
+                if state.free.count > freeMax, let place = state.free.lastIndex(where: { $0.bytes == least }) {
+                    state.surplus.append(state.free.remove(at: place))
+                }
             }
             if state.free.count >= spares { state.isOutOfSpace = false }
         }
@@ -158,18 +172,27 @@ final class SparePool: Sendable {
             defer { state.surplus = [] }
             return .remove(state.surplus)
         }
-        let isDue = state.free.count < spares || (state.isWanted && state.free.isEmpty)
+        let isDue = state.free.count < spares || state.wantedBytes.map { state.place(of: $0) == nil } == true
         guard state.failure == nil, isDue else { return nil }
         return .create(slot: state.nextSlot)
+    }
+
+    /// The size of a new segment. Sizes double, so that a small store has a small log. A segment leaves three quarters
+    /// of the free space to others, unless the entry that waits needs more.
+    private func size(slot: Int) throws(LogError) -> Int {
+        let doubled = firstBytes << min(max(slot - 2, 0), 20)
+        let affordable = min(doubled, segmentBytes, try disk.freeBytes() / 4) & ~(LogFormat.blockBytes - 1)
+        return max(affordable, firstBytes, monitor.withLock { $0.wantedBytes } ?? 0)
     }
 
     private func create(slot: Int) {
         do throws(LogError) {
             let name = SegmentFile.name(slot: slot)
-            try disk.create(name, bytes: segmentBytes)
+            let bytes = try size(slot: slot)
+            try disk.create(name, bytes: bytes)
             guard let file = try LogFile(name, disk: disk) else { throw .notFormatted(path: disk.directory) }
             monitor.updateForAll { state in
-                state.free.append(SegmentFile(slot: slot, file: file))
+                state.free.append(SegmentFile(slot: slot, file: file, bytes: bytes))
                 state.nextSlot = slot + 1
                 state.created += 1
                 state.isOutOfSpace = false
