@@ -50,6 +50,8 @@ extension World {
     /// Keeps the present state of a node's disk, and plans to put it back later.
     func planSetBack(_ node: SimulatedNode, _ own: inout Dice) -> Bool {
         guard node.isSound, newestMembers.contains(node.id) else { return false }
+        // Guarantee 35 leaves this copy out: it needs no votes, so it leads before anybody can tell it what it lacks.
+        guard !newestMembers.isQuorum([node.id]) else { return false }
         let disk = node.disk.copy()
         if node.isRunning { disk.crash(&own) }
         node.copy = DiskCopy(
