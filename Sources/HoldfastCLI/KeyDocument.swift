@@ -23,7 +23,7 @@ struct EncodedBytes: Equatable {
 /// A key with its value: the object of `key get --json`, of lists and of watch events.
 struct KeyDocument: Encodable {
     private let keyValue: KeyValue
-    private let change: Change.Kind?
+    private let change: Change?
 
     /// The object of a key.
     init(_ keyValue: KeyValue) {
@@ -31,14 +31,14 @@ struct KeyDocument: Encodable {
         change = nil
     }
 
-    /// The object of a watch event, with its type.
+    /// The object of a watch event, with its type and time.
     init(_ change: Change) {
         keyValue = change.keyValue
-        self.change = change.kind
+        self.change = change
     }
 
     private enum Name: String, CodingKey {
-        case key, keyEncoding, value, encoding, revision, createRevision, version, type
+        case key, keyEncoding, value, encoding, revision, createRevision, version, type, timeMilliseconds
     }
 
     func encode(to encoder: any Encoder) throws {
@@ -53,7 +53,8 @@ struct KeyDocument: Encodable {
         try object.encode(keyValue.revision, forKey: .revision)
         try object.encode(keyValue.createRevision, forKey: .createRevision)
         try object.encode(keyValue.version, forKey: .version)
-        try object.encodeIfPresent(change?.rawValue, forKey: .type)
+        try object.encodeIfPresent(change?.kind.rawValue, forKey: .type)
+        try object.encodeIfPresent(change?.timeMilliseconds, forKey: .timeMilliseconds)
     }
 }
 

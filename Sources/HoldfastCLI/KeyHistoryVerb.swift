@@ -41,15 +41,17 @@ struct KeyHistoryVerb: AsyncParsableCommand {
         }
         if global.json { return StandardOutput.json(KeyHistoryDocument(history)) }
         var table = Table([
-            ("REVISION", .right), ("CHANGE", .left), ("VERSION", .right), ("SIZE", .right), ("VALUE", .left),
+            ("REVISION", .right), ("TIME", .left), ("CHANGE", .left), ("VERSION", .right), ("SIZE", .right),
+            ("VALUE", .left),
         ])
         for change in history.changes {
             let found = change.keyValue
+            let time = Units.time(milliseconds: change.timeMilliseconds)
             table.add(
                 change.kind == .delete
-                    ? ["\(found.revision)", "delete", "", "", ""]
+                    ? ["\(found.revision)", time, "delete", "", "", ""]
                     : [
-                        "\(found.revision)", "put", "\(found.version)", Units.bytes(UInt64(found.value.count)),
+                        "\(found.revision)", time, "put", "\(found.version)", Units.bytes(UInt64(found.value.count)),
                         Preview.text(found.value, columns: 60),
                     ])
         }

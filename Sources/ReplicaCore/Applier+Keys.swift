@@ -3,9 +3,9 @@ extension Applier {
     /// The revision that the command at hand makes if it changes anything.
     var nextRevision: UInt64 { leapsTo ?? state.revision + 1 }
 
-    /// Begins the effects of `nextRevision`.
-    func begin(_ group: inout ApplyGroup) {
-        group.effects.begin(revision: nextRevision, previous: state.feedHash)
+    /// Begins the effects of `nextRevision`. Its time is that of the command at hand, unless another one is given.
+    func begin(_ group: inout ApplyGroup, time: UInt64? = nil) {
+        group.effects.begin(revision: nextRevision, time: time ?? group.time, previous: state.feedHash)
     }
 
     /// Ends the effects: with any, a revision is made, chained and fed. The latest revision either way.
@@ -81,7 +81,8 @@ extension Applier {
         group.rowKey.append(contentsOf: versions)
         RowKey.append(revision: revision, to: &group.rowKey)
         VersionRecord.encodePut(
-            createRevision: new.createRevision, version: new.version, lease: lease, into: &group.rowHead)
+            time: group.effects.time, createRevision: new.createRevision, version: new.version, lease: lease,
+            into: &group.rowHead)
         group.overlay.put(group.rowKey, group.rowHead, value)
         know(versions, new, &group)
         group.effects.put(space, key: key, value: value, lease: lease)
@@ -99,7 +100,7 @@ extension Applier {
         group.rowKey.removeAll(keepingCapacity: true)
         group.rowKey.append(contentsOf: versions)
         RowKey.append(revision: nextRevision, to: &group.rowKey)
-        group.overlay.put(group.rowKey, VersionRecord.tombstone)
+        group.overlay.put(group.rowKey, VersionRecord.tombstone(time: group.effects.time))
         know(versions, .absent(since: nextRevision), &group)
     }
 

@@ -124,7 +124,8 @@ extension Applier {
         try log(record.isRetired ? .deleted : .published, name, version: version, &group)
         let revision = commit(&group)
         return ModelVersion(
-            name: name, version: version, record: record, publishedRevision: publishedRevision, modRevision: revision)
+            name: name, version: version, record: record, publishedRevision: publishedRevision, modRevision: revision,
+            modTime: group.time)
     }
 
     func model(

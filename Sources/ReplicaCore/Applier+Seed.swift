@@ -123,7 +123,7 @@ extension Applier {
         for versions in span.removed {
             var key = Array(versions)
             RowKey.append(revision: revision, to: &key)
-            group.overlay.put(key, VersionRecord.tombstone)
+            group.overlay.put(key, VersionRecord.tombstone(time: group.time))
             knownKeys[Array(versions)] = .absent(since: revision)
         }
         let count = span.rows.count + span.removed.count

@@ -217,7 +217,7 @@ extension Applier {
     private mutating func apply(_ shipment: SiteShipment, _ group: inout ApplyGroup) throws(RowError) -> Outcome {
         // Keeps (1) of `SeedRecord`.
         if let refusal = site.refusal(of: shipment, at: position) ?? refusalOfSeed { return .refused(refusal) }
-        var decoded: [(revision: UInt64, effects: [FeedEntry.Effect])] = []
+        var decoded: [(revision: UInt64, time: UInt64, effects: [FeedEntry.Effect])] = []
         do throws(DecodeError) {
             var hash = state.feedHash
             var revision = state.revision
@@ -236,7 +236,7 @@ extension Applier {
         }
         // Every version must be whole on a quorum here before its row is.
         var models: [(record: ModelRecord, name: String, version: String)] = []
-        for (_, effects) in decoded {
+        for (_, _, effects) in decoded {
             for case .put(.system, let key, let value, _) in effects {
                 guard let found = ModelName.decode(key) else { continue }
                 let record: ModelRecord
@@ -251,7 +251,7 @@ extension Applier {
                 models.append((record, found.name, found.version))
             }
         }
-        for (revision, effects) in decoded { try replay(effects, as: revision, &group) }
+        for (revision, time, effects) in decoded { try replay(effects, as: revision, time: time, &group) }
         // What was applied is what was checked, unless these rows are not those of the primary.
         guard state.feedHash == shipment.hash else {
             throw .corrupted("what the primary's revision \(state.revision) changes")
@@ -291,10 +291,10 @@ extension Applier {
 
     /// Makes one revision of these effects, as the primary did.
     private mutating func replay(
-        _ effects: [FeedEntry.Effect], as revision: UInt64, _ group: inout ApplyGroup
+        _ effects: [FeedEntry.Effect], as revision: UInt64, time: UInt64, _ group: inout ApplyGroup
     ) throws(RowError) {
         leapsTo = revision
-        begin(&group)
+        begin(&group, time: time)
         for effect in effects {
             switch effect {
             case .put(let space, let key, let value, let lease): try put(key, value, lease: lease, in: space, &group)

@@ -9,15 +9,15 @@ package struct FeedEntry: Sendable, Hashable {
         case delete(Keyspace, KeySelector)
     }
 
-    /// The revision in 8 bytes, little-endian, and the effects.
+    /// The revision in 8 bytes, little-endian, its time as a varint, and the effects.
     package var bytes: Bytes
 
     package init(bytes: Bytes) { self.bytes = bytes }
 
     /// The entry of a revision with these effects.
-    package init(revision: UInt64, effects: [Effect]) {
+    package init(revision: UInt64, time: UInt64 = 0, effects: [Effect]) {
         var log = EffectLog()
-        log.begin(revision: revision, previous: .zero)
+        log.begin(revision: revision, time: time, previous: .zero)
         for effect in effects {
             switch effect {
             case .put(let space, let key, let value, let lease): log.put(space, key: key, value: value, lease: lease)
@@ -43,9 +43,10 @@ package struct FeedEntry: Sendable, Hashable {
 
     /// Decodes the entry. Refuses what no site makes, before any row is written: an entry that changes a key twice,
     /// deletes system keys, or has a model key that names no version.
-    package func decoded() throws(DecodeError) -> (revision: UInt64, effects: [Effect]) {
+    package func decoded() throws(DecodeError) -> (revision: UInt64, time: UInt64, effects: [Effect]) {
         var reader = ByteReader(bytes)
         let revision = try reader.fixed64()
+        let time = try reader.varint()
         var effects: [Effect] = []
         while reader.remaining > 0 {
             let first = try reader.byte()
@@ -73,7 +74,7 @@ package struct FeedEntry: Sendable, Hashable {
             }
         }
         for case .put(.system, let key, let value, _) in effects { try ModelLog.check(key: key, value: value) }
-        return (revision, effects)
+        return (revision, time, effects)
     }
 }
 
@@ -165,7 +166,7 @@ package enum SiteFeed {
             case .delete(let space, let keys): effects.append(.delete(space, keys))
             }
         }
-        return FeedEntry(revision: revision, effects: effects)
+        return FeedEntry(revision: revision, time: record.time, effects: effects)
     }
 }
 

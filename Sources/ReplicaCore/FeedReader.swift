@@ -66,6 +66,13 @@ package enum FeedReader {
         return try rows.get(RowKey.feed(leap)).map { row throws(RowError) in try FeedWalk.decode(row).hash }
     }
 
+    /// The time of a revision; nil if the feed does not have the revision.
+    package static func time<Rows: RowReader & ~Copyable>(
+        of revision: UInt64, rows: borrowing Rows
+    ) throws(RowError) -> UInt64? {
+        try rows.get(RowKey.feed(revision)).map { row throws(RowError) in try FeedWalk.decode(row).time }
+    }
+
     /// The first revision in the feed at or above this one; nil if there is none.
     package static func first<Rows: RowReader & ~Copyable>(
         from revision: UInt64,
@@ -161,7 +168,7 @@ private struct FeedWalk {
             revision, record throws(RowError) in
             guard looked < revisionsMax, walk.events.count < eventsMax, walk.bytes < bytesMax else { return false }
             walk.deletedBefore.removeAll(keepingCapacity: true)
-            for effect in record.effects { try walk.add(effect, revision: revision) }
+            for effect in record.effects { try walk.add(effect, revision: revision, time: record.time) }
             guard walk.rowsLeft >= 0 else { return false }
             next = revision + 1
             looked += 1
@@ -170,7 +177,7 @@ private struct FeedWalk {
         return walk.rowsLeft < 0 ? nil : FeedReader.Page(events: walk.events, next: next)
     }
 
-    private mutating func add(_ effect: FeedRecord.Effect, revision: UInt64) throws(RowError) {
+    private mutating func add(_ effect: FeedRecord.Effect, revision: UInt64, time: UInt64) throws(RowError) {
         switch effect {
         case .put(let space, let key):
             guard space == self.space, keys.contains(key) else { return }
@@ -181,12 +188,12 @@ private struct FeedWalk {
         case .delete(let space, .key(let key)):
             guard space == self.space, keys.contains(key) else { return }
             deletedBefore.insert(key)
-            try append(.delete, FeedWalk.deleted(key, revision))
+            try append(.delete, FeedWalk.deleted(key, revision, time: time))
         case .delete(let space, let range):
             guard space == self.space else { return }
             for key in try deletedKeys(range, at: revision)
             where keys.contains(key) && deletedBefore.insert(key).inserted {
-                try append(.delete, FeedWalk.deleted(key, revision))
+                try append(.delete, FeedWalk.deleted(key, revision, time: time))
             }
         }
     }
@@ -200,8 +207,8 @@ private struct FeedWalk {
         events.append(event)
     }
 
-    private static func deleted(_ key: Bytes, _ revision: UInt64) -> KeyValue {
-        KeyValue(key: key, value: [], createRevision: 0, modRevision: revision, version: 0)
+    private static func deleted(_ key: Bytes, _ revision: UInt64, time: UInt64) -> KeyValue {
+        KeyValue(key: key, value: [], createRevision: 0, modRevision: revision, version: 0, time: time)
     }
 
     /// Those of the wanted keys that a range delete removed: they have a tombstone of exactly its revision.

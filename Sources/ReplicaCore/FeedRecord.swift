@@ -1,4 +1,4 @@
-/// The value of a feed row: format 1, the chain hash after the revision, the number of effects, the
+/// The value of a feed row: format 1, the chain hash after the revision, its time, the number of effects, the
 /// effects without their values.
 struct FeedRecord: Equatable {
     /// What a revision did, as callers asked for it: a range delete is one effect, however many keys it removed.
@@ -17,6 +17,8 @@ struct FeedRecord: Equatable {
     }
 
     var hash: Digest
+    /// The time of the command that made the revision: milliseconds since 1970, by the leader's clock.
+    var time: UInt64
     var effects: [Effect]
 
     static let format: UInt8 = 1
@@ -26,6 +28,7 @@ struct FeedRecord: Equatable {
         var reader = ByteReader(bytes)
         try reader.version(FeedRecord.format, of: "feed record")
         hash = try reader.digest()
+        time = try reader.varint()
         effects = []
         for _ in 0..<(try reader.count(itemBytes: 2)) {
             let first = try reader.byte()
@@ -47,22 +50,26 @@ struct FeedRecord: Equatable {
 /// The effects of the revision being made, in the two forms that it leaves: its feed row, and
 /// the bytes under its chain hash.
 ///
-/// The chain hash is SHA-256 of: the hash before (32 bytes), the revision (8, little-endian), and the effects as in the
-/// feed row, each put followed by its lease and its value with its length.
+/// The chain hash is SHA-256 of: the hash before (32 bytes), the revision (8, little-endian), its time (a varint), and
+/// the effects as in the feed row, each put followed by its lease and its value with its length.
 struct EffectLog {
     private(set) var count: UInt64 = 0
+    /// The time of the revision. At a standby this is the time of the primary's command.
+    private(set) var time: UInt64 = 0
     /// Effects as in the feed row.
     private(set) var effects: [UInt8] = []
     /// What is hashed.
     private(set) var hashed: [UInt8] = []
 
     /// Begins a revision after `previous`.
-    mutating func begin(revision: UInt64, previous: Digest) {
+    mutating func begin(revision: UInt64, time: UInt64, previous: Digest) {
+        self.time = time
         count = 0
         effects.removeAll(keepingCapacity: true)
         hashed.removeAll(keepingCapacity: true)
         previous.append(to: &hashed)
         hashed.appendLittleEndian(revision)
+        hashed.appendVarint(time)
     }
 
     mutating func put(_ space: Keyspace, key: Bytes, value: Bytes, lease: UInt64) {
@@ -89,6 +96,7 @@ struct EffectLog {
         row.removeAll(keepingCapacity: true)
         row.append(FeedRecord.format)
         hash.append(to: &row)
+        row.appendVarint(time)
         row.appendVarint(count)
     }
 

@@ -76,7 +76,7 @@ extension History {
                     kv: KeyValue(
                         key: key, value: record.isTombstone ? [] : Bytes(value[record.valueOffset...]),
                         createRevision: record.createRevision, modRevision: changed, version: record.version,
-                        lease: record.lease)))
+                        lease: record.lease, time: record.time)))
             // The one that was there at the compact revision; earlier ones are gone, or will be.
             return changed > point.compactRevision
         }

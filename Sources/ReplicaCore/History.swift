@@ -266,7 +266,8 @@ struct RangePage {
                 createRevision: record.createRevision,
                 modRevision: decoded.revision,
                 version: record.version,
-                lease: record.lease))
+                lease: record.lease,
+                time: record.time))
         return true
     }
 }

@@ -297,6 +297,6 @@ extension ModelVersion {
         }
         self.init(
             name: found.name, version: found.version, record: record, publishedRevision: kv.createRevision,
-            modRevision: kv.modRevision)
+            modRevision: kv.modRevision, modTime: kv.time)
     }
 }

@@ -66,6 +66,7 @@ extension ModelVersion: Coded {
         record.encode(into: &writer)
         writer.varint(publishedRevision)
         writer.varint(modRevision)
+        writer.varint(modTime)
     }
 
     package static func decode(from reader: inout ByteReader) throws(DecodeError) -> ModelVersion {
@@ -74,7 +75,8 @@ extension ModelVersion: Coded {
             version: try reader.text(),
             record: try ModelRecord.decode(from: &reader),
             publishedRevision: try reader.varint(),
-            modRevision: try reader.varint())
+            modRevision: try reader.varint(),
+            modTime: try reader.varint())
     }
 }
 

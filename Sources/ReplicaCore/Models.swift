@@ -7,13 +7,19 @@ package struct ModelVersion: Sendable, Hashable {
     package var publishedRevision: UInt64
     /// The revision of the last change: the publishing or the retiring.
     package var modRevision: UInt64
+    /// The time of that revision.
+    package var modTime: UInt64
 
-    package init(name: String, version: String, record: ModelRecord, publishedRevision: UInt64, modRevision: UInt64) {
+    package init(
+        name: String, version: String, record: ModelRecord, publishedRevision: UInt64, modRevision: UInt64,
+        modTime: UInt64 = 0
+    ) {
         self.name = name
         self.version = version
         self.record = record
         self.publishedRevision = publishedRevision
         self.modRevision = modRevision
+        self.modTime = modTime
     }
 }
 

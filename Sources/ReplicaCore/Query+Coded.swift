@@ -40,6 +40,7 @@ extension KeyValue: Coded {
         writer.varint(modRevision)
         writer.varint(version)
         writer.varint(lease)
+        writer.varint(time)
     }
 
     package static func decode(from reader: inout ByteReader) throws(DecodeError) -> KeyValue {
@@ -49,7 +50,8 @@ extension KeyValue: Coded {
             createRevision: try reader.varint(),
             modRevision: try reader.varint(),
             version: try reader.varint(),
-            lease: try reader.varint())
+            lease: try reader.varint(),
+            time: try reader.varint())
     }
 }
 

@@ -18,6 +18,8 @@ package struct KeyValue: Sendable, Hashable {
     package var version: UInt64
     /// The lease the key hangs on; 0 for none.
     package var lease: UInt64
+    /// The time of `modRevision`: milliseconds since 1970, by the leader's clock.
+    package var time: UInt64
 
     package init(
         key: Bytes,
@@ -25,7 +27,8 @@ package struct KeyValue: Sendable, Hashable {
         createRevision: UInt64,
         modRevision: UInt64,
         version: UInt64,
-        lease: UInt64 = 0
+        lease: UInt64 = 0,
+        time: UInt64 = 0
     ) {
         self.key = key
         self.value = value
@@ -33,6 +36,7 @@ package struct KeyValue: Sendable, Hashable {
         self.modRevision = modRevision
         self.version = version
         self.lease = lease
+        self.time = time
     }
 }
 

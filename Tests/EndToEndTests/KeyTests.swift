@@ -137,7 +137,9 @@ extension EndToEndTests {
             #expect(events.first?.number("revision") == first)
             for event in events {
                 #expect(
-                    event.names == ["createRevision", "encoding", "key", "revision", "type", "value", "version"])
+                    event.names == [
+                        "createRevision", "encoding", "key", "revision", "timeMilliseconds", "type", "value", "version",
+                    ])
             }
             let one = try await cluster.run("key", "watch", "watch/b", "--from", from, "--count", "1", "--json")
             #expect(try one.document.text("value") == "2")

@@ -143,7 +143,7 @@ class Cluster:
         for _ in range(answer.v()):
             key = answer.text()
             found[key] = answer.text()
-            for _ in range(4):
+            for _ in range(5):
                 answer.v()
         return found
 

@@ -99,7 +99,7 @@ import Testing
         var applier = try Applier(loading: rows)
         var payload: [UInt8] = []
         let command = Command.put(key: "k".asBytes, value: "vv".asBytes, lease: 0)
-        EntryPayload.append(Envelope(time: 1, command: command), to: &payload)
+        EntryPayload.append(Envelope(time: 9, command: command), to: &payload)
         var batch = WriteBatch()
         var output = ApplyOutput()
         try applier.apply(
@@ -107,15 +107,15 @@ import Testing
             into: &batch,
             output: &output)
         try rows.write(batch)
-        let chain = String(repeating: "00", count: 32) + "0100000000000000" + "00016b" + "00" + "027676"
+        let chain = String(repeating: "00", count: 32) + "010000000000000009" + "00016b" + "00" + "027676"
         var hash = SHA256()
         try #require(Hex.decode(chain)).withUnsafeBytes { hash.update($0) }
         let digest = hash.finish()
         #expect(applier.state.feedHash == digest)
         #expect(
             rows.rows.map { Hex.encode($0.key) + ":" + Hex.encode($0.value) } == [
-                "660000000000000001:01" + digest.hex + "01" + "00016b",
-                "6b006b0001fffffffffffffffe:0100" + "010100" + "7676",
+                "660000000000000001:01" + digest.hex + "0901" + "00016b",
+                "6b006b0001fffffffffffffffe:010009" + "010100" + "7676",
                 "6d01:01" + "0100000000000000" + "0300000000000000" + "0100000000000000" + "0000000000000000"
                     + "0000000000000000" + "0100000000000000" + digest.hex,
             ])

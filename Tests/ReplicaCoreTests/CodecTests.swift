@@ -168,9 +168,9 @@ import Testing
         #expect(form(Outcome.done(revision: 5)) == "010105")
         #expect(form(Outcome.refused(Refusal(.compacted, "x", earliestRevision: 4))) == "01070d040178")
         let kv = KeyValue(
-            key: "k".asBytes, value: "v".asBytes, createRevision: 1, modRevision: 2, version: 3, lease: 0)
-        #expect(form(WatchEvent(kind: .put, space: .user, kv: kv)) == "010000016b01760102030000")
-        #expect(form(RangeResult(revision: 9, kvs: [kv], more: true, count: 1)) == "0109010101016b017601020300")
+            key: "k".asBytes, value: "v".asBytes, createRevision: 1, modRevision: 2, version: 3, lease: 0, time: 7)
+        #expect(form(WatchEvent(kind: .put, space: .user, kv: kv)) == "010000016b0176010203000700")
+        #expect(form(RangeResult(revision: 9, kvs: [kv], more: true, count: 1)) == "0109010101016b01760102030007")
     }
 
     @Test func `a state is refused whose next numbers cannot be counted`() throws {

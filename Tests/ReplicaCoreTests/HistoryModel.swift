@@ -9,6 +9,8 @@ struct HistoryModel {
     }
 
     private(set) var revision: UInt64 = 0
+    /// The time of every command, as in `TestReplica`.
+    private let time: UInt64 = 1_000
     private var histories: [Bytes: [Version]] = [:]
     /// Changes of each revision, in order.
     private(set) var events: [[WatchEvent]] = [[]]
@@ -58,7 +60,7 @@ struct HistoryModel {
                 let old = get(key, at: next)
                 let kv = KeyValue(
                     key: key, value: value, createRevision: old?.createRevision ?? next, modRevision: next,
-                    version: (old?.version ?? 0) + 1)
+                    version: (old?.version ?? 0) + 1, time: time)
                 histories[key, default: []].append(Version(revision: next, kv: kv))
                 made.append(WatchEvent(kind: .put, space: .user, kv: kv))
                 results.append(.put)
@@ -66,7 +68,8 @@ struct HistoryModel {
                 let live = range(RangeQuery(keys), at: next).kvs
                 for kv in live {
                     histories[kv.key, default: []].append(Version(revision: next, kv: nil))
-                    let gone = KeyValue(key: kv.key, value: [], createRevision: 0, modRevision: next, version: 0)
+                    let gone = KeyValue(
+                        key: kv.key, value: [], createRevision: 0, modRevision: next, version: 0, time: time)
                     made.append(WatchEvent(kind: .delete, space: .user, kv: gone))
                 }
                 results.append(.deleted(count: UInt64(live.count)))

@@ -15,7 +15,7 @@ import Testing
             var commands: [Command] = []
             traffic.revision = model.revision
             for _ in 0...traffic.random.below(4) { commands.append(traffic.command()) }
-            let outcomes = try replica.apply(commands.map { Envelope(time: 1, command: $0) })
+            let outcomes = try replica.apply(commands.map { Envelope(time: 1_000, command: $0) })
             live += try replica.events(after: model.revision)
             for (command, outcome) in zip(commands, outcomes) { check(command, outcome, &model, seed) }
             if traffic.random.chance(1, in: 12) { try replica.restart() }

@@ -121,7 +121,7 @@ import Testing
             var key = RowKey.versions(of: "b".asBytes, in: .user)
             RowKey.append(revision: 4, to: &key)
             var value: [UInt8] = []
-            VersionRecord.encodePut(createRevision: 4, version: version, lease: 0, into: &value)
+            VersionRecord.encodePut(time: 0, createRevision: 4, version: version, lease: 0, into: &value)
             let outcome = try standby.run(
                 .seedStep(standby.step(to: 4, writing: [SeedRow(key: key[...], value: value[...])])))
             #expect((outcome.refusal == nil) == (version == 4))
@@ -174,7 +174,7 @@ extension FeedRecord {
     /// A feed row with this hash, for a revision that deleted one key.
     fileprivate static func row(hash: Digest) -> Bytes {
         var log = EffectLog()
-        log.begin(revision: 1, previous: .zero)
+        log.begin(revision: 1, time: 0, previous: .zero)
         log.delete(.user, .key("x".asBytes))
         var row: [UInt8] = []
         log.encodeHead(hash: hash, into: &row)

@@ -85,7 +85,7 @@ extension SeededRandom {
     mutating func keyValue() -> KeyValue {
         KeyValue(
             key: bytes(below(9)), value: bytes(below(20)), createRevision: number(), modRevision: number(),
-            version: number(), lease: number())
+            version: number(), lease: number(), time: number())
     }
 
     mutating func rangeResult() -> RangeResult {
@@ -104,7 +104,7 @@ extension SeededRandom {
             record: ModelRecord(
                 root: digest(), bytes: number(), chunks: number(), files: number(), upload: identifier(),
                 uploadNumber: number(), time: number(), isRetired: chance(1, in: 2)),
-            publishedRevision: number(), modRevision: number())
+            publishedRevision: number(), modRevision: number(), modTime: number())
     }
 
     mutating func upload() -> UploadInfo {

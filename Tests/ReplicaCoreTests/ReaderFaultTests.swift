@@ -18,7 +18,7 @@ private struct StrangeRows: RowReader {
         guard from.starts(with: [UInt8(ascii: "k"), Keyspace.user.rawValue]) else { return }
         if fails { throw RowError(message: "the disk is gone", isCorruption: false) }
         var head: [UInt8] = []
-        VersionRecord.encodePut(createRevision: 0, version: 1, lease: 0, into: &head)
+        VersionRecord.encodePut(time: 0, createRevision: 0, version: 1, lease: 0, into: &head)
         for number in 0..<keys {
             let key: [UInt8] = [1, UInt8(number >> 16), UInt8(number >> 8 & 255), UInt8(number & 255)]
             var row = RowKey.versions(of: key[...], in: .user)

@@ -402,7 +402,7 @@ import Testing
                 let whole = try SeedReader.content(
                     from: SeedRecord.start, below: SeedRecord.end, through: revision, rows: rows)
                 #expect(whole.below == SeedRecord.end)
-                let put = whole.rows.filter { $0.value != VersionRecord.tombstone[...] }
+                let put = whole.rows.filter { $0.value.withUnsafeBytes { VersionRecord($0) }?.isTombstone == false }
                 let kvs = try History.range(
                     RangeQuery(.from([]), revision: revision), at: site.replica.point, rows: rows
                 ).kvs

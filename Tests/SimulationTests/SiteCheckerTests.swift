@@ -262,7 +262,7 @@ struct SiteCheckerTests {
             for (revision, value) in values.sorted(by: { $0.key < $1.key }) {
                 var (key, head) = (RowKey.versions(of: [1], in: .user), [UInt8]())
                 RowKey.append(revision: revision, to: &key)
-                VersionRecord.encodePut(createRevision: 1, version: revision, lease: 0, into: &head)
+                VersionRecord.encodePut(time: 0, createRevision: 1, version: revision, lease: 0, into: &head)
                 batch.put(key, head + [value])
             }
             try rows.write(batch)

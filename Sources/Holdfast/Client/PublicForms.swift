@@ -49,7 +49,8 @@ extension KeyList {
 
 extension Change {
     init(_ event: WatchEvent) {
-        self.init(kind: event.kind == .put ? .put : .delete, keyValue: KeyValue(event.kv))
+        self.init(
+            kind: event.kind == .put ? .put : .delete, keyValue: KeyValue(event.kv), timeMilliseconds: event.kv.time)
     }
 }
 
@@ -61,7 +62,7 @@ extension KeyHistory {
                     kind: change.value == nil ? .delete : .put,
                     keyValue: KeyValue(
                         key: key, value: change.value?.bytes ?? [], revision: change.revision,
-                        createRevision: change.createRevision, version: change.version))
+                        createRevision: change.createRevision, version: change.version), timeMilliseconds: change.time)
             }, wholeFrom: answer.wholeFrom, more: answer.more)
     }
 }

@@ -104,11 +104,14 @@ public struct Change: Sendable, Hashable {
     public var kind: Kind
     /// The key after the change; `keyValue.revision` is the revision of the change.
     public var keyValue: KeyValue
+    /// When the change was made, in milliseconds since 1970, by the leader's clock.
+    public var timeMilliseconds: UInt64
 
     /// A change as a test or a gateway builds it.
-    public init(kind: Kind, keyValue: KeyValue) {
+    public init(kind: Kind, keyValue: KeyValue, timeMilliseconds: UInt64 = 0) {
         self.kind = kind
         self.keyValue = keyValue
+        self.timeMilliseconds = timeMilliseconds
     }
 }
 

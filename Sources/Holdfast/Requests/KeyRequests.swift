@@ -44,6 +44,8 @@ struct KeyHistoryAnswer: Codable, Sendable {
         var value: Base64?
         var createRevision: UInt64
         var version: UInt64
+        /// Milliseconds since 1970.
+        var time: UInt64
     }
 
     /// Newest first.
@@ -55,7 +57,7 @@ struct KeyHistoryAnswer: Codable, Sendable {
         changes = history.changes.map { change in
             Change(
                 revision: change.revision, value: change.kind == .put ? Base64(change.kv.value) : nil,
-                createRevision: change.kv.createRevision, version: change.kv.version)
+                createRevision: change.kv.createRevision, version: change.kv.version, time: change.kv.time)
         }
         wholeFrom = history.wholeFrom
         more = history.more

@@ -45,7 +45,7 @@ import Testing
         let kept = [
             try same(
                 KeyRequests.history, #"{"key":"aw==","limit":9,"revision":4}"#,
-                #"{"changes":[{"createRevision":1,"revision":2,"value":"/w==","version":2},{"createRevision":0,"revision":1,"version":0}],"more":false,"wholeFrom":1}"#
+                #"{"changes":[{"createRevision":1,"revision":2,"time":8,"value":"/w==","version":2},{"createRevision":0,"revision":1,"time":7,"version":0}],"more":false,"wholeFrom":1}"#
             ),
             try same(ModelRequests.list, #"{"name":"m"}"#, #"{"models":[\#(model)]}"#),
             try same(ModelRequests.find, #"{"name":"m","version":"2"}"#, model),

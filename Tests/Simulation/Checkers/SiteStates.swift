@@ -16,14 +16,14 @@ struct SiteStates {
     mutating func made(_ revision: UInt64, _ entry: FeedEntry, hash: Digest, after previous: Digest) {
         guard entryBytes[hash] == nil else { return }
         entryBytes[hash] = UInt64(entry.bytes.count + Digest.byteCount)
-        guard var state = states[previous], let effects = try? entry.decoded().effects else { return }
+        guard var state = states[previous], let (_, time, effects) = try? entry.decoded() else { return }
         for effect in effects {
             switch effect {
             case .put(let space, let key, let value, let lease):
                 let before = state[Key(space: space, bytes: key)]
                 state[Key(space: space, bytes: key)] = KeyValue(
                     key: key, value: value, createRevision: before?.createRevision ?? revision, modRevision: revision,
-                    version: (before?.version ?? 0) + 1, lease: lease)
+                    version: (before?.version ?? 0) + 1, lease: lease, time: time)
             case .delete(let space, let keys):
                 for key in state.keys where key.space == space && keys.contains(key.bytes) { state[key] = nil }
             }
