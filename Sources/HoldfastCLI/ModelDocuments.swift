@@ -10,6 +10,7 @@ struct PublishedDocument: Encodable {
     var revision: Revision
     var bytes: UInt64
     var newBytes: UInt64
+    var unchanged: Bool
     var upload: String
 
     init(_ result: PushResult) {
@@ -19,6 +20,7 @@ struct PublishedDocument: Encodable {
         revision = result.model.revision
         bytes = result.model.bytes
         newBytes = result.newBytes
+        unchanged = result.isUnchanged
         upload = result.upload
     }
 }
@@ -53,9 +55,13 @@ struct PulledDocument: Encodable {
 struct VersionDocument: Encodable {
     var name: String
     var version: String
+    var aliases: [String]
+    var message: String
+    var labels: [String: String]
     var root: String
     var revision: Revision
     var bytes: UInt64
+    var newBytes: UInt64
     var files: Int
     var chunks: Int
     var publishedMilliseconds: UInt64
@@ -64,6 +70,10 @@ struct VersionDocument: Encodable {
     init(_ model: ModelVersion) {
         name = model.name
         version = model.version
+        aliases = model.aliases
+        message = model.message
+        labels = model.labels
+        newBytes = model.newBytes
         root = model.root
         revision = model.revision
         bytes = model.bytes
@@ -95,9 +105,13 @@ struct TensorDocument: Encodable {
 struct ModelDocument: Encodable {
     var name: String
     var version: String
+    var aliases: [String]
+    var message: String
+    var labels: [String: String]
     var root: String
     var revision: Revision
     var bytes: UInt64
+    var newBytes: UInt64
     var chunks: Int
     var publishedMilliseconds: UInt64
     var retired: Bool
@@ -108,6 +122,10 @@ struct ModelDocument: Encodable {
         let version = model.version
         name = version.name
         self.version = version.version
+        aliases = version.aliases
+        message = version.message
+        labels = version.labels
+        newBytes = version.newBytes
         root = version.root
         revision = version.revision
         bytes = version.bytes

@@ -26,6 +26,8 @@ struct ModelPush: AsyncParsableCommand {
     var upload: String?
     @Option(help: ArgumentHelp("Send at most so many bytes a second.", valueName: "bytes-per-second"))
     var rateLimit: UInt64?
+    @OptionGroup
+    var notes: NoteOptions
     @OptionGroup(title: "Global options")
     var global: GlobalOptions
 
@@ -34,7 +36,9 @@ struct ModelPush: AsyncParsableCommand {
     }
 
     func run() async throws {
-        let options = PushOptions(version: version, upload: upload, rateLimitBytesPerSecond: rateLimit)
+        let options = PushOptions(
+            version: version, upload: upload, rateLimitBytesPerSecond: rateLimit, message: notes.message ?? "",
+            labels: try notes.labels())
         let progress = Progress("push \(name)", style: Progress.style(json: global.json, hasLines: true))
         let begun = BegunUpload(upload)
         let result = try await Interrupt.guarding {
@@ -57,6 +61,8 @@ struct ModelPush: AsyncParsableCommand {
         }
         if global.json {
             StandardOutput.json(PublishedDocument(result))
+        } else if result.isUnchanged {
+            notes.printUnchanged(result.model)
         } else {
             let model = result.model
             StandardOutput.line(
@@ -68,7 +74,7 @@ struct ModelPush: AsyncParsableCommand {
     /// What an interrupted push says.
     func resumption(_ id: String?) -> String {
         guard let id else { return "interrupted before an upload began; run the same command again" }
-        var command = "holdfast model push \(Shell.word(name)) \(Shell.word(path)) --upload \(id)"
+        var command = "holdfast model push \(Shell.word(name)) \(Shell.word(path)) --upload \(id)" + notes.shellWords
         if let version { command += " --version \(Shell.word(version))" }
         for endpoint in global.endpoint { command += " --endpoint \(Shell.word(endpoint))" }
         if let local = global.local { command += " --local \(Shell.word(local))" }
@@ -150,34 +156,6 @@ struct ModelPull: AsyncParsableCommand {
             StandardOutput.line(
                 "pulled \(model.name)@\(model.version) into \(directory): \(Units.bytes(model.bytes)) in \(result.files.count) "
                     + (result.files.count == 1 ? "file" : "files"))
-        }
-    }
-}
-
-/// `model verify NAME[@VERSION]`.
-struct ModelVerify: AsyncParsableCommand {
-    static let configuration = CommandConfiguration(
-        commandName: "verify",
-        abstract: "Read every byte of a version and check it against its hashes.",
-        discussion: "Example:\n  holdfast model verify all-minilm@1")
-
-    @Argument(help: "The model; without a version the highest published and not retired.")
-    var model: String
-    @OptionGroup(title: "Global options")
-    var global: GlobalOptions
-
-    func run() async throws {
-        let reference = try ModelReference(parsing: model)
-        let progress = Progress("verify \(reference.name)", style: Progress.style(json: global.json))
-        let result = try await global.withStore { store in
-            defer { progress.finish() }
-            return try await store.verify(reference, progress: { progress.update($0) })
-        }
-        if global.json {
-            StandardOutput.json(PulledDocument(result))
-        } else {
-            FileTable.print(result.files)
-            StandardOutput.line("verified \(result.model.name)@\(result.model.version): every byte is right")
         }
     }
 }

@@ -39,7 +39,13 @@ struct TensorListVerb: AsyncParsableCommand {
                     tensors: found.tensors.map { TensorDocument($0) }))
             return
         }
-        var table = Table([("TENSOR", .left), ("TYPE", .left), ("SHAPE", .left), ("SIZE", .right), ("FILE", .left)])
+        guard !found.tensors.isEmpty else {
+            let version = found.version.reference
+            return StandardError.line("\(version) has no tensors. List its files with: holdfast model show \(version)")
+        }
+        var table = Table(
+            [("TENSOR", .left), ("TYPE", .left), ("SHAPE", .left), ("SIZE", .right), ("FILE", .left)],
+            wideOnly: ["FILE"])
         for tensor in found.tensors {
             table.add([
                 tensor.name, tensor.dtype, TensorShape.text(tensor.shape), Units.bytes(tensor.bytes), tensor.file,
@@ -55,8 +61,8 @@ struct TensorRead: AsyncParsableCommand {
         commandName: "read",
         abstract: "Read one tensor.",
         discussion: """
-            Its bytes, little-endian as in safetensors, go to --out FILE or to standard output; with --summary (and on a
-            terminal) a description is printed instead.
+            The command writes the tensor's bytes, as they are in its file, to --out FILE or to standard output. On a \
+            terminal, or with --summary, it prints a description instead.
 
             Example:
               holdfast tensor read all-minilm embeddings.LayerNorm.weight --summary
@@ -67,7 +73,7 @@ struct TensorRead: AsyncParsableCommand {
     var model: ModelArgument
     @Argument(help: "The tensor's name.")
     var tensor: String
-    @Option(help: ArgumentHelp("The model's file, where several have a tensor of that name.", valueName: "path"))
+    @Option(help: ArgumentHelp("Which file, if several have a tensor of this name.", valueName: "path"))
     var file: String?
     @Option(help: ArgumentHelp("Write the bytes to this file.", valueName: "file"))
     var out: String?
@@ -105,14 +111,16 @@ struct TensorRead: AsyncParsableCommand {
         let temporary = "\(path).part-\(getpid())"
         let descriptor = open(temporary, O_WRONLY | O_CREAT | O_TRUNC, 0o666)
         guard descriptor >= 0 else {
-            throw .file("'\(temporary)' cannot be made: \(String(cString: strerror(errno)))")
+            throw .file("Cannot write '\(path)': \(String(cString: strerror(errno))). Choose another --out.")
         }
         let isWritten = Descriptor.writeAll(descriptor, bytes)
         let reason = String(cString: strerror(errno))
         let isClosed = close(descriptor) == 0
         guard isWritten, isClosed, rename(temporary, path) == 0 else {
             unlink(temporary)
-            throw .file("'\(path)' cannot be written: \(isWritten ? String(cString: strerror(errno)) : reason)")
+            throw .file(
+                "Cannot write '\(path)': \(isWritten ? String(cString: strerror(errno)) : reason). Choose another --out."
+            )
         }
     }
 }

@@ -50,7 +50,9 @@ import Testing
     @Test func aPushEndsWithThePublishedLine() throws {
         let line = try object(JSON.text(PublishedDocument(PushResult(model: Self.model, newBytes: 8, upload: "cd"))))
         #expect(
-            line.keys.sorted() == ["bytes", "event", "name", "newBytes", "revision", "root", "upload", "version"])
+            line.keys.sorted() == [
+                "bytes", "event", "name", "newBytes", "revision", "root", "unchanged", "upload", "version",
+            ])
         #expect(line["event"] as? String == "published")
         #expect(line["version"] as? String == "2")
         let progress = try object(JSON.text(ProgressLine(sentBytes: 1, totalBytes: 2)))

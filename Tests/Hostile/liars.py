@@ -215,7 +215,7 @@ def a_version_that_nobody_has(cluster):
     """A version is published only if a quorum has its bytes, whatever receipts a member shows."""
     upload = os.urandom(16)
     receipts = v(3) + b"".join(v(node.number) + cluster.identity(node).incarnation for node in cluster.nodes)
-    publish = u8(12) + upload + text("forged") + u8(1) + text("1") + CHUNK + v(100) + v(1) + v(1) + receipts
+    publish = u8(12) + upload + text("forged") + u8(1) + text("1") + CHUNK + v(100) + v(1) + v(1) + receipts + bytes(4)
     cluster.command(u8(8) + upload + text("forged") + u8(0))
     cluster.command(u8(9) + upload + v(0) + v(1) + CHUNK)
     with stolen_member(cluster) as (liar, others):

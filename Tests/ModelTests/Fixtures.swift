@@ -216,6 +216,8 @@ final class MemoryPlane: UploadPlane, ChunkSource {
         }
     }
 
+    func newChunks(_ upload: UploadID, count: Int) -> [Int] { Array(0..<count) }
+
     func publish(
         _ upload: UploadID, name: String, version: String?, root: ChunkID, totals: UploadTotals
     ) async throws(HoldfastError) -> Holdfast.ModelVersion {

@@ -32,6 +32,8 @@ package protocol UploadPlane: Sendable {
     func have(_ upload: UploadID, firstOrdinal: Int, count: Int) async throws(HoldfastError) -> [Bool]
     /// Sends one chunk; returns when that node has it fsynced. Several may be in flight.
     func send(_ upload: UploadID, ordinal: Int, id: ChunkID, bytes: ByteBuffer) async throws(HoldfastError)
+    /// The ordinals of those of the upload's `count` chunks that no version has.
+    func newChunks(_ upload: UploadID, count: Int) async throws(HoldfastError) -> [Int]
     /// Publishes: returns when a quorum holds every chunk and the version is visible.
     func publish(
         _ upload: UploadID, name: String, version: String?, root: ChunkID, totals: UploadTotals
@@ -57,6 +59,8 @@ package struct UploadTotals: Sendable, Hashable {
     package var files: Int
     /// Chunks of the upload, manifest parts and root included.
     package var chunks: Int
+    /// Bytes of files that no version has.
+    package var newBytes: UInt64 = 0
 
     package init(bytes: UInt64, files: Int, chunks: Int) {
         self.bytes = bytes

@@ -163,10 +163,11 @@ package final class NodeChunks: Sendable {
 
     /// Publishes, on the leader: see `Publisher`.
     package func publish(
-        _ upload: UploadID, name: String, version: String?, root: ChunkID, totals: UploadTotals, deadline: NIODeadline
+        _ upload: UploadID, name: String, version: String?, root: ChunkID, totals: UploadTotals,
+        notes: VersionNotes = VersionNotes(), deadline: NIODeadline
     ) async throws(HoldfastError) -> ReplicaCore.ModelVersion {
         try await publisher.publish(
-            upload, name: name, version: version, root: root, totals: totals, deadline: deadline)
+            upload, name: name, version: version, root: root, totals: totals, notes: notes, deadline: deadline)
     }
 
     /// Keeps every chunk of a version from being swept here while the pin is held.

@@ -19,17 +19,20 @@ struct Publisher: Sendable {
     /// - Throws: `notLeader`; `unavailable` (naming the members that lack something), `notFound` (no such upload),
     ///   `preconditionFailed` (the upload names other chunks than stated), `alreadyExists`, `outcomeUnknown`.
     func publish(
-        _ upload: UploadID, name: String, version: String?, root: ChunkID, totals: UploadTotals, deadline: NIODeadline
+        _ upload: UploadID, name: String, version: String?, root: ChunkID, totals: UploadTotals, notes: VersionNotes,
+        deadline: NIODeadline
     ) async throws(HoldfastError) -> ReplicaCore.ModelVersion {
+        if let refusal = notes.refusal { throw HoldfastError(refusal) }
         var pause = RetryPause()
         while true {
             try collector.requireLeader()
             let receipts = try await receipts(upload, totals, deadline: deadline)
             // A quorum of members that are about to change says little; applying would look again and refuse.
             try await commands.waitForMembers(deadline: deadline)
-            let publication = Publication(
+            var publication = Publication(
                 upload: upload, name: name, version: version, root: root, bytes: totals.bytes,
                 chunks: UInt64(totals.chunks), files: UInt64(totals.files), durableOn: receipts)
+            (publication.notes, publication.reusesLatest) = (notes, true)
             do throws(HoldfastError) {
                 switch try await commands.propose(.publish(publication), deadline: deadline) {
                 case .model(let model): return model

@@ -152,5 +152,9 @@ extension ModelVersion {
             files: Int(clamping: version.record.files),
             chunks: Int(clamping: version.record.chunks), publishedMilliseconds: version.record.time,
             retired: version.record.isRetired)
+        message = version.record.notes.message
+        labels = version.record.notes.labels
+        newBytes = version.record.notes.newBytes
+        upload = version.record.upload.hex
     }
 }

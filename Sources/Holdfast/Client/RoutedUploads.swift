@@ -4,11 +4,14 @@ internal import ReplicaCore
 /// The upload plane over the router: commands to the leader, chunk bytes to the node that answers.
 struct RoutedUploads: UploadPlane {
     let store: Store
+    /// The message and the labels of what is published.
+    private let notes: VersionNotes
     /// All requests of a push belong to this history. The push ends if the client has to go on with another one.
     private let history: ClientHistory
 
     /// The uploads of the cluster that the store uses now.
-    init(store: Store) {
+    init(store: Store, notes: VersionNotes = VersionNotes()) {
+        self.notes = notes
         self.store = store
         history = store.router.history
     }
@@ -86,12 +89,24 @@ struct RoutedUploads: UploadPlane {
             .putChunk, body, to: .uploads, deadline: store.deadline, attempt: patience, in: history)
     }
 
+    func newChunks(_ upload: UploadID, count: Int) async throws(HoldfastError) -> [Int] {
+        var ordinals: [Int] = []
+        for first in stride(from: 0, to: count, by: RequestLimits.newChunksPage) {
+            let page = try await router.call(
+                ModelLogRequests.newChunks, UploadPage(upload: upload, first: UInt64(first)), deadline: store.deadline,
+                in: history)
+            ordinals += page.ordinals.filter { $0 < count }.map { Int($0) }
+        }
+        return ordinals
+    }
+
     func publish(
         _ upload: UploadID, name: String, version: String?, root: ChunkID, totals: UploadTotals
     ) async throws(HoldfastError) -> ModelVersion {
         let request = PublishRequest(
             upload: upload, name: name, version: version, root: root, bytes: totals.bytes, files: UInt64(totals.files),
-            chunks: UInt64(totals.chunks))
+            chunks: UInt64(totals.chunks),
+            notes: VersionNotes(message: notes.message, labels: notes.labels, newBytes: totals.newBytes))
         return try await router.call(
             ModelRequests.publish, request, deadline: store.deadline, attempt: patience, in: history)
     }

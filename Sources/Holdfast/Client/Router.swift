@@ -94,6 +94,9 @@ final class Router: Sendable {
         for target in targets { (target as? RemoteNode)?.close() }
     }
 
+    /// Whether `close` was called.
+    var isClosed: Bool { state.withLock { $0.makeTarget == nil } }
+
     // MARK: Requests
 
     /// Sends a request that may be repeated: a read, or a write that repeats harmlessly.

@@ -46,11 +46,13 @@ public struct Model: Sendable {
             let place = file.map { " in '\($0)'" } ?? ""
             throw HoldfastError(
                 .notFound,
-                "'\(version.name)@\(version.version)' has no tensor '\(name)'\(place); list its tensors first")
+                "\(version.reference) has no tensor '\(name)'\(place). List its tensors with: holdfast tensor list "
+                    + "\(version.reference)")
         }
         guard found.count == 1 else {
             let places = found.map { "'\(tensors[$0].file)'" }.joined(separator: ", ")
-            throw HoldfastError(.invalidArgument, "the tensor name '\(name)' is in several files: \(places); name one")
+            throw HoldfastError(
+                .invalidArgument, "The tensor '\(name)' is in several files: \(places). Choose one with --file.")
         }
         let entry = manifest.tensors[index]
         let range = entry.offset..<(entry.offset + entry.bytes)

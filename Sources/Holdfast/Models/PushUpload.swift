@@ -77,6 +77,13 @@ final class PushUpload<Plane: UploadPlane>: Sendable {
         return present
     }
 
+    /// Bytes of files that no version has. An earlier attempt at this push may have sent them.
+    func newBytes() async throws(HoldfastError) -> UInt64 {
+        try await plane.newChunks(id, count: ledger.count).reduce(0) { sum, ordinal in
+            if case .file(_, _, let bytes) = ledger[ordinal].place { sum + UInt64(bytes) } else { sum }
+        }
+    }
+
     /// Publishes the upload. A repeated publish of the same content gets the answer of the first one.
     func publish(root: ChunkID, totals: UploadTotals) async throws(HoldfastError) -> ModelVersion {
         try await plane.publish(id, name: name, version: version, root: root, totals: totals)

@@ -83,7 +83,7 @@ package struct Pusher<Plane: UploadPlane>: Sendable {
     /// If the answer to a publish is lost, the push publishes again. This publishes the upload only once: every later
     /// publish gets the answer of the first one.
     private func publish(_ tail: ManifestChunks) async throws(HoldfastError) -> PushResult {
-        let totals = UploadTotals(bytes: plan.totalBytes, files: plan.files.count, chunks: ledger.count)
+        var totals = UploadTotals(bytes: plan.totalBytes, files: plan.files.count, chunks: ledger.count)
         var refusal: HoldfastError?
         // An earlier publish may have succeeded, and no answer has said whether it did.
         var unknown: HoldfastError?
@@ -92,6 +92,7 @@ package struct Pusher<Plane: UploadPlane>: Sendable {
             let lost: Int
             do throws(HoldfastError) {
                 lost = try await resendLost(tail)
+                totals.newBytes = try await upload.newBytes()
             } catch {
                 throw unknown ?? error
             }

@@ -38,6 +38,13 @@ package struct VerifiedChunks: Sendable {
 
     /// Reads the manifest of a published version and holds it against what was published.
     package func manifest(of model: ModelVersion) async throws(HoldfastError) -> Manifest {
+        try await manifestAndChunks(of: model).manifest
+    }
+
+    /// The same, with the chunks that hold the manifest.
+    func manifestAndChunks(of model: ModelVersion) async throws(HoldfastError) -> (
+        manifest: Manifest, root: ChunkID, parts: [ChunkID]
+    ) {
         guard let root = ChunkID(hex: model.root) else {
             throw HoldfastError(.corrupted, "the root of '\(model.name)@\(model.version)' is not a chunk's name")
         }
@@ -58,6 +65,6 @@ package struct VerifiedChunks: Sendable {
         guard manifest.totalBytes == model.bytes, manifest.files.count == model.files else {
             throw HoldfastError(.corrupted, "\(what) does not have the files and bytes that were published")
         }
-        return manifest
+        return (manifest, root, description.parts)
     }
 }

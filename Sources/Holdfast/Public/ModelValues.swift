@@ -2,7 +2,7 @@
 public struct ModelReference: Sendable, Hashable, CustomStringConvertible {
     /// `[A-Za-z0-9][A-Za-z0-9._-]*`, optionally with one `org/` before it, at most 96 bytes.
     public var name: String
-    /// The version, or nil for the highest published and not retired.
+    /// A version or an alias. Nil is the same as `latest`: the highest version that is not deleted.
     public var version: String?
 
     /// A reference by parts; checked when it is used.
@@ -31,6 +31,16 @@ public struct ModelVersion: Codable, Sendable, Hashable {
     public var name: String
     /// Its version.
     public var version: String
+    /// The aliases that name it, without `latest`.
+    public var aliases: [String] = []
+    /// What its author said about it; empty for nothing.
+    public var message = ""
+    /// Its labels. They never change.
+    public var labels: [String: String] = [:]
+    /// Bytes of its files that no other version had when it was published.
+    public var newBytes: UInt64 = 0
+    /// The ID of the upload that made it.
+    var upload: String?
     /// The SHA-256, in hex, of the manifest's root chunk: equal roots are equal models.
     public var root: String
     /// The revision at which it was published.
@@ -45,6 +55,9 @@ public struct ModelVersion: Codable, Sendable, Hashable {
     public var publishedMilliseconds: UInt64
     /// Whether it was retired: it is no longer found by name alone, and its bytes go when nothing needs them.
     public var retired: Bool
+
+    /// Names exactly this version.
+    public var reference: ModelReference { ModelReference(name: name, version: version) }
 
     /// A version as a test or a gateway builds it.
     public init(
@@ -111,6 +124,9 @@ public struct PushResult: Sendable, Hashable {
     public var newBytes: UInt64
     /// The upload's ID, 32 hex digits.
     public var upload: String
+
+    /// Whether no version was made, because `model` had this content already.
+    public var isUnchanged: Bool { (model.upload ?? upload) != upload }
 
     /// A result as a test builds it.
     public init(model: ModelVersion, newBytes: UInt64, upload: String) {

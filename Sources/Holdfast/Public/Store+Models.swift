@@ -3,18 +3,27 @@ internal import ReplicaCore
 
 /// How a push goes.
 public struct PushOptions: Sendable {
-    /// The version to publish; nil for the next number.
+    /// The version to publish; nil for the next number, or for no new version if the latest one has this content.
     public var version: String?
     /// The upload to resume, 32 hex digits; nil begins one.
     public var upload: String?
     /// Bytes sent per second at most; nil for as fast as it goes.
     public var rateLimitBytesPerSecond: UInt64?
+    /// What is new in this version: at most 1,024 bytes.
+    public var message: String
+    /// Labels of the version: at most 16, with values of at most 128 bytes.
+    public var labels: [String: String]
 
     /// Options for one push.
-    public init(version: String? = nil, upload: String? = nil, rateLimitBytesPerSecond: UInt64? = nil) {
+    public init(
+        version: String? = nil, upload: String? = nil, rateLimitBytesPerSecond: UInt64? = nil, message: String = "",
+        labels: [String: String] = [:]
+    ) {
         self.version = version
         self.upload = upload
         self.rateLimitBytesPerSecond = rateLimitBytesPerSecond
+        self.message = message
+        self.labels = labels
     }
 }
 
@@ -30,9 +39,12 @@ extension Store {
         _ path: String, as name: String, options: PushOptions = PushOptions(),
         progress: (@Sendable (TransferProgress) -> Void)? = nil, began: (@Sendable (_ upload: String) -> Void)? = nil
     ) async throws(HoldfastError) -> PushResult {
-        try await Pusher.push(
+        let notes = VersionNotes(message: options.message, labels: options.labels)
+        if let refusal = notes.refusal { throw HoldfastError(refusal) }
+        if let version = options.version { try await checkVersion(version, of: name, for: path) }
+        return try await Pusher.push(
             path, as: name, version: options.version, upload: options.upload,
-            rateLimitBytesPerSecond: options.rateLimitBytesPerSecond, plane: RoutedUploads(store: self),
+            rateLimitBytesPerSecond: options.rateLimitBytesPerSecond, plane: RoutedUploads(store: self, notes: notes),
             progress: progress, began: began)
     }
 
@@ -46,7 +58,7 @@ extension Store {
         consistency: ReadConsistency = .linearizable, progress: (@Sendable (TransferProgress) -> Void)? = nil
     ) async throws(HoldfastError) -> PullResult {
         try await Puller.pull(
-            try await resolve(reference, consistency), from: chunkSource, into: directory, force: force,
+            try await resolve(reference, consistency: consistency), from: chunkSource, into: directory, force: force,
             progress: progress)
     }
 
@@ -71,12 +83,23 @@ extension Store {
     public func models(
         named name: String? = nil, consistency: ReadConsistency = .linearizable
     ) async throws(HoldfastError) -> [ModelVersion] {
-        try await router.call(ModelRequests.list, ModelFilter(name: name), consistency, deadline: deadline).models
+        var filter = ModelFilter(name: name)
+        var models: [ModelVersion] = []
+        repeat {
+            let page = try await router.call(ModelRequests.list, filter, consistency, deadline: deadline)
+            models += page.models
+            filter.after = page.next
+        } while filter.after != nil
+        return models.sorted {
+            $0.name == $1.name ? ReplicaCore.ModelName.precedes($0.version, $1.version) : $0.name < $1.name
+        }
     }
 
     /// Opens a model for reading tensors and files.
-    public func model(_ reference: ModelReference) async throws(HoldfastError) -> Model {
-        try await Model.load(try await resolve(reference), from: chunkSource)
+    public func model(_ reference: ModelReference, consistency: ReadConsistency = .linearizable)
+        async throws(HoldfastError) -> Model
+    {
+        try await Model.load(try await resolve(reference, consistency: consistency), from: chunkSource)
     }
 
     /// Retires a version: it is no longer found by name alone, and its bytes go when nothing needs them. The version must be named.
@@ -100,8 +123,9 @@ extension Store {
         _ = try await router.command(.uploadAbort(id), deadline: deadline)
     }
 
-    private func resolve(
-        _ reference: ModelReference, _ consistency: ReadConsistency = .linearizable
+    /// The version that a reference names now. Throws `notFound` if there is none.
+    public func resolve(
+        _ reference: ModelReference, consistency: ReadConsistency = .linearizable
     ) async throws(HoldfastError) -> ModelVersion {
         try await router.call(
             ModelRequests.find, ModelQuestion(name: reference.name, version: reference.version), consistency,

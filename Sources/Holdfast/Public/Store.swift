@@ -13,7 +13,7 @@ internal import ReplicaCore
 public struct Store: Sendable {
     let router: Router
     let chunkSource: any ChunkSource
-    private var timeout: TimeAmount
+    private(set) var timeout: TimeAmount
 
     init(router: Router, chunkSource: any ChunkSource, timeoutMilliseconds: Int) {
         self.router = router

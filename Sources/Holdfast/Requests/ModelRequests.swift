@@ -22,26 +22,11 @@ enum ModelRequests {
 
     static var handlers: [Handler] {
         [
-            .read(list) { (asked, view) throws(HoldfastError) in
-                let versions = try RequestService.rows { () throws(RowError) in
-                    if let name = asked.name {
-                        return try ModelReader.versions(of: name, at: view.point, rows: view.rows)
-                    }
-                    return try ModelReader.list(at: view.point, rows: view.rows)
-                }
-                if view.isShared, versions.count > sharedItemsMax { return nil }
-                return ModelList(models: versions.map(ModelVersion.init))
-            },
+            .read(list) { (asked, view) throws(HoldfastError) in try page(asked, view) },
             .read(find) { (asked, view) throws(HoldfastError) in
-                let found = try RequestService.rows { () throws(RowError) in
-                    try ModelReader.resolve(name: asked.name, version: asked.version, at: view.point, rows: view.rows)
-                }
-                guard let found else {
-                    let what = asked.version.map { "\(asked.name)@\($0)" } ?? asked.name
-                    throw HoldfastError(
-                        .notFound, "model '\(what)' is not published; 'holdfast model list' shows what is")
-                }
-                return ModelVersion(found)
+                let found = try RequestService.rows { () throws(RowError) in try view.model(asked.name, asked.version) }
+                guard let found else { throw HoldfastError(Refusal.noVersion(asked.name, asked.version)) }
+                return found
             },
             .read(uploads) { (_, view) throws(HoldfastError) in
                 let uploads = try RequestService.rows { () throws(RowError) in try ModelReader.uploads(rows: view.rows)
@@ -53,7 +38,7 @@ enum ModelRequests {
                 ModelVersion(
                     try await call.parts.chunks.publish(
                         asked.upload, name: asked.name, version: asked.version, root: asked.root,
-                        totals: try asked.totals, deadline: call.deadline))
+                        totals: try asked.totals, notes: asked.notes ?? VersionNotes(), deadline: call.deadline))
             },
             .frame(.chunkMessage, "chunk.message", for: .anyone) { (payload, call) async throws(HoldfastError) in
                 try await answer(payload, call)
@@ -61,6 +46,29 @@ enum ModelRequests {
             Handler(.putChunk, "chunk.put", for: .anyone, at: .bulk),
             Handler(.getChunk, "chunk.get", for: .anyone, at: .bulk),
         ]
+    }
+
+    /// One page of versions; nil if it is too long for a thread that others share. All pages of a list show one revision.
+    private static func page(_ asked: ModelFilter, _ view: borrowing ReadView) throws(HoldfastError) -> ModelList? {
+        if let name = asked.name { try ModelName.check(name) }
+        var point = view.point
+        point.revision = asked.after?.revision ?? point.revision
+        guard point.revision <= view.point.revision else {
+            throw HoldfastError(.unavailable, "This node does not have revision \(point.revision) yet. Try again.")
+        }
+        guard point.revision >= point.compactRevision else {
+            throw HoldfastError(.compacted, "The history was compacted while the list was read. Try again.")
+        }
+        return try RequestService.rows { () throws(RowError) in
+            let found = try ModelReader.page(
+                of: asked.name, after: asked.after?.key,
+                limit: view.isShared ? RequestLimits.sharedVersionsMax : RequestLimits.versionsPage, at: point,
+                rows: view.rows)
+            if view.isShared, found.next != nil { return nil }
+            return ModelList(
+                models: try view.withAliases(found.versions, at: point.revision),
+                next: found.next.map { ModelList.Place(revision: point.revision, key: $0) })
+        }
     }
 
     /// Answers a chunk message. A push sends many, so they have a binary form.
@@ -84,16 +92,25 @@ enum ModelRequests {
 struct ModelFilter: Codable, Sendable {
     /// Nil for the versions of all models.
     var name: String?
+    /// Nil for the first page.
+    var after: ModelList.Place?
 }
 
 struct ModelQuestion: Codable, Sendable {
     var name: String
-    /// Nil for the newest one.
+    /// A version or an alias; nil for `latest`.
     var version: String?
 }
 
 struct ModelList: Codable, Sendable {
+    struct Place: Codable, Sendable {
+        var revision: Revision
+        var key: String
+    }
+
     var models: [ModelVersion]
+    /// The `after` of the next page; nil at the end.
+    var next: Place?
 }
 
 struct UploadList: Codable, Sendable {
@@ -111,6 +128,7 @@ struct PublishRequest: Codable, Sendable {
     var bytes: UInt64
     var files: UInt64
     var chunks: UInt64
+    var notes: VersionNotes?
 
     /// The totals, if a manifest can have them.
     var totals: UploadTotals {

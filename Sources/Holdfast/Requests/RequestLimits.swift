@@ -25,6 +25,13 @@ enum RequestLimits {
     /// How many bytes of values a read may write as JSON on that thread. This takes about a millisecond, too.
     static let sharedAnswerBytesMax = 64 << 10
 
+    /// How many versions a read may write as JSON on that thread.
+    static let sharedVersionsMax: UInt64 = 32
+    /// Versions in one page of a list or a history. With the longest notes and aliases, they are 5 MB: less than a frame.
+    static let versionsPage: UInt64 = 256
+    /// Chunks that one `model.newChunks` looks at: 4 GiB of a model.
+    static let newChunksPage = 1_024
+
     /// How many rows a read may look at in the time that its caller waits, at most half a minute.
     static func rowsMax(until deadline: NIODeadline) -> Int {
         let milliseconds = (deadline - .now()).nanoseconds / 1_000_000

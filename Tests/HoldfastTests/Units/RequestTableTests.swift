@@ -35,7 +35,7 @@ import Testing
     @Test func `every request of the first release can be read`() throws {
         let zero = Digest.zero.hex
         let model =
-            #"{"bytes":9,"chunks":3,"files":1,"name":"m","publishedMilliseconds":5,"retired":false,"revision":7,"root":"ab","version":"2"}"#
+            #"{"aliases":["prod"],"bytes":9,"chunks":3,"files":1,"labels":{"a":"b"},"message":"t","name":"m","newBytes":4,"publishedMilliseconds":5,"retired":false,"revision":7,"root":"ab","version":"2"}"#
         let node =
             #"{"applied":4,"commit":5,"complete":true,"completeRevision":3,"endpoint":"h:1","featureVersion":2,"feedHash":"ab","freeBytes":9,"full":false,"id":1,"missingBytes":0,"protocolVersion":1,"quarantined":false,"revision":3,"role":"leader","voteWithheld":false}"#
         let condition = #"{"id":"no-vote","node":1,"severity":"warning","since":5,"text":"It has none."}"#
@@ -48,6 +48,13 @@ import Testing
                 #"{"changes":[{"createRevision":1,"revision":2,"time":8,"value":"/w==","version":2},{"createRevision":0,"revision":1,"time":7,"version":0}],"more":false,"wholeFrom":1}"#
             ),
             try same(ModelRequests.list, #"{"name":"m"}"#, #"{"models":[\#(model)]}"#),
+            try same(
+                ModelLogRequests.log,
+                #"{"after":{"revision":1,"subject":"2"},"isNewestFirst":true,"name":"m","resolving":"prod"}"#,
+                #"{"events":[{"alias":"prod","kind":"aliasSet","model":\#(model),"name":"m","previous":"1","revision":8,"timeMilliseconds":5,"version":"2"}],"next":{"revision":8,"subject":"prod"},"resolved":\#(model),"revision":9}"#
+            ),
+            try same(
+                ModelLogRequests.newChunks, #"{"first":0,"upload":"\#(UploadID(1, 2).hex)"}"#, #"{"ordinals":[1]}"#),
             try same(ModelRequests.find, #"{"name":"m","version":"2"}"#, model),
             try same(
                 ModelRequests.uploads, "{}",

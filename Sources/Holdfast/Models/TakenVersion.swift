@@ -1,0 +1,52 @@
+internal import NIOCore
+internal import ReplicaCore
+
+/// Stands in for the cluster to find out whether files are the content of a version that exists. Nothing is sent.
+private struct TakenVersion: UploadPlane {
+    let model: ModelVersion
+
+    var refusal: HoldfastError { HoldfastError(Refusal.hasOtherContent(model.name, model.version)) }
+
+    func begin(_ upload: UploadID, name: String, version: String?) -> UploadOpening { .published }
+    func abort(_ upload: UploadID) {}
+    func add(_ upload: UploadID, firstOrdinal: Int, ids: [ChunkID]) {}
+    func have(_ upload: UploadID, firstOrdinal: Int, count: Int) -> [Bool] { Array(repeating: true, count: count) }
+    func newChunks(_ upload: UploadID, count: Int) -> [Int] { [] }
+    func send(_ upload: UploadID, ordinal: Int, id: ChunkID, bytes: ByteBuffer) {}
+
+    func publish(
+        _ upload: UploadID, name: String, version: String?, root: ChunkID, totals: UploadTotals
+    ) throws(HoldfastError) -> ModelVersion {
+        guard root.hex == model.root else { throw refusal }
+        return model
+    }
+}
+
+extension Store {
+    /// Throws before a push begins if the cluster would refuse the name of the version at the end.
+    func checkVersion(_ version: String, of name: String, for path: String) async throws(HoldfastError) {
+        try ModelName.check(name)
+        try ModelName.check(version: version)
+        let isAlias = HoldfastError(Refusal.isAlias(name, version))
+        guard version != AliasTable.latest else { throw isAlias }
+        let question = ModelLogQuestion(name: name, isNewestFirst: false, resolving: version)
+        guard let model = try await router.call(ModelLogRequests.log, question, deadline: deadline).resolved else {
+            return
+        }
+        guard model.version == version else { throw isAlias }
+        guard !model.retired else {
+            throw HoldfastError(
+                .alreadyExists,
+                "\(model.reference) was deleted, and its name is not used again. Choose another name for the version.")
+        }
+        let taken = TakenVersion(model: model)
+        let plan = try await ModelThreads.run { () throws(HoldfastError) in try PushPlan(path: path) }
+        guard plan.totalBytes == model.bytes, plan.files.count == model.files else { throw taken.refusal }
+        do throws(HoldfastError) {
+            _ = try await Pusher.push(path, as: name, version: version, plane: taken)
+        } catch {
+            // The cluster has no upload that could be resumed.
+            throw HoldfastError(error.code, error.message, details: error.details.filter { $0.key != "upload" })
+        }
+    }
+}

@@ -1,0 +1,81 @@
+internal import ReplicaCore
+
+/// A name that can move from version to version, such as `prod` in `llama@prod`.
+public struct ModelAlias: Codable, Sendable, Hashable {
+    /// What must be true of an alias before it is changed. The cluster checks and changes in one step.
+    public enum Condition: Sendable, Hashable {
+        /// The alias does not exist.
+        case absent
+        /// The alias names this version.
+        case names(String)
+    }
+
+    /// The model's name.
+    public var name: String
+    /// The name of the alias.
+    public var alias: String
+    /// The version that it names.
+    public var version: String
+}
+
+extension Store {
+    /// Makes an alias, or moves it. If `version` is an alias itself, the version that it names now is meant.
+    ///
+    /// - Returns: the move. If its `previous` equals its `version`, nothing was changed.
+    /// - Throws: `preconditionFailed` if the condition is false, `notFound` if the version does not exist or is deleted,
+    ///   `alreadyExists` if a version has the name of the alias.
+    @discardableResult
+    public func setAlias(
+        _ alias: String, of name: String, to version: String, if condition: ModelAlias.Condition? = nil
+    ) async throws(HoldfastError) -> ModelEvent {
+        try await change(alias, of: name, .set(version), condition)
+    }
+
+    /// Undoes the last move of an alias. Each further call goes one move further back, 16 at most.
+    ///
+    /// - Throws: `preconditionFailed` if the condition is false or no move is left, `notFound` if the alias does not
+    ///   exist or its earlier version is deleted.
+    @discardableResult
+    public func rollBack(
+        _ alias: String, of name: String, if condition: ModelAlias.Condition? = nil
+    ) async throws(HoldfastError) -> ModelEvent {
+        try await change(alias, of: name, .rollBack, condition)
+    }
+
+    /// Deletes an alias. Its version stays.
+    ///
+    /// - Throws: `preconditionFailed` if the condition is false, `notFound` if the alias does not exist.
+    @discardableResult
+    public func deleteAlias(
+        _ alias: String, of name: String, if condition: ModelAlias.Condition? = nil
+    ) async throws(HoldfastError) -> ModelEvent {
+        try await change(alias, of: name, .delete, condition)
+    }
+
+    /// The aliases of one model or of all, `latest` included, sorted by model and alias.
+    public func aliases(
+        of name: String? = nil, consistency: ReadConsistency = .linearizable
+    ) async throws(HoldfastError) -> [ModelAlias] {
+        var aliases: [ModelAlias] = []
+        for model in try await models(named: name, consistency: consistency).reversed() where !model.retired {
+            let words = model.aliases + (aliases.last?.name == model.name ? [] : [AliasTable.latest])
+            aliases += words.map { ModelAlias(name: model.name, alias: $0, version: model.version) }
+        }
+        return aliases.sorted { ($0.name, $0.alias) < ($1.name, $1.alias) }
+    }
+
+    private func change(
+        _ alias: String, of name: String, _ step: AliasChange.Step, _ condition: ModelAlias.Condition?
+    ) async throws(HoldfastError) -> ModelEvent {
+        let condition: AliasChange.Condition =
+            switch condition {
+            case nil: .always
+            case .absent: .absent
+            case .names(let version): .names(version)
+            }
+        let change = AliasChange(name: name, alias: alias, step, if: condition)
+        let outcome = try await router.command(.alias(change), deadline: deadline)
+        guard case .alias(let entry) = outcome else { throw Self.unexpected(outcome) }
+        return ModelEvent(entry, of: name)
+    }
+}

@@ -1,0 +1,47 @@
+internal import Logging
+internal import ReplicaCore
+
+extension Store {
+    /// Publishes the content of a version under another name. No bytes are sent, and none are stored twice. Either
+    /// version can be deleted without harm to the other one.
+    ///
+    /// - Parameters:
+    ///   - target: the model, and the version to make. Without a version it works as a push does.
+    ///   - message: nil says where the copy came from.
+    ///   - labels: added to those of the source.
+    /// - Throws: `notFound` for the source, `alreadyExists` if the target is an alias or has other content.
+    public func copy(
+        _ source: ModelReference, to target: ModelReference, message: String? = nil, labels: [String: String] = [:]
+    ) async throws(HoldfastError) -> PushResult {
+        let model = try await resolve(source)
+        guard !model.retired else { throw HoldfastError(Refusal.noVersion(source.name, source.version)) }
+        let notes = VersionNotes(
+            message: message ?? "Copy of \(model.reference)", labels: model.labels.merging(labels) { $1 })
+        if let refusal = notes.refusal { throw HoldfastError(refusal) }
+        let (manifest, root, parts) = try await VerifiedChunks(chunkSource).manifestAndChunks(of: model)
+        var seen: Set<ChunkID> = []
+        let ids = (manifest.chunks.map(\.id) + parts + [root]).filter { seen.insert($0).inserted }
+
+        // The copy has an upload of its own. So it keeps its chunks itself, and is visible only if a quorum has them.
+        let plane = RoutedUploads(store: self, notes: notes)
+        let upload = UploadID(.random(in: 1 ... .max), .random(in: 0 ... .max))
+        try await plane.begin(upload, name: target.name, version: target.version)
+        do throws(HoldfastError) {
+            for first in stride(from: 0, to: ids.count, by: Limits.uploadAddMax) {
+                try await plane.add(upload, firstOrdinal: first, ids: Array(ids[first...].prefix(Limits.uploadAddMax)))
+            }
+            let copy = try await plane.publish(
+                upload, name: target.name, version: target.version, root: root,
+                totals: UploadTotals(bytes: model.bytes, files: model.files, chunks: ids.count))
+            return PushResult(model: copy, newBytes: 0, upload: upload.hex)
+        } catch let failure {
+            do throws(HoldfastError) {
+                if failure.code != .outcomeUnknown { try await plane.abort(upload) }
+            } catch {
+                router.logger.warning(
+                    "The upload of a failed copy stays open until it expires.", metadata: ["error": "\(error)"])
+            }
+            throw failure
+        }
+    }
+}

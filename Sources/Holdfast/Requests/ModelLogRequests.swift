@@ -1,0 +1,101 @@
+internal import ReplicaCore
+
+/// Requests about the history of a model.
+enum ModelLogRequests {
+    /// One page of the history.
+    static let log = Request(
+        "model.log", ModelLogQuestion.self, answers: ModelLogPage.self, for: .anyone, isOfPrimary: true)
+    /// Which chunks of an open upload no version has. From them a push knows the new bytes that the history shows.
+    static let newChunks = Request(
+        "model.newChunks", UploadPage.self, answers: Ordinals.self, for: .anyone, isOfPrimary: true)
+
+    static var handlers: [Handler] {
+        [
+            .read(log) { (asked, view) throws(HoldfastError) in
+                try ModelName.check(asked.name)
+                if let version = asked.resolving { try ModelName.check(version: version) }
+                return try RequestService.rows { () throws(RowError) in try page(asked, view) }
+            },
+            .read(newChunks) { (asked, view) throws(HoldfastError) in
+                if view.isShared { return nil }
+                return try RequestService.rows { () throws(RowError) in
+                    Ordinals(
+                        ordinals: try ModelReader.newChunks(
+                            of: asked.upload, from: asked.first, limit: RequestLimits.newChunksPage, at: view.point,
+                            rows: view.rows))
+                }
+            },
+        ]
+    }
+
+    /// Nil if the page is too long for a thread that others share.
+    private static func page(_ asked: ModelLogQuestion, _ view: borrowing ReadView) throws(RowError) -> ModelLogPage? {
+        var page = ModelLogPage(revision: view.point.revision, events: [])
+        if let after = asked.after {
+            let found = try ModelLog.entries(
+                of: asked.name, after: after, asked.isNewestFirst ? .descending : .ascending,
+                limit: view.isShared ? RequestLimits.sharedVersionsMax : RequestLimits.versionsPage, at: view.point,
+                rows: view.rows)
+            if view.isShared, found.more { return nil }
+            page.next = found.more ? found.entries.last?.place : nil
+            for entry in found.entries {
+                var event = ModelEvent(entry, of: asked.name)
+                if let version = entry.version { event.model = try view.model(asked.name, version) }
+                page.events.append(event)
+            }
+        }
+        if let version = asked.resolving { page.resolved = try view.model(asked.name, version) }
+        return page
+    }
+}
+
+extension ReadView {
+    /// The version with this name or alias, as callers see it; nil stands for `latest`.
+    func model(_ name: String, _ version: String?) throws(RowError) -> ModelVersion? {
+        guard let found = try ModelReader.resolve(name: name, version: version, at: point, rows: rows) else {
+            return nil
+        }
+        return try withAliases([found], at: point.revision).first
+    }
+
+    /// These versions as callers see them.
+    func withAliases(_ versions: [ReplicaCore.ModelVersion], at revision: Revision) throws(RowError) -> [ModelVersion] {
+        var tables: [String: AliasTable] = [:]
+        return try versions.map { found throws(RowError) in
+            if tables[found.name] == nil {
+                tables[found.name] = try ModelReader.aliases(of: found.name, at: revision, rows: rows)
+            }
+            var version = ModelVersion(found)
+            version.aliases = tables[found.name]?.naming(found.version) ?? []
+            return version
+        }
+    }
+}
+
+struct ModelLogQuestion: Codable, Sendable {
+    var name: String
+    /// The page begins after this place; nil asks for no events.
+    var after: ModelLog.Place?
+    var isNewestFirst: Bool
+    /// A version or alias to look up at the same revision.
+    var resolving: String?
+}
+
+struct ModelLogPage: Codable, Sendable {
+    /// The newest revision of the node that answered.
+    var revision: Revision
+    var events: [ModelEvent]
+    /// The `after` of the next page; nil at the end.
+    var next: ModelLog.Place?
+    var resolved: ModelVersion?
+}
+
+struct UploadPage: Codable, Sendable {
+    var upload: UploadID
+    /// The first of `RequestLimits.newChunksPage` ordinals.
+    var first: UInt64
+}
+
+struct Ordinals: Codable, Sendable {
+    var ordinals: [UInt64]
+}

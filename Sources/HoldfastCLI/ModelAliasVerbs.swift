@@ -1,0 +1,163 @@
+internal import ArgumentParser
+internal import Holdfast
+
+/// `model alias set|list|delete`.
+struct ModelAliasCommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "alias",
+        abstract: "Give versions names that can move, such as prod.",
+        discussion: """
+            NAME@ALIAS works wherever a version does. Every model has the alias latest, which names its highest version.
+
+            Example:
+              holdfast model alias set all-minilm prod 1
+            """,
+        subcommands: [SetVerb.self, List.self, Delete.self])
+
+    /// `model alias set NAME ALIAS VERSION`.
+    struct SetVerb: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "set",
+            abstract: "Make an alias, or move it to another version.",
+            usage: "holdfast model alias set <model> <alias> <version> [<options>]",
+            discussion: """
+                With --if, the command changes nothing and ends with status 2 if somebody else has moved the alias.
+
+                Example:
+                  holdfast model alias set all-minilm prod 1
+                  holdfast model alias set all-minilm prod 2 --if 1
+                """)
+
+        @OptionGroup
+        var named: AliasArguments
+        @Argument(help: ArgumentHelp("The version, or another alias that names it.", valueName: "version"))
+        var target: String?
+        @Option(help: "The same as the last argument.")
+        var version: String?
+        @Flag(help: "Only if the alias does not exist yet.")
+        var ifAbsent = false
+        @OptionGroup(title: "Global options")
+        var global: GlobalOptions
+
+        func run() async throws {
+            let words = try named.words() + [target, version].compactMap { $0 }
+            guard words.count == 3 else {
+                throw Failure.usage(
+                    "Name a model, an alias and one version: holdfast model alias set NAME ALIAS VERSION")
+            }
+            guard !ifAbsent || named.condition == nil else {
+                throw Failure.usage("Give --if or --if-absent, not both.")
+            }
+            try await global.changeAlias { store in
+                try await store.setAlias(words[1], of: words[0], to: words[2], if: ifAbsent ? .absent : named.condition)
+            }
+        }
+    }
+
+    /// `model alias list [NAME]`.
+    struct List: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "list",
+            abstract: "List the aliases and their versions.",
+            discussion: "Example:\n  holdfast model alias list all-minilm")
+
+        @Argument(help: "Only the aliases of this model.")
+        var name: String?
+        @OptionGroup
+        var read: ReadOptions
+        @OptionGroup(title: "Global options")
+        var global: GlobalOptions
+
+        func run() async throws {
+            let aliases = try await global.withStore { try await $0.aliases(of: name, consistency: read.consistency) }
+            if aliases.isEmpty, let name { throw Failure.noModel(name) }
+            if global.json { return StandardOutput.json(["aliases": aliases]) }
+            if aliases.isEmpty { return StandardError.line(ModelListVerb.emptyStore) }
+            var table = Table([("MODEL", .left), ("ALIAS", .left), ("VERSION", .left)])
+            for alias in aliases { table.add([alias.name, alias.alias, alias.version]) }
+            table.print()
+        }
+    }
+
+    /// `model alias delete NAME ALIAS`.
+    struct Delete: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "delete",
+            abstract: "Delete an alias. Its version stays.",
+            discussion: "Example:\n  holdfast model alias delete all-minilm prod")
+
+        @OptionGroup
+        var named: AliasArguments
+        @OptionGroup(title: "Global options")
+        var global: GlobalOptions
+
+        func run() async throws {
+            let (name, alias) = try named.modelAndAlias()
+            try await global.changeAlias { try await $0.deleteAlias(alias, of: name, if: named.condition) }
+        }
+    }
+}
+
+/// `model rollback NAME ALIAS`.
+struct ModelRollback: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "rollback",
+        abstract: "Move an alias back to the version it named before.",
+        discussion: """
+            Each further rollback goes one move further back, 16 at most. If two people may roll back at the same \
+            time, name the bad version with --if. Then the alias goes back only once.
+
+            Example:
+              holdfast model rollback all-minilm prod
+            """)
+
+    @OptionGroup
+    var named: AliasArguments
+    @OptionGroup(title: "Global options")
+    var global: GlobalOptions
+
+    func run() async throws {
+        let (name, alias) = try named.modelAndAlias()
+        try await global.changeAlias { try await $0.rollBack(alias, of: name, if: named.condition) }
+    }
+}
+
+/// The alias that a verb changes, written as `NAME ALIAS` or `NAME@ALIAS`, and the condition for the change.
+struct AliasArguments: ParsableArguments {
+    @Argument(help: "The model's name.")
+    var name: String
+    @Argument(help: "The alias, such as prod. NAME@ALIAS works too.")
+    var alias: String?
+    @Option(name: .customLong("if"), help: ArgumentHelp("Only if the alias names this version.", valueName: "version"))
+    var expected: String?
+
+    var condition: ModelAlias.Condition? { expected.map { .names($0) } }
+
+    /// The arguments, with `NAME@ALIAS` as two words.
+    func words() throws(HoldfastError) -> [String] {
+        let reference = try ModelReference(parsing: name)
+        return [reference.name, reference.version, alias].compactMap { $0 }
+    }
+
+    func modelAndAlias() throws -> (String, String) {
+        let words = try words()
+        guard words.count == 2 else {
+            throw Failure.usage(
+                "Name one alias after the model. List them with: holdfast model alias list \(Shell.word(words[0]))")
+        }
+        return (words[0], words[1])
+    }
+}
+
+extension GlobalOptions {
+    /// Changes an alias, and says what became of it.
+    fileprivate func changeAlias(_ change: (Store) async throws -> ModelEvent) async throws {
+        let event = try await withStore(change)
+        if json { return StandardOutput.json(ModelEventDocument(event)) }
+        let alias = "\(event.name)@\(event.alias ?? "")"
+        let before = event.previous.map { " It named version \($0) before." } ?? ""
+        guard let version = event.version else { return StandardOutput.line("Deleted the alias \(alias).\(before)") }
+        StandardOutput.line(
+            "\(alias) names version \(version) " + (version == event.previous ? "already." : "now.\(before)"))
+    }
+}
