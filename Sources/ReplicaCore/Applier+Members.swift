@@ -35,6 +35,12 @@ extension Applier {
                 throw Refusal(.invalidArgument, "node \(node) would join without an address")
             }
         }
+        // Two requests at the same moment may have chosen the same free ID. The second one then chooses again.
+        for step in change.steps where step.kind == .addLearner && members.contains(step.node) {
+            if roster[step.node]?.wish != nil || addresses.contains(where: { $0.wish != nil }) {
+                throw Refusal(.unavailable, "Another node has just taken the ID \(step.node). Try again.")
+            }
+        }
     }
 
     /// Why the voters of a configuration do not hold everything that is published, if so: a
@@ -66,6 +72,7 @@ extension Applier {
         for address in change.addresses ?? [] {
             guard changed.contains(address.node), var record = roster[address.node] else { continue }
             record.endpoint = address.endpoint
+            record.wish = address.wish
             if address.incarnation != .zero { record.incarnation = address.incarnation }
             roster.set(record)
         }
@@ -98,7 +105,7 @@ extension Roster {
     package func refusal(ofUsed node: UInt64, beside members: Members) -> Refusal {
         Refusal(
             .alreadyExists,
-            "node ID \(node) was used before, and IDs are never used again; format the node under a new one, such as "
-                + "\(nextID(beside: members))")
+            "The ID \(node) was used before, and IDs are never used again. Format the node with a new one, such as "
+                + "\(nextID(beside: members)).")
     }
 }

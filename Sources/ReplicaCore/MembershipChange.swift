@@ -52,11 +52,14 @@ package struct MemberAddress: Sendable, Hashable, Codable {
     package var endpoint: String
     /// Zero while unknown.
     package var incarnation: Incarnation
+    /// Nil unless the node joins by itself.
+    package var wish: VoteWish?
 
-    package init(node: UInt64, endpoint: String, incarnation: Incarnation = .zero) {
+    package init(node: UInt64, endpoint: String, incarnation: Incarnation = .zero, wish: VoteWish? = nil) {
         self.node = node
         self.endpoint = endpoint
         self.incarnation = incarnation
+        self.wish = wish
     }
 
     /// The context of a configuration entry.
@@ -69,6 +72,11 @@ package struct MemberAddress: Sendable, Hashable, Codable {
             writer.varint(address.node)
             writer.text(address.endpoint)
             writer.identifier(address.incarnation)
+        }
+        for address in addresses {
+            guard let wish = address.wish else { continue }
+            writer.varint(address.node)
+            writer.varint(wish.replaces)
         }
         return writer.bytes
     }
@@ -85,7 +93,11 @@ package struct MemberAddress: Sendable, Hashable, Codable {
                     MemberAddress(
                         node: try reader.varint(), endpoint: try reader.text(), incarnation: try reader.identifier()))
             }
-            try reader.finish()
+            while reader.remaining > 0 {
+                let node = try reader.varint()
+                guard let place = addresses.firstIndex(where: { $0.node == node && $0.wish == nil }) else { return nil }
+                addresses[place].wish = VoteWish(replaces: try reader.varint())
+            }
             return addresses
         } catch {
             return nil

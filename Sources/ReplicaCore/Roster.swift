@@ -10,18 +10,22 @@ package struct MemberRecord: Sendable, Hashable {
     package var joined: UInt64
     /// The log index of the change that removed it; 0 while it is a member.
     package var removed: UInt64
+    /// Nil unless the node joined by itself.
+    package var wish: VoteWish?
 
     /// It was a member and is none any more.
     package var isRemoved: Bool { removed > 0 }
 
     package init(
-        node: UInt64, endpoint: String = "", incarnation: Incarnation = .zero, joined: UInt64 = 0, removed: UInt64 = 0
+        node: UInt64, endpoint: String = "", incarnation: Incarnation = .zero, joined: UInt64 = 0, removed: UInt64 = 0,
+ wish: VoteWish? = nil
     ) {
         self.node = node
         self.endpoint = endpoint
         self.incarnation = incarnation
         self.joined = joined
         self.removed = removed
+        self.wish = wish
     }
 }
 
@@ -34,12 +38,14 @@ extension MemberRecord: Coded {
         writer.identifier(incarnation)
         writer.varint(joined)
         writer.varint(removed)
+        if let wish { writer.varint(wish.replaces) }
     }
 
     package static func decode(from reader: inout ByteReader) throws(DecodeError) -> MemberRecord {
         MemberRecord(
             node: try reader.varint(), endpoint: try reader.text(), incarnation: try reader.identifier(),
-            joined: try reader.varint(), removed: try reader.varint())
+            joined: try reader.varint(), removed: try reader.varint(),
+ wish: reader.remaining > 0 ? VoteWish(replaces: try reader.varint()) : nil)
     }
 }
 

@@ -89,7 +89,7 @@ import Testing
         for request in [MembershipRequest.promote(4), .replace(old: 3, new: 4, endpoint: "h:4")] {
             #expect(sentence(MembershipPlan(request, view { $0.answering.remove(4) }))?.contains("answer") == true)
             #expect(sentence(MembershipPlan(request, view { $0.caughtUp.remove(4) }))?.contains("caught up") == true)
-            #expect(sentence(MembershipPlan(request, view { $0.complete.remove(4) }))?.contains("chunk") == true)
+            #expect(sentence(MembershipPlan(request, view { $0.complete.remove(4) }))?.contains("copying") == true)
         }
         #expect(refusal(MembershipPlan(.promote(9), view())) == .notFound)
     }

@@ -7,21 +7,27 @@ package enum MembershipRequest: Sendable, Hashable {
     case remove(NodeID)
     /// `new` takes the part of `old`: a voter's once it has all that a voter must have.
     case replace(old: NodeID, new: NodeID, endpoint: String)
+    /// A new disk asks for an ID, and becomes a learner.
+    case join(endpoint: String, disk: Incarnation, wish: VoteWish)
+    /// The nodes that joined by themselves become voters.
+    case grow
+    /// The only member gets another address.
+    case move(endpoint: String)
 
     /// The node that leaves the cluster.
     package var leaver: NodeID? {
         switch self {
         case .remove(let node), .replace(let node, _, _): node
-        case .addLearner, .promote: nil
+        case .addLearner, .promote, .join, .grow, .move: nil
         }
     }
 
-    /// The node that joins, and where it is.
+    /// The node that an operator adds, and where it is.
     package var newcomer: MemberAddress? {
         switch self {
         case .addLearner(let node, let endpoint), .replace(_, let node, let endpoint):
             MemberAddress(node: node, endpoint: endpoint)
-        case .promote, .remove: nil
+        case .promote, .remove, .join, .grow, .move: nil
         }
     }
 }
@@ -68,7 +74,7 @@ enum MembershipPlan: Equatable {
 
     init(_ request: MembershipRequest, _ view: MembershipView) {
         if view.members.isJoint || view.isChanging {
-            self = .wait("another change of the members is under way")
+            self = .wait("Another change of the members is under way. Try again in a moment.")
             return
         }
         switch request {
@@ -76,11 +82,14 @@ enum MembershipPlan: Equatable {
         case .promote(let node): self = .promoting(node, view)
         case .remove(let node): self = .removing(node, view)
         case .replace(let old, let new, let endpoint): self = .replacing(old, new, endpoint, view)
+        case .join(let endpoint, let disk, let wish): self = .joining(endpoint, disk, wish, view)
+        case .grow: self = .growing(view)
+        case .move(let endpoint): self = .moving(to: endpoint, view)
         }
     }
 
     /// `besides` is a member whose address the new one may take over.
-    private static func adding(
+    static func adding(
         _ node: NodeID, _ endpoint: String, besides old: NodeID?, _ view: MembershipView
     ) -> MembershipPlan {
         if view.members.contains(node) {
@@ -88,18 +97,19 @@ enum MembershipPlan: Equatable {
             return .refuse(
                 Refusal(
                     .alreadyExists,
-                    "node \(node) is a member at \(known); a node has one address, and a new disk needs a new ID, such as "
-                        + "\(view.roster.nextID(beside: view.members))"))
+                    "Node \(node) is already a member, at \(known). Give the new node another ID, such as "
++ "\(view.roster.nextID(beside: view.members))."))
         }
         if view.roster[node] != nil {
             return .refuse(view.roster.refusal(ofUsed: node, beside: view.members))
         }
         if let other = view.members.everyone.first(where: { view.endpoints[$0] == endpoint && $0 != old }) {
             return .refuse(
-                Refusal(.alreadyExists, "node \(other) has the address \(endpoint); give each node its own"))
+                Refusal(.alreadyExists, "Node \(other) already has the address \(endpoint). Choose another address, or remove that node: "
++ "holdfast cluster remove \(other)"))
         }
         guard view.members.everyone.count < Limits.membersMax else {
-            return .refuse(Refusal(.resourceExhausted, "a cluster has at most \(Limits.membersMax) members"))
+            return .refuse(Refusal(.resourceExhausted, "A cluster has at most \(Limits.membersMax) members. Remove one first."))
         }
         return .propose(ConfigurationChange([.init(.addLearner, node)]))
     }
@@ -126,21 +136,22 @@ enum MembershipPlan: Equatable {
             return .refuse(
                 Refusal(
                     .preconditionFailed,
-                    "node \(node) is the only voter: without it nothing could be written; add and promote another first"
+                    "Node \(node) is the only voter, so it cannot leave. Add and promote another node first."
                 ))
         }
         return passing(to: left, [.init(.remove, node)], leaving: node, view)
     }
 
-    private static func replacing(
+    /// Adds the new node, waits until it holds everything, and exchanges the two.
+    static func replacing(
         _ old: NodeID, _ new: NodeID, _ endpoint: String, _ view: MembershipView
     ) -> MembershipPlan {
         guard old != new else {
             return .refuse(
                 Refusal(
                     .invalidArgument,
-                    "node \(old) cannot replace itself: a new disk needs a new ID, such as "
-                        + "\(view.roster.nextID(beside: view.members))"))
+                    "Node \(old) cannot replace itself. Give the new node another ID, such as "
++ "\(view.roster.nextID(beside: view.members))."))
         }
         guard view.members.contains(old) else {
             if view.roster[old] == nil { return .refuse(stranger(old, view)) }
@@ -149,7 +160,8 @@ enum MembershipPlan: Equatable {
             return .refuse(
                 Refusal(
                     .preconditionFailed,
-                    "node \(old) is no member any more; add node \(new) with 'holdfast cluster add-learner \(new)=\(endpoint)'"
+                    "Node \(old) was already removed. Add the new node with: "
++ "holdfast cluster add-learner \(new)=\(endpoint)"
                 ))
         }
         guard !view.orphaned.contains(old) else { return .refuse(orphaned(old)) }
@@ -164,8 +176,8 @@ enum MembershipPlan: Equatable {
             return .refuse(
                 Refusal(
                     .preconditionFailed,
-                    "node \(new) votes already, so it cannot take the place of node \(old) too: there would be fewer voters. Use "
-                        + "another node, or type 'holdfast cluster remove \(old)' if that is what you want"))
+                    "Node \(new) already votes, so it cannot take the place of node \(old). To go on with one voter "
++ "fewer, type: holdfast cluster remove \(old)"))
         }
         if let lack = lack(of: new, view) { return lack }
         // Nobody but the one that leaves could lead: the new one votes beside it first, and is handed the leadership.
@@ -176,44 +188,45 @@ enum MembershipPlan: Equatable {
     }
 
     /// Why a learner cannot vote yet, if so.
-    private static func lack(of node: NodeID, _ view: MembershipView) -> MembershipPlan? {
+    static func lack(of node: NodeID, _ view: MembershipView) -> MembershipPlan? {
         if !view.answering.contains(node) {
             return .waitBriefly(
-                "node \(node) does not answer at \(view.endpoints[node] ?? "its address"); is it running?")
+                "Node \(node) does not answer at \(view.endpoints[node] ?? "its address"). Start it, and try again.")
         }
-        if !view.caughtUp.contains(node) { return .wait("node \(node) has not caught up with the log yet") }
-        if !view.complete.contains(node) { return .wait("node \(node) does not hold every published chunk yet") }
+        if !view.caughtUp.contains(node) { return .wait("Node \(node) has not caught up yet. Repeat the command to wait longer.") }
+        if !view.complete.contains(node) { return .wait("Node \(node) is still copying models. Repeat the command to wait longer.") }
         return nil
     }
 
     /// Through a joint configuration to these voters, if they can decide and hold what is published.
-    private static func passing(
+    static func passing(
         to voters: [NodeID], _ steps: [ConfigurationChange.Step], leaving: NodeID? = nil, _ view: MembershipView
     ) -> MembershipPlan {
         let next = Members(voters: voters)
         let answering = next.voters.filter(view.answering.contains)
         guard next.isQuorum(answering) else {
             return .waitBriefly(
-                "of the voters \(next.voters) that would be left only \(answering) answer, which is no quorum: the cluster "
-                    + "would stand still; start the others, or replace them first")
+                "After this change, only \(answering.count) of \(voters.count) voters would answer, which is no quorum. "
++ "First start or replace \(names(next.voters.filter { !answering.contains($0) })).")
         }
         if let lack = lackOfCopies(on: next, view) { return lack }
         if leaving == view.node {
             let able = next.voters.filter { view.answering.contains($0) && view.caughtUp.contains($0) }
             guard let successor = able.first(where: view.complete.contains) ?? able.first else {
-                return .wait("no other voter has caught up, so node \(view.node) cannot hand its leadership over yet")
+                return .wait("Node \(view.node) cannot hand its leadership over, because no other voter has caught up. "
++ "Try again in a moment.")
             }
             return .handOver(to: successor)
         }
         return .propose(ConfigurationChange(steps, transition: .jointImplicit))
     }
 
-    private static func orphaned(_ node: NodeID) -> Refusal {
+    /// Why a node with the only copy of some writes may not leave.
+    static func orphaned(_ node: NodeID) -> Refusal {
         Refusal(
             .preconditionFailed,
-            "node \(node) has acknowledged writes that the others lack, and these would be lost. Save them with "
-                + "'holdfast cluster orphans export \(node) FILE', or give them up with 'holdfast cluster orphans drop "
-                + "\(node)'; then repeat this command"
+            "Node \(node) has acknowledged writes that the others lack, and these would be lost. Save them first: "
++ "holdfast cluster orphans export \(node) FILE"
         )
     }
 
@@ -223,15 +236,21 @@ enum MembershipPlan: Equatable {
         let complete = next.voters.filter { view.complete.contains($0) && view.answering.contains($0) }
         guard next.isQuorum(complete) else {
             return .wait(
-                "of the voters \(next.voters), only \(complete) answer and have every published chunk. That is no "
-                    + "quorum. Wait until 'holdfast cluster status' shows more of them complete")
+                "Only \(complete.count) of the \(next.voters.count) remaining voters would hold every published model, which "
++ "is no quorum. Wait for the others: holdfast cluster status --wait complete")
         }
         let unseen = complete.filter { !view.looked.contains($0) }
         return unseen.isEmpty ? nil : .look(at: unseen)
     }
 
-    private static func stranger(_ node: NodeID, _ view: MembershipView) -> Refusal {
+    /// The refusal of an ID that was never a member's.
+    static func stranger(_ node: NodeID, _ view: MembershipView) -> Refusal {
         Refusal(
-            .notFound, "node \(node) is no member of this cluster; its members are \(view.members.everyone)")
+            .notFound, "This cluster has no node \(node). List the nodes with: holdfast cluster members")
+    }
+
+    /// "node 2" or "nodes 2, 3".
+    static func names(_ nodes: [NodeID]) -> String {
+        (nodes.count == 1 ? "node " : "nodes ") + nodes.map { String($0) }.joined(separator: ", ")
     }
 }

@@ -52,8 +52,8 @@ package struct Reconfiguration<Node: MemberServices>: Sendable {
                 reason = obstacle
             case .look(let members):
                 await look(at: members, needed: needed)
-                if node.now < end { continue }
-                reason = "nodes \(members) are still checking that they have every published chunk; repeat this command"
+                if node.now < end, !Task.isCancelled { continue }
+                reason = "The check of the models on \(MembershipPlan.names(members)) is not over. Repeat the command."
             case .wait(let sentence), .waitBriefly(let sentence): reason = sentence
             }
             let limit = silentSince.map { min(end, $0 + silencePatience.nanoseconds) } ?? end
