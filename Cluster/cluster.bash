@@ -138,7 +138,8 @@ format_nodes() {
         members+="${members:+,}$id=${node_endpoint[$id]}"
     done
     for id in 1 2 3; do
-        bootstrap=$("$holdfast" node format --data "$work/n$id" --id "$id" --cluster "$1" --members "$members")
+        bootstrap=$("$holdfast" node format --data "$work/n$id" --id "$id" --cluster "$1" --members "$members" |
+            grep -Eo '[0-9a-f]{64}$')
         [[ -z $first || $bootstrap == "$first" ]] || fail "nodes 1 and $id disagree on the bootstrap ID"
         first=$bootstrap
     done

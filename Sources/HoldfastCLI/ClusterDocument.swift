@@ -62,6 +62,7 @@ enum ClusterCondition: String, CaseIterable {
     /// Whether `status` fulfils it.
     func holds(in status: ClusterStatus) -> Bool {
         guard status.leader != nil, !status.nodes.isEmpty else { return false }
+        guard !status.conditions.contains(where: { $0.id == "joining" }) else { return false }
         return status.nodes.allSatisfy { node in
             guard node.role != .unreachable, node.role != .candidate, !node.quarantined, !node.voteWithheld else {
                 return false

@@ -13,8 +13,8 @@ struct MemberArgument: ExpressibleByArgument {
         endpoint = String(pair[1])
     }
 
-    /// Refuses what is no address.
-    func check() throws(Failure) { try Endpoint.check(endpoint, portZero: false) }
+    /// The address as `HOST:PORT`. Refuses what is no address.
+    func address() throws(Failure) -> String { try Endpoint.check(endpoint, portZero: false) }
 }
 
 /// The document of `cluster members --json` and of every verb that changes them.
@@ -49,7 +49,7 @@ extension GlobalOptions {
 struct MembersVerb: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "members",
-        abstract: "Show who votes, who learns, and which IDs were used.",
+        abstract: "List the nodes, and show which of them vote.",
         discussion: "Example:\n  holdfast cluster members --endpoint 127.0.0.1:7001")
 
     @OptionGroup(title: "Global options")
@@ -64,10 +64,10 @@ struct MembersVerb: AsyncParsableCommand {
         var table = Table([("NODE", .right), ("ENDPOINT", .left), ("ROLE", .left)])
         for member in members.members { table.add(["\(member.id)", member.endpoint, member.role.rawValue]) }
         for line in table.lines { StandardOutput.line(line) }
-        if members.isChanging { StandardOutput.line("a change of the voters is under way") }
+        if members.isChanging { StandardOutput.line("A change of the voters is under way.") }
         if !members.removed.isEmpty {
             let used = members.removed.map { "\($0)" }.joined(separator: ", ")
-            StandardOutput.line("removed: \(used); the next free ID is \(members.nextID)")
+            StandardOutput.line("Removed: \(used). The next free ID is \(members.nextID).")
         }
     }
 }
@@ -76,12 +76,13 @@ struct MembersVerb: AsyncParsableCommand {
 struct AddLearnerVerb: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "add-learner",
-        abstract: "Add a node that receives everything and does not vote.",
+        abstract: "Add a node that holds everything and does not vote.",
         discussion: """
-            The node is formatted with 'holdfast node format --join' and started, before or after. Its ID must never have been
-            used in the cluster. 'holdfast cluster promote' makes it a voter.
+            Format the node first, with an ID that the cluster has never used. You can start it before or after \
+            this command. It stays a learner until you promote it.
 
             Example:
+              holdfast node format --data ./n4 --join 127.0.0.1 --listen 127.0.0.1:7004
               holdfast cluster add-learner 4=127.0.0.1:7004
             """)
 
@@ -91,11 +92,11 @@ struct AddLearnerVerb: AsyncParsableCommand {
     var global: GlobalOptions
 
     func run() async throws {
-        try member.check()
+        let address = try member.address()
         let members = try await global.withStore { store in
-            try await store.addLearner(member.id, endpoint: member.endpoint)
+            try await store.addLearner(member.id, endpoint: address)
         }
-        global.show(members, "node \(member.id) learns from \(member.endpoint)")
+        global.show(members, "Node \(member.id) at \(address) is a member now.")
     }
 }
 
@@ -105,8 +106,8 @@ struct PromoteVerb: AsyncParsableCommand {
         commandName: "promote",
         abstract: "Make a learner a voter.",
         discussion: """
-            Waits until the learner has caught up with the log and holds every published chunk; at the timeout it says what is
-            still lacking and ends with status 2. Run it again to go on waiting.
+            The command waits until the learner holds everything. At the timeout, it says what is missing and \
+            ends with status 2. Repeat it to wait longer.
 
             Example:
               holdfast cluster promote 4 --timeout 600
@@ -119,7 +120,7 @@ struct PromoteVerb: AsyncParsableCommand {
 
     func run() async throws {
         let members = try await global.withStore { store in try await store.promote(node) }
-        global.show(members, "node \(node) votes")
+        global.show(members, "Node \(node) is a voter now.")
     }
 }
 
@@ -127,10 +128,10 @@ struct PromoteVerb: AsyncParsableCommand {
 struct RemoveVerb: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "remove",
-        abstract: "Remove a member for good.",
+        abstract: "Remove a node from the cluster for good.",
         discussion: """
-            Refused where the others would have no quorum that answers and holds every published chunk. A node that leads hands
-            over first. The process of the node is told and stops; its ID is never used again.
+            The node stops, and its ID is never used again. The cluster refuses unless a majority of the \
+            remaining voters answers and holds every model.
 
             Example:
               holdfast cluster remove 4
@@ -143,7 +144,7 @@ struct RemoveVerb: AsyncParsableCommand {
 
     func run() async throws {
         let members = try await global.withStore { store in try await store.removeMember(node) }
-        global.show(members, "node \(node) is no member any more")
+        global.show(members, "Node \(node) was removed.")
     }
 }
 
@@ -151,29 +152,31 @@ struct RemoveVerb: AsyncParsableCommand {
 struct ReplaceVerb: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "replace",
-        abstract: "Put a new node in the place of a member, such as one whose disk is lost.",
+        abstract: "Put a new node in the place of a member.",
         discussion: """
-            Adds the new node as a learner, waits until it has everything, and changes one for the other in one step: never fewer
-            voters than before. At the timeout it says what is still lacking and ends with status 2; run it again to go on.
+            The command adds the new node, waits until it holds everything, and exchanges the two in one step. \
+            At the timeout, it says what is missing and ends with status 2. Repeat it to wait longer.
+
+            The new node must be formatted and running. A node with an empty directory can do all this by \
+            itself:
+              holdfast serve --data DIR --join HOST --replace ID
 
             Example:
-              holdfast node format --data ./n4 --id 4 --join 127.0.0.1:7001 --listen 127.0.0.1:7004
-              holdfast serve --data ./n4
               holdfast cluster replace 2 4=127.0.0.1:7004 --timeout 3600
             """)
 
-    @Argument(help: "The ID of the member that goes.")
+    @Argument(help: "The ID of the member that leaves.")
     var old: UInt64
-    @Argument(help: ArgumentHelp("The node that comes, and where it listens.", valueName: "id=host:port"))
+    @Argument(help: ArgumentHelp("The new node, and where it listens.", valueName: "id=host:port"))
     var new: MemberArgument
     @OptionGroup(title: "Global options")
     var global: GlobalOptions
 
     func run() async throws {
-        try new.check()
+        let address = try new.address()
         let members = try await global.withStore { store in
-            try await store.replaceMember(old, with: new.id, endpoint: new.endpoint)
+            try await store.replaceMember(old, with: new.id, endpoint: address)
         }
-        global.show(members, "node \(new.id) has taken the place of node \(old)")
+        global.show(members, "Node \(new.id) has taken the place of node \(old).")
     }
 }

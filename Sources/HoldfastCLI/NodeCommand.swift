@@ -5,11 +5,10 @@ internal import Holdfast
 struct NodeCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "node",
-        abstract: "Format a node's directory, read its metrics.",
+        abstract: "Prepare a node's directory, or read its metrics.",
         discussion: """
             Example:
-              holdfast node format --data ./n1 --id 1 --cluster demo \\
-                --members "1=127.0.0.1:7001,2=127.0.0.1:7002,3=127.0.0.1:7003"
+              holdfast node metrics --endpoint 127.0.0.1
             """,
         subcommands: [Format.self, MetricsVerb.self])
 
@@ -17,16 +16,18 @@ struct NodeCommand: ParsableCommand {
     struct Format: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "format",
-            abstract: "Make the directory of a first member of a cluster, or of a node that joins one.",
+            abstract: "Prepare a node's directory, for scripts.",
             discussion: """
-                All first members are formatted with the same cluster, members and token; then they print the same bootstrap
-                ID. With --join the directory is one of a new member of a cluster that runs: start it, then add it with
-                'holdfast cluster add-learner'. A directory that is formatted already is left as it is: exit status 2.
+                You need this only if a script chooses the IDs and addresses. Otherwise a node prepares its \
+                directory by itself when it first starts.
+
+                Give all first members the same --cluster, --members and --token. With --join, the node waits until \
+                you add it as a learner. If the directory is formatted already, nothing changes and the status is 2.
 
                 Example:
                   holdfast node format --data ./n1 --id 1 --cluster demo \\
                     --members "1=127.0.0.1:7001,2=127.0.0.1:7002,3=127.0.0.1:7003"
-                  holdfast node format --data ./n4 --id 4 --join 127.0.0.1:7001 --listen 127.0.0.1:7004
+                  holdfast node format --data ./n4 --join 127.0.0.1 --listen 127.0.0.1:7004
                 """)
 
         @Option(help: ArgumentHelp("The directory to make.", valueName: "dir"))
@@ -34,7 +35,7 @@ struct NodeCommand: ParsableCommand {
         @Option(
             name: [.customLong("id"), .customLong("node")],
             help: ArgumentHelp(
-                "This node's ID, 1 or more; never used again after the node is gone. With --join the next free one if left out.",
+                "This node's ID, 1 or more. With --join, the default is the next free one.",
                 valueName: "n"))
         var id: UInt64?
         @Option(help: ArgumentHelp("The cluster's name.", valueName: "name"))
@@ -65,45 +66,52 @@ struct NodeCommand: ParsableCommand {
         func run() async throws {
             if let join { return try await run(joining: join) }
             guard let id, let cluster, let text = members else {
+                let missing = [("--id", id == nil), ("--cluster", cluster == nil), ("--members", members == nil)]
                 throw Failure.usage(
-                    "a first member needs --id, --cluster and --members; a node of a cluster that runs needs --join HOST:PORT"
-                )
+                    "This command also needs \(missing.filter(\.1).map(\.0).joined(separator: " and ")). Or start a "
+                        + "cluster without formatting: \(Invitation.serve(data))")
             }
             guard listen == nil else {
-                throw Failure.usage("--listen goes with --join; a first member's address stands in --members")
+                throw Failure.usage("--listen needs --join. Write the address of a first member into --members.")
             }
             let members = try MemberList.parse(text)
             guard members[id] != nil else {
-                throw Failure.usage("node \(id) is not among --members; add '\(id)=HOST:PORT' or correct --id")
+                throw Failure.usage("Node \(id) is not in --members. Add \(id)=HOST:PORT there, or correct --id.")
             }
             let bootstrapID = try HoldfastNode.format(
                 directory: data, id: id, cluster: cluster, members: members, token: token)
             if global.json {
                 StandardOutput.json(Document(data: data, id: id, cluster: cluster, bootstrapID: bootstrapID))
             } else {
-                StandardOutput.line(bootstrapID)
+                StandardOutput.line("Formatted \(data) as node \(id) of cluster '\(cluster)'.")
+                StandardOutput.text("All first members must print this bootstrap ID:\n  \(bootstrapID)")
+                showStart(at: members[id])
             }
         }
 
         private func run(joining text: String) async throws {
             guard cluster == nil, members == nil, token.isEmpty else {
-                throw Failure.usage("--join excludes --cluster, --members and --token: the cluster says all of that")
+                throw Failure.usage("With --join, leave out --cluster, --members and --token.")
             }
-            guard case .endpoints(let endpoints) = try Place(endpoints: [text], local: nil, environment: [:]) else {
-                throw Failure.usage("--join needs HOST:PORT of a node of the cluster")
-            }
-            if let listen { try Endpoint.check(listen, portZero: false) }
+            let endpoints = try Place.list([text])
+            let listen = try listen.map { try Endpoint.check($0, portZero: false) }
             let node = try await HoldfastNode.format(
                 directory: data, id: id, joining: endpoints, listen: listen,
                 timeoutMilliseconds: global.timeoutMilliseconds(), logger: global.logger(default: .error))
             if global.json {
                 StandardOutput.json(Joined(data: data, id: node))
             } else {
-                StandardOutput.line("formatted node \(node); start it with: holdfast serve --data \(data)")
-                StandardOutput.line(
-                    "then add it: holdfast cluster add-learner \(node)=\(listen ?? "HOST:PORT") --endpoint \(endpoints[0])"
+                StandardOutput.line("Formatted \(data) as node \(node).")
+                showStart(at: listen)
+                StandardOutput.text(
+                    "Then add it:\n  holdfast cluster add-learner \(node)=\(listen ?? "HOST:PORT") --endpoint \(endpoints[0])"
                 )
             }
+        }
+
+        private func showStart(at address: String?) {
+            let options = address.map { Endpoint.isLoopback($0) ? "" : " --allow-plaintext" } ?? " --listen HOST:PORT"
+            StandardOutput.text("Start the node:\n  \(Invitation.serve(data))\(options)")
         }
     }
 
@@ -136,13 +144,14 @@ enum MemberList {
         for part in text.split(separator: ",", omittingEmptySubsequences: false) {
             let pair = part.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
             guard pair.count == 2, let id = UInt64(pair[0].trimmingSpaces), id > 0 else {
-                throw .usage("'\(part)' is not a member; write --members \"1=HOST:PORT,2=HOST:PORT\"")
+                throw .usage("'\(part)' is not a member. Write --members \"1=HOST:PORT,2=HOST:PORT\"")
             }
-            let endpoint = pair[1].trimmingSpaces
-            try Endpoint.check(endpoint, portZero: false)
-            guard members[id] == nil else { throw .usage("node \(id) stands twice in --members") }
+            let endpoint = try Endpoint.check(pair[1].trimmingSpaces, portZero: false)
+            guard members[id] == nil else {
+                throw .usage("Node \(id) appears twice in --members. Give each node its own ID.")
+            }
             guard !members.values.contains(endpoint) else {
-                throw .usage("two members have the address \(endpoint); give each its own")
+                throw .usage("Two members have the address \(endpoint). Give each its own.")
             }
             members[id] = endpoint
         }

@@ -53,28 +53,41 @@ enum Place: Equatable {
         return path
     }
 
-    private static func list(_ texts: [String]) throws(Failure) -> [String] {
+    /// The addresses in lists with commas, each once.
+    static func list(_ texts: [String]) throws(Failure) -> [String] {
         var endpoints: [String] = []
         for part in texts.joined(separator: ",").split(separator: ",", omittingEmptySubsequences: false) {
-            let text = part.trimmingSpaces
-            try Endpoint.check(text, portZero: false)
+            let text = try Endpoint.check(part.trimmingSpaces, portZero: false)
             if !endpoints.contains(text) { endpoints.append(text) }
         }
         return endpoints
     }
 }
 
-/// Addresses as people write them: `HOST:PORT`, an IPv6 host in brackets.
+/// Addresses as people write them: `HOST` or `HOST:PORT`, an IPv6 host in brackets, perhaps after `http://`.
 enum Endpoint {
-    /// Refuses what is no `HOST:PORT`; port 0 only where the system may choose.
-    static func check(_ text: String, portZero: Bool) throws(Failure) {
-        let hint = "'\(text)' is not an address; write HOST:PORT, such as 127.0.0.1:7001 or [::1]:7001"
-        guard let colon = text.lastIndex(of: ":") else { throw .usage(hint) }
-        let host = text[..<colon]
+    /// Returns the address as `HOST:PORT`, or refuses it. Port 0 is allowed only where the system may choose.
+    static func check(_ text: String, portZero: Bool) throws(Failure) -> String {
+        var host = text[...]
+        if host.hasPrefix("http://") { host = host.dropFirst("http://".count).dropLast(host.hasSuffix("/") ? 1 : 0) }
+        var port = UInt16(exactly: NodeConfiguration.defaultPort)
+        if !host.hasSuffix("]"), let colon = host.lastIndex(of: ":") {
+            (host, port) = (host[..<colon], UInt16(host[colon...].dropFirst()))
+        }
         let isBracketed = host.hasPrefix("[") && host.hasSuffix("]") && host.count > 2
-        guard !host.isEmpty, isBracketed || !host.contains(where: { ":[] ".contains($0) }) else { throw .usage(hint) }
-        guard let port = UInt16(text[text.index(after: colon)...]) else { throw .usage(hint) }
-        guard port > 0 || portZero else { throw .usage("'\(text)' has port 0; name the port that the node listens on") }
+        guard let port, !host.allSatisfy(\.isNumber), isBracketed || !host.contains(where: { ":[]/ ".contains($0) })
+        else {
+            throw .usage("'\(text)' is not an address. Write HOST or HOST:PORT, such as 10.0.0.1 or [::1]:7002.")
+        }
+        guard port > 0 || portZero else {
+            throw .usage("'\(text)' has port 0. Name the port that the node listens on.")
+        }
+        return "\(host):\(port)"
+    }
+
+    /// Whether `HOST:PORT` is written as an address that only this machine can reach.
+    static func isLoopback(_ address: String) -> Bool {
+        ["127.", "localhost:", "[::1]:"].contains(where: address.hasPrefix)
     }
 }
 

@@ -50,7 +50,7 @@ struct RecoverVerb: AsyncParsableCommand {
         guard fromSurvivors else {
             throw Failure.usage("say --from-survivors: what only the lost members had is lost")
         }
-        if let listen { try Endpoint.check(listen, portZero: false) }
+        let listen = try listen.map { try Endpoint.check($0, portZero: false) }
         let logger = try global.logger(default: .warning)
         let survivor = try await HoldfastNode.survey(directory: data, logger: logger)
         for line in Self.warning(survivor) { StandardError.line(line) }

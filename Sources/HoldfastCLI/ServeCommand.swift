@@ -7,53 +7,66 @@ internal import Logging
 struct ServeCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "serve",
-        abstract: "Run a member of a cluster until SIGTERM or Ctrl-C.",
+        abstract: "Run a node: start a cluster, or join one.",
         discussion: """
-            When it serves, standard output gets one line: ready node=1 endpoint=HOST:PORT. Logs go to standard error.
-            A node says it after the other members that answer have told it what it must hold.
-            Every setting can stand in the file (YAML, the names of Docs/Reference/Configuration.md), in the environment
-            (HOLDFAST_…) or on the command line; the command line wins, then the environment.
+            On an empty directory, or on one made with --local, the node starts a cluster and prints the command \
+            for the next nodes. New nodes become voters by themselves, two at a time. Stop a node with Ctrl-C or \
+            SIGTERM, and start it again with the same command.
+
+            Every option can also stand in the --config file, or in the environment, such as HOLDFAST_JOIN. \
+            --help-hidden shows the options for tuning.
 
             Example:
-              holdfast serve --data ./n1
-              holdfast serve --config /etc/holdfast.yaml
+              holdfast serve --data ./node
+              holdfast serve --data ./node-2 --join 127.0.0.1
             """)
 
-    @Option(help: ArgumentHelp("A directory that 'holdfast node format' made.", valueName: "dir"))
+    @Option(help: ArgumentHelp("Where the node keeps its data.", valueName: "dir"))
     var data: String?
-    @Option(help: ArgumentHelp("Where to listen; port 0 lets the system choose.", valueName: "host:port"))
+    @Option(help: ArgumentHelp("If the directory is empty, join the cluster of these nodes.", valueName: "host,…"))
+    var join: String?
+    @Option(help: ArgumentHelp("With --join: take the place of this lost node.", valueName: "id"))
+    var replace: String?
+    @Option(
+        help: ArgumentHelp(
+            "Where to listen. A new cluster uses 127.0.0.1:7001. Port 0 lets the system choose.", valueName: "host:port"
+        ))
     var listen: String?
     @Option(help: ArgumentHelp("A YAML file with settings.", valueName: "file"), completion: .file())
     var config: String?
-    @Flag(inversion: .prefixedNo, help: "Listen beyond loopback without encryption.")
+    @Flag(
+        inversion: .prefixedNo,
+        help: "Let other machines connect. There is no encryption, so you must trust the network.")
     var allowPlaintext: Bool?
-    @Option(help: ArgumentHelp("How often the leader is heard.", valueName: "n"))
+    @Option(help: ArgumentHelp("How often the leader sends a heartbeat.", valueName: "n", visibility: .hidden))
     var heartbeatMilliseconds: String?
-    @Option(help: ArgumentHelp("The shortest election timeout.", valueName: "n"))
+    @Option(help: ArgumentHelp("The shortest election timeout.", valueName: "n", visibility: .hidden))
     var electionMilliseconds: String?
-    @Option(help: ArgumentHelp("How long a request may take.", valueName: "n"))
+    @Option(help: ArgumentHelp("How long a request may take.", valueName: "n", visibility: .hidden))
     var timeoutMilliseconds: String?
-    @Option(help: ArgumentHelp("The cache of rows.", valueName: "n"))
+    @Option(help: ArgumentHelp("The size of the cache for keys.", valueName: "n", visibility: .hidden))
     var rowCacheBytes: String?
-    @Option(help: ArgumentHelp("How long an upload may be idle.", valueName: "n"))
+    @Option(help: ArgumentHelp("How long an upload may be idle.", valueName: "n", visibility: .hidden))
     var uploadIdleMilliseconds: String?
-    @Option(help: ArgumentHelp("How often unneeded chunks are looked for.", valueName: "n"))
+    @Option(help: ArgumentHelp("How often the node frees unused space.", valueName: "n", visibility: .hidden))
     var sweepMilliseconds: String?
-    @Option(help: ArgumentHelp("Log kept for members that are behind, in bytes.", valueName: "n"))
+    @Option(help: ArgumentHelp("Log kept for members that are behind, in bytes.", valueName: "n", visibility: .hidden))
     var logBytesMax: String?
-    @Option(help: ArgumentHelp("Log kept for members that are behind, in entries.", valueName: "n"))
+    @Option(
+        help: ArgumentHelp("Log kept for members that are behind, in entries.", valueName: "n", visibility: .hidden))
     var logEntriesMax: String?
-    @Option(help: ArgumentHelp("How long the log waits for a silent member.", valueName: "n"))
+    @Option(help: ArgumentHelp("How long the log waits for a silent member.", valueName: "n", visibility: .hidden))
     var absenceMilliseconds: String?
-    @Option(help: ArgumentHelp("State snapshots sent a second, in bytes.", valueName: "n"))
+    @Option(help: ArgumentHelp("How fast the node copies its keys to others.", valueName: "n", visibility: .hidden))
     var snapshotBytesPerSecond: String?
-    @Option(help: ArgumentHelp("How often everything at rest is read and checked.", valueName: "n"))
+    @Option(help: ArgumentHelp("How often the node checks all stored data.", valueName: "n", visibility: .hidden))
     var scrubMilliseconds: String?
-    @Option(help: ArgumentHelp("Bytes of chunks a second that a scrub reads.", valueName: "n"))
+    @Option(help: ArgumentHelp("How fast the node checks stored models.", valueName: "n", visibility: .hidden))
     var scrubBytesPerSecond: String?
     @Option(
         help: ArgumentHelp(
-            "Hold the cluster's feature version back, so that an upgrade can still be undone.", valueName: "n"))
+            "Hold the cluster's feature version back, so that an upgrade can still be undone.", valueName: "n",
+            visibility: .hidden))
     var featureVersionMax: String?
     @OptionGroup(title: "Global options")
     var global: GlobalOptions
@@ -76,14 +89,15 @@ struct ServeCommand: AsyncParsableCommand {
         logger.logLevel = level
         do {
             let node = try HoldfastNode(configuration, logger: logger)
-            let daemon = Daemon(node: node, logger: logger, allowsPlaintext: configuration.allowPlaintext)
+            let daemon = Daemon(node: node, configuration: configuration, invites: !global.json)
             try await Interrupt.cancelling(within: Self.shutdownLimit) { try await daemon.run() }
         } catch let error as HoldfastError where error.code != .invalidArgument {
             // A daemon that cannot go on has failed, whatever the reason is for a client.
             throw Failure(error, status: ExitStatus.failed)
         } catch let error where Failure(reporting: error) == nil {
             throw Failure(
-                HoldfastError(.unavailable, "the node stopped: \(error); see the log above"), status: ExitStatus.failed)
+                HoldfastError(.unavailable, "The node stopped: \(error). The log above says more."),
+                status: ExitStatus.failed)
         }
     }
 
@@ -92,6 +106,8 @@ struct ServeCommand: AsyncParsableCommand {
         var flags: [ServeSettings.Name: String] = [:]
         flags[.data] = data
         flags[.listen] = listen
+        flags[.join] = join
+        flags[.replace] = replace
         flags[.allowPlaintext] = allowPlaintext.map { $0 ? "true" : "false" }
         flags[.heartbeatMilliseconds] = heartbeatMilliseconds
         flags[.electionMilliseconds] = electionMilliseconds
@@ -120,21 +136,27 @@ struct ServeCommand: AsyncParsableCommand {
 /// Starts the node, says so, and runs it until the task is cancelled.
 private struct Daemon {
     let node: HoldfastNode
-    let logger: Logger
-    let allowsPlaintext: Bool
+    let configuration: NodeConfiguration
+    /// Whether a person reads the output.
+    let invites: Bool
 
     func run() async throws {
-        try await node.start()
+        do {
+            try await node.start()
+        } catch {
+            // A signal has ended a wait for other nodes.
+            if Task.isCancelled, error.code == .unavailable { return }
+            throw error
+        }
         await node.ready()
+        guard !Task.isCancelled else { return await node.stop() }
         guard let id = node.id, let endpoint = node.endpoint else {
             throw HoldfastError(.unavailable, "the node started without an address; this is a bug")
         }
-        if allowsPlaintext {
-            logger.warning(
-                "plaintext is allowed: whoever reaches this address can read and change everything",
-                metadata: ["endpoint": "\(endpoint)"])
+        StandardOutput.unbroken("ready node=\(id) endpoint=\(endpoint)")
+        if invites, let address = node.invitation, case .member(let directory) = configuration.kind {
+            StandardOutput.text(Invitation(directory: directory, address: address).text)
         }
-        StandardOutput.line("ready node=\(id) endpoint=\(endpoint)")
         let failure = await node.failure()
         await node.stop()
         if let failure { throw failure }

@@ -7,7 +7,8 @@ struct ServeSettings {
     /// Every setting by its one name: in Swift, in the file and in the documentation. The environment writes
     /// `rowCacheBytes` as `HOLDFAST_ROW_CACHE_BYTES`, the command line as `--row-cache-bytes`.
     enum Name: String, CaseIterable {
-        case data, listen, allowPlaintext, heartbeatMilliseconds, electionMilliseconds, timeoutMilliseconds
+        case data, listen, join, replace, allowPlaintext, heartbeatMilliseconds, electionMilliseconds,
+            timeoutMilliseconds
         case rowCacheBytes, uploadIdleMilliseconds, sweepMilliseconds
         case logBytesMax, logEntriesMax, absenceMilliseconds, snapshotBytesPerSecond
         case scrubMilliseconds, scrubBytesPerSecond
@@ -50,13 +51,13 @@ struct ServeSettings {
     /// The node's configuration. A member's directory must be named somewhere.
     func configuration() throws(Failure) -> NodeConfiguration {
         guard let directory = values[.data]?.text, !directory.isEmpty else {
-            throw .usage("no data directory; give --data DIR, set HOLDFAST_DATA, or write data: in the file")
+            throw .usage("The node needs a directory for its data (or HOLDFAST_DATA): holdfast serve --data DIR")
         }
         var configuration = NodeConfiguration(.member(directory: directory))
-        if let listen = values[.listen] {
-            try Endpoint.check(listen.text, portZero: true)
-            configuration.listen = listen.text
-        }
+        configuration.foundsCluster = true
+        if let listen = values[.listen] { configuration.listen = try Endpoint.check(listen.text, portZero: true) }
+        if let join = values[.join] { configuration.join = try Place.list([join.text]) }
+        configuration.replace = try number(.replace).map { UInt64($0) }
         configuration.allowPlaintext = try truth(.allowPlaintext) ?? configuration.allowPlaintext
         try set(.heartbeatMilliseconds, &configuration.heartbeatMilliseconds)
         try set(.electionMilliseconds, &configuration.electionMilliseconds)
@@ -79,7 +80,7 @@ struct ServeSettings {
         guard let value = values[.logLevel] else { return nil }
         guard let level = Logger.Level(rawValue: value.text) else {
             throw .usage(
-                "\(value.origin) is '\(value.text)'; use trace, debug, info, notice, warning, error or critical")
+                "\(value.origin) is '\(value.text)'. Use trace, debug, info, notice, warning, error or critical.")
         }
         return level
     }
@@ -91,7 +92,7 @@ struct ServeSettings {
     private func number(_ name: Name) throws(Failure) -> Int? {
         guard let value = values[name] else { return nil }
         guard let number = Int(value.text), number > 0 else {
-            throw .usage("\(value.origin) is '\(value.text)'; it must be a whole number of 1 or more")
+            throw .usage("\(value.origin) is '\(value.text)'. It must be a whole number of 1 or more.")
         }
         return number
     }
@@ -101,7 +102,7 @@ struct ServeSettings {
         switch value.text.lowercased() {
         case "1", "true", "yes", "on": return true
         case "0", "false", "no", "off": return false
-        default: throw .usage("\(value.origin) is '\(value.text)'; it must be true or false (1 or 0)")
+        default: throw .usage("\(value.origin) is '\(value.text)'. It must be true or false.")
         }
     }
 

@@ -160,7 +160,7 @@ struct SnapshotCommand: ParsableCommand {
         var global: GlobalOptions
 
         func run() async throws {
-            try Endpoint.check(listen, portZero: false)
+            let listen = try Endpoint.check(listen, portZero: false)
             let summary = try HoldfastNode.restoreSnapshot(
                 at: file, directory: data, id: id, endpoint: listen, cluster: cluster)
             SnapshotCommand.show(file, summary, json: global.json)

@@ -18,7 +18,7 @@ package struct MemberRecord: Sendable, Hashable {
 
     package init(
         node: UInt64, endpoint: String = "", incarnation: Incarnation = .zero, joined: UInt64 = 0, removed: UInt64 = 0,
- wish: VoteWish? = nil
+        wish: VoteWish? = nil
     ) {
         self.node = node
         self.endpoint = endpoint
@@ -45,7 +45,7 @@ extension MemberRecord: Coded {
         MemberRecord(
             node: try reader.varint(), endpoint: try reader.text(), incarnation: try reader.identifier(),
             joined: try reader.varint(), removed: try reader.varint(),
- wish: reader.remaining > 0 ? VoteWish(replaces: try reader.varint()) : nil)
+            wish: reader.remaining > 0 ? VoteWish(replaces: try reader.varint()) : nil)
     }
 }
 

@@ -85,7 +85,7 @@ final class AcceptHandshake: HandshakeStage {
         _ driver: FrameChannelHandler, _ context: ChannelHandlerContext, _ code: RefusalCode, _ sentence: String
     ) {
         core.settings.meter.addRefused()
-        core.settings.logger.info(
+        core.settings.logger.debug(
             "refused a connection", metadata: ["code": "\(code.rawValue)", "sentence": "\(sentence)"])
         var frame = ByteBuffer()
         frame.writeFrame(kind: HandshakeKind.refusal, id: 0) { Refusal(code, sentence).encode(into: &$0) }

@@ -81,7 +81,8 @@ package final class Listener: Sendable {
         await core.closeAll()
     }
 
-    private static func resolve(_ endpoint: Endpoint) async throws(TransportError) -> SocketAddress {
+    /// Looks the host up.
+    static func resolve(_ endpoint: Endpoint) async throws(TransportError) -> SocketAddress {
         do {
             // getaddrinfo blocks: not on a thread of the cooperative pool.
             return try await NIOThreadPool.singleton.runIfActive {

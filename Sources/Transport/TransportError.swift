@@ -56,12 +56,12 @@ extension TransportError: CustomStringConvertible {
         case .tooLarge(let bytes, let limit):
             "a frame of \(bytes) bytes is over the limit of \(limit)"
         case .addressInUse(let endpoint):
-            "\(endpoint) is in use by another process; choose another port, or port 0 to let the system choose"
+            "\(endpoint) is in use by another process. Choose another port with --listen HOST:PORT."
         case .bindFailed(let endpoint, let message):
             "cannot listen on \(endpoint): \(message)"
         case .plaintextRefused(let endpoint, let address):
-            "refusing to listen on \(endpoint) (\(address)), which is beyond loopback, without encryption; "
-                + "listen on 127.0.0.1, or pass --allow-plaintext if the network is trusted"
+            "Other machines can reach \(address), and Holdfast has no encryption yet. If you trust the network, add "
+                + "--allow-plaintext to listen on \(endpoint)."
         }
     }
 }

@@ -166,8 +166,7 @@ import Testing
         let format = ["node", "format", "--data", data, "--id", "1", "--cluster", "c", "--members", "1=127.0.0.1:1"]
         let first = try await Program.run(format)
         #expect(first.status == 0, "\(first.error)")
-        #expect(first.lines.count == 1)
-        #expect(first.text.count == 65, "the bootstrap ID is 64 hex digits and a newline")
+        #expect(first.lines.last == "  holdfast serve --data \(data)")
         let again = try await Program.run(format + ["--json"])
         #expect(again.status == 2)
         #expect(try again.failure.text("code") == "alreadyExists")
@@ -198,7 +197,10 @@ import Testing
     }
 
     @Test func aNodeRefusesWhatItCannotServe() async throws {
-        #expect(try await Program.run(["serve", "--data", scratch.path + "/nothing"]).status == 1)
+        #expect(
+            try await Program.run([
+                "serve", "--data", scratch.path + "/nothing", "--join", "127.0.0.1:1", "--timeout-milliseconds", "1",
+            ]).status == 1)
         let data = scratch.path + "/n1"
         _ = try await Program.run([
             "node", "format", "--data", data, "--id", "1", "--cluster", "c", "--members", "1=127.0.0.1:1",

@@ -101,7 +101,7 @@ private func parse<Command>(_ type: Command.Type, _ arguments: String...) throws
 
     @Test func membersAreParsedAndChecked() throws {
         #expect(try MemberList.parse("1=127.0.0.1:7001, 2=[::1]:7002") == [1: "127.0.0.1:7001", 2: "[::1]:7002"])
-        for text in ["", "1", "1=", "0=h:1", "x=h:1", "1=h", "1=h:0", "1=h:70000", "1=h:1,1=h:2", "1=h:1,2=h:1"] {
+        for text in ["", "1", "1=", "0=h:1", "x=h:1", "1=h:", "1=h:0", "1=h:70000", "1=h:1,1=h:2", "1=h:1,2=h:1"] {
             #expect(throws: Failure.self, "\(text)") { try MemberList.parse(text) }
         }
     }

@@ -33,15 +33,19 @@ import Testing
         #expect(failure?.status == 64)
     }
 
-    @Test(arguments: ["a", "a:", ":1", "a:0", "a:65536", "a:b", "::1:7", "a b:1", "[]:1"])
+    @Test(arguments: ["7001", "https://a", "http://", "a:", ":1", "a:0", "a:65536", "a:b", "::1:7", "a b:1", "[]:1"])
     func whatIsNoAddressIsRefused(_ text: String) {
         #expect(throws: Failure.self) { try Place(endpoints: [text], local: nil, environment: [:]) }
     }
 
     @Test func portZeroIsOnlyForListening() throws {
-        try Endpoint.check("127.0.0.1:0", portZero: true)
+        #expect(try Endpoint.check("127.0.0.1:0", portZero: true) == "127.0.0.1:0")
         #expect(throws: Failure.self) { try Endpoint.check("127.0.0.1:0", portZero: false) }
-        try Endpoint.check("[::1]:7001", portZero: false)
+    }
+
+    @Test func anAddressWithoutAPortHasTheDefaultOne() throws {
+        #expect(
+            try Place.list(["a, [::1],[::1]:2,http://b:3/,http://a"]) == ["a:7001", "[::1]:7001", "[::1]:2", "b:3"])
     }
 
     @Test func theTimeoutIsFlagThenEnvironmentThenThirtySeconds() throws {

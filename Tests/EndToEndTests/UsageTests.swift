@@ -40,7 +40,7 @@ extension EndToEndTests {
         @Test(arguments: [
             ["key", "get", "k", "--frob"], ["frob"], ["key", "frob"], ["key", "get"], ["key", "get", "a", "b"],
             ["key", "get", "k", "--timeout", "soon"], ["key", "get", "k", "--timeout", "0"],
-            ["key", "get", "k", "--log-level", "loud"], ["key", "get", "k", "--endpoint", "nowhere"],
+            ["key", "get", "k", "--log-level", "loud"], ["key", "get", "k", "--endpoint", "no:where"],
             ["key", "get", "k", "--endpoint", "127.0.0.1:1", "--local", "x"], ["key", "get", "k"],
             ["key", "watch", "--endpoint", "127.0.0.1:1"], ["model", "push", "m", "p", "--rate-limit", "0"],
             ["serve"], ["serve", "--data", "x", "--listen", "7001"],
@@ -121,7 +121,7 @@ extension EndToEndTests {
             let line = ["node", "format", "--data", data, "--id", "2", "--cluster", "c", "--members", "1=h:1,2=h:2"]
             let first = try await Program.run(line)
             #expect(first.status == 0, "\(first.error)")
-            #expect(first.text.count == 65, "64 hex digits and a newline")
+            let bootstrapID = try #require(first.text.firstMatch(of: /[0-9a-f]{64}/)).output
             let before = try tree(data)
             let again = try await Program.run(line + ["--json"])
             #expect(again.status == 2)
@@ -132,14 +132,10 @@ extension EndToEndTests {
                 "node", "format", "--data", scratch.path + "/n2", "--id", "1", "--cluster", "c", "--members",
                 "2=h:2,1=h:1",
             ])
-            #expect(other.text == first.text)
+            #expect(other.text.contains(bootstrapID))
         }
 
         @Test func aDirectoryThatCannotBeServedSaysWhatToDo() async throws {
-            let absent = try await Program.run(["serve", "--data", scratch.path + "/absent", "--json"])
-            #expect(absent.status == 1)
-            #expect(try absent.failure.text("message")?.contains("holdfast node format") == true)
-
             try scratch.write("foreign/letter", Array("mine".utf8))
             for line in [
                 ["serve", "--data", scratch.path + "/foreign"],

@@ -195,6 +195,7 @@ MESSAGES = [
           chunks=1),
     named("cluster.status"),
     named("cluster.members"),
+    named("cluster.join", MEMBERS, endpoint=NOWHERE, incarnation="01" * 16, replaces=97),
     named("cluster.addLearner", MEMBERS, node=99, endpoint=NOWHERE),
     named("cluster.promote", MEMBERS, node=99),
     named("cluster.remove", MEMBERS, node=99),

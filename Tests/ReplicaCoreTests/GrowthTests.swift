@@ -28,7 +28,10 @@ import Testing
         let lonely = view([1], [2], wishes: [2: 0])
         #expect(MembershipPlan(.grow, lonely) == .done)
         #expect(Growth(lonely.members, lonely.roster).waitsForPartner == 2)
-        #expect(steps(.grow, view([1], [2, 3, 4], wishes: [2: 0, 3: 0, 4: 0])) == [.init(.addVoter, 2), .init(.addVoter, 3)])
+        #expect(
+            steps(.grow, view([1], [2, 3, 4], wishes: [2: 0, 3: 0, 4: 0])) == [
+                .init(.addVoter, 2), .init(.addVoter, 3),
+            ])
         #expect(steps(.grow, view([1, 2], [3, 4], wishes: [3: 0, 4: 0])) == [.init(.addVoter, 3)])
     }
 
@@ -47,7 +50,8 @@ import Testing
     }
 
     @Test func `a node that replaces a member needs no partner`() {
-        #expect(steps(.grow, view([1, 2, 3], [4, 5], wishes: [4: 0, 5: 3])) == [.init(.addVoter, 5), .init(.remove, 3)])
+        #expect(
+            steps(.grow, view([1, 2, 3], [4, 5], wishes: [4: 0, 5: 3])) == [.init(.addVoter, 5), .init(.remove, 3)])
         #expect(MembershipPlan(.grow, view([1, 2], [], wishes: [2: 1])) == .handOver(to: 2))
     }
 
@@ -69,7 +73,8 @@ import Testing
         func join(_ disk: UInt64) -> MembershipChange {
             let address = MemberAddress(
                 node: 9, endpoint: "h:\(disk)", incarnation: Incarnation(disk, 1), wish: VoteWish(replaces: disk))
-            return MembershipChange([.init(.addLearner, 9)], addresses: MemberAddress.decode(MemberAddress.encode([address])))
+            return MembershipChange(
+                [.init(.addLearner, 9)], addresses: MemberAddress.decode(MemberAddress.encode([address])))
         }
         var replica = try TestReplica()
         #expect(try replica.configure(join(1)) == nil)

@@ -111,7 +111,7 @@ import Testing
     @Test func `what is not there is not made by opening it`() throws {
         let error = refusal { _ = try open() }
         #expect(error?.cause == .notFormatted)
-        #expect(error?.message.contains("node format") == true)
+        #expect(error?.message.contains("holdfast serve") == true)
         #expect(try directory.tree().isEmpty)
     }
 

@@ -32,7 +32,7 @@ struct AdmissionRules: Sendable {
     func refusal(of hello: Hello) -> (RefusalCode, String)? {
         let own = directory.identity
         if hello.target != 0, hello.target != own.node {
-            return (.otherNode, "this is node \(own.node), not node \(hello.target); correct the member's address")
+            return (.otherNode, "Node \(own.node) answers at this address, not node \(hello.target).")
         }
         if hello.identity.role == .client {
             if hello.purpose == .consensus { return (.notMember, "a client has no consensus connection") }
@@ -58,16 +58,16 @@ struct AdmissionRules: Sendable {
             }
             return (
                 .otherBootstrap,
-                "node \(peer.nodeID) was formatted with other members or another token than node \(own.node); "
-                    + "format both with the same --members. After a recovery or a restore no old member comes back: give it a new "
-                    + "directory with holdfast node format --join"
+                "Node \(peer.nodeID) and node \(own.node) belong to different clusters. One of them was formatted with "
+                    + "other members, was restored, or started on an empty disk. Give that node an empty directory: "
+                    + "holdfast serve --data DIR --join HOST"
             )
         }
         if let lineage = directory.lineage, let stated = Lineage(peer.lineage), stated != .zero, stated != lineage {
             return (
                 .otherLineage,
-                "node \(peer.nodeID) belongs to lineage \(stated.hex), this cluster to \(lineage.hex): another "
-                    + "history under the same name"
+                "Node \(peer.nodeID) belongs to another cluster with the same name: its cluster ID is \(stated.hex), not "
+                    + "\(lineage.hex). Check the address."
             )
         }
         guard peer.nodeID != own.node, peer.nodeID != 0 else {
@@ -103,29 +103,23 @@ struct AdmissionRules: Sendable {
         if let record = now.roster[peer.nodeID], record.isRemoved {
             return (
                 .removed,
-                "node \(peer.nodeID) was removed from cluster '\(directory.identity.cluster)' and its ID is never used again; to "
-                    + "join once more: holdfast node format --data DIR --id \(now.roster.nextID(beside: now.members)) "
-                    + "--join \(ownEndpoint(now)), then holdfast serve, then holdfast cluster add-learner"
+                "Node \(peer.nodeID) was removed from cluster '\(directory.identity.cluster)'. Join again with an empty "
+                    + "directory: holdfast serve --data DIR --join \(ownEndpoint(now))"
             )
         }
         if peer.configurationIndex > now.roster.index { return nil }
         return (
             .notMember,
-            "node \(peer.nodeID) is not another member of cluster '\(directory.identity.cluster)'; to add it: holdfast cluster "
+            "Node \(peer.nodeID) is not a member of cluster '\(directory.identity.cluster)'. Add it with: holdfast cluster "
                 + "add-learner \(peer.nodeID)=\(place(of: peer)) --endpoint \(ownEndpoint(now))"
         )
     }
 
-    /// What the operator of a wiped node must do, command by command; or of a new machine that took an ID which another one has.
+    /// What the operator of a wiped node must do.
     private func otherDisk(_ peer: PeerIdentity, _ now: MemberState.Values) -> String {
-        let id = now.roster.nextID(beside: now.members)
-        let place = place(of: peer)
-        return
-            "node \(peer.nodeID) has another disk than the one that voted under this ID: a wiped voter has forgotten its votes. "
-            + "Restore that data directory, or join under a new ID: holdfast node format --data DIR --id \(id) --join "
-            + "\(ownEndpoint(now)) --listen \(place), then holdfast serve --data DIR, then holdfast cluster add-learner "
-            + "\(id)=\(place) --endpoint \(ownEndpoint(now)). If the disk of node \(peer.nodeID) is lost for good, type holdfast "
-            + "cluster replace \(peer.nodeID) \(id)=\(place) instead of add-learner"
+        "Node \(peer.nodeID) has another disk than before, so it has forgotten its votes. If the old disk is lost, "
+            + "replace the node, with an empty directory: holdfast serve --data DIR --listen \(place(of: peer)) --join "
+            + "\(ownEndpoint(now)) --replace \(peer.nodeID)"
     }
 
     /// The address that a peer states, if it is one: it stands in commands that a person copies into a shell.

@@ -12,6 +12,10 @@ struct ConditionFacts: Sendable {
         case noVote = "no-vote"
         case nodeSilent = "node-silent"
         case changingMembers = "changing-members"
+        case joining
+        case waitsForPartner = "waits-for-partner"
+        case addressClaimed = "address-claimed"
+        case oldDisk = "old-disk"
         case incomplete
         case upgradeUnfinished = "upgrade-unfinished"
         case siteFenced = "site-fenced"
@@ -30,16 +34,23 @@ struct ConditionFacts: Sendable {
         var severity: Condition.Severity {
             switch self {
             case .diskFull, .historiesDiffer, .noLeader, .quarantined, .siteFenced, .sitesDiverged, .standbyStuck,
-                .quorumDiskFull, .siteReplaced:
+                .quorumDiskFull, .addressClaimed, .oldDisk, .siteReplaced:
                 .critical
             case .noVote, .nodeSilent, .siteDrillFailed, .siteSilent, .siteIncomplete, .noStandby, .lossUnknown:
                 .warning
-            case .changingMembers, .incomplete, .upgradeUnfinished, .siteSeeding, .sitePaused, .standbyBehind: .info
+            case .changingMembers, .joining, .waitsForPartner, .incomplete, .upgradeUnfinished, .siteSeeding,
+                .sitePaused, .standbyBehind:
+                .info
             }
         }
 
+        /// Whether the node writes this into its log when it begins. The other kinds are logged where they arise.
+        var isLogged: Bool { [.waitsForPartner, .addressClaimed, .oldDisk].contains(self) }
+
         /// Whether an operator must know this before a forced promotion. A silent primary is the reason for one.
-        var standsAgainstPromotion: Bool { self != .siteSilent && self != .upgradeUnfinished }
+        var standsAgainstPromotion: Bool {
+            ![.siteSilent, .upgradeUnfinished, .joining, .waitsForPartner].contains(self)
+        }
     }
 
     var node: UInt64
@@ -51,6 +62,9 @@ struct ConditionFacts: Sendable {
     /// Bytes of published models that are not here.
     var missingBytes: UInt64 = 0
     var isVoteWithheld = false
+    var claims = Claims()
+    /// This node's address, if the node gets no vote until another one joins.
+    var waitsForPartnerAt: String?
     /// What only the leader knows; nil at the other nodes, so that nobody says it twice.
     var cluster: ClusterFacts?
 
@@ -60,6 +74,8 @@ struct ConditionFacts: Sendable {
         var fullQuorum: [UInt64] = []
         var areHistoriesTied = false
         var isChangingMembers = false
+        /// New nodes that are on their way to a vote.
+        var joining: [UInt64] = []
         /// The feature version in use, and the newest that the leader knows.
         var featureVersion: UInt32 = 0
         var knownFeatureVersion: UInt32 = 0
@@ -89,7 +105,11 @@ struct ConditionFacts: Sendable {
         if isVoteWithheld {
             add(.noVote, node: node, "The vote of node \(node) does not count until the others have repaired its log.")
         }
+        found += conditionsOfPlace
         guard let cluster else { return found }
+        for new in cluster.joining {
+            add(.joining, node: new, "Node \(new) has joined. New nodes become voters once they hold everything.")
+        }
         found += cluster.silentMembers.map { .silent($0.node, at: $0.endpoint) }
         if !cluster.fullQuorum.isEmpty {
             let names = cluster.fullQuorum.map { String($0) }.joined(separator: ", ")
@@ -117,6 +137,32 @@ struct ConditionFacts: Sendable {
         }
         if let site = cluster.site { found += site.conditions }
         return found
+    }
+
+    /// What concerns this node's place in the cluster.
+    private var conditionsOfPlace: [Condition] {
+        let partner = waitsForPartnerAt.map {
+            Condition(
+                .waitsForPartner, node: node,
+                "Node \(node) waits for a partner, because new nodes become voters two at a time. Start one more node.",
+                "holdfast serve --data DIR --join \($0)"
+                    + (["127.", "localhost:", "[::1]"].contains(where: $0.hasPrefix) ? "" : " --allow-plaintext"))
+        }
+        let foreign = claims.foreign.map {
+            Condition(
+                .addressClaimed, node: node,
+                "Another cluster expects its node \($0.node) at the address of node \(node). If node \(node) was started "
+                    + "on an empty disk by mistake, stop it: it answers that cluster's clients.",
+                "holdfast cluster status --endpoint \($0.caller)")
+        }
+        let ahead = claims.ahead.map {
+            Condition(
+                .oldDisk, node: node,
+                "Node \(node) leads alone, but the node at \($0.caller) says that the cluster has grown. If an old copy "
+                    + "of its disk was put back, stop node \(node) and replace it.",
+                "holdfast cluster status --endpoint \($0.caller)")
+        }
+        return [partner, foreign, ahead].compactMap { $0 }
     }
 }
 

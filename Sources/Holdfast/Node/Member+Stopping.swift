@@ -21,6 +21,7 @@ extension Member {
         parts.scrub?.cancel()
         parts.check?.cancel()
         parts.site?.cancel()
+        parts.growth?.cancel()
         site.stop()
         damage.stop()
         rebuild.stop()

@@ -21,7 +21,10 @@ final class Member: Sendable {
     let inbox: Inbox
     let router: Router
     let chunks: NodeChunks
+    /// The address that this node gives to others.
     let endpoint: String
+    /// Whether the node was told to join by itself. Then nobody needs to add it.
+    private let joinsByItself: Bool
     let fault: Fault
     let listener: Listener?
     private let rules: AdmissionRules
@@ -52,6 +55,7 @@ final class Member: Sendable {
     private let scrub: Scrub
     let logger: Logger
     let running = Mutex(Running())
+    private let refusals = Mutex(Refusals())
 
     struct Running {
         /// Whether others are let in.
@@ -61,6 +65,7 @@ final class Member: Sendable {
         var scrub: Task<Void, Never>?
         var check: Task<Void, Never>?
         var site: Task<Void, Never>?
+        var growth: Task<Void, Never>?
     }
 
     /// The first failure that a member cannot survive.
@@ -89,6 +94,9 @@ final class Member: Sendable {
             for continuation in waiting { continuation.resume(returning: error) }
         }
 
+        /// The failure, if there has been one.
+        var error: HoldfastError? { state.withLock { $0.error } }
+
         /// Ends every wait without a failure.
         func end() {
             let waiting = state.withLock { state in
@@ -115,22 +123,24 @@ final class Member: Sendable {
     /// Makes all parts; nothing but the apply and read threads runs before `start`. `listener` is nil for a local node.
     init(
         stores: MemberStores, inbox: Inbox, configuration: NodeConfiguration, loops: ClientLoops, listener: Listener?,
-        registry: MetricsRegistry, factory: any MetricsFactory, settings: TransportSettings, logger: Logger
+        address: Endpoint?, registry: MetricsRegistry, factory: any MetricsFactory, settings: TransportSettings,
+        logger: Logger
     ) {
         self.stores = stores
         self.inbox = inbox
         self.logger = logger
         self.listener = listener
+        joinsByItself = !configuration.join.isEmpty
         tickMilliseconds = configuration.heartbeatMilliseconds
         let identity = stores.directory.identity
-        let endpoint = listener?.endpoint ?? Endpoint(host: "local", port: 0)
+        let endpoint = address ?? listener?.endpoint ?? Endpoint(host: "local", port: 0)
         let figures = NodeFigures(factory: factory)
         let fault = Fault(inbox: inbox)
         self.fault = fault
         let state = MemberState(
             MemberState.Values(
                 stores.applier.replicated,
-                firstEndpoints: Dictionary(uniqueKeysWithValues: identity.members.map { ($0.node, $0.endpoint) }),
+                identity: identity,
                 startIndex: stores.start.lastIndex))
         self.state = state
         self.endpoint = "\(endpoint)"
@@ -285,15 +295,21 @@ final class Member: Sendable {
                     raiser?.check()
                 },
                 onRefusal: { [state, own = rules.directory.identity.node, logger] node, code, sentence, isNews in
-                    // A node that waits to be added is refused until it is.
-                    let waits = code == .notMember && !state.now.members.contains(own)
+                    // A node that waits to be added is refused until it is. A new node may stand at a lost one's address.
+                    let now = state.now
+                    let waits = !now.members.contains(own)
+                    let isReplaced = now.members.everyone.count { now.endpoint(of: $0) == now.endpoint(of: node) } > 1
+                    let isExpected =
+                        code == .unavailable || (code == .notMember && waits)
+                        || (code == .otherNode && (waits || isReplaced))
                     logger.log(
-                        level: waits || !isNews ? .debug : .error, "refused by a peer",
+                        level: isExpected || !isNews ? .debug : code == .otherNode ? .notice : .error,
+                        "Another node refuses this one.",
                         metadata: ["node": "\(node)", "reason": "\(sentence)"])
                 }, onDismissal: { [departure] in departure.refused($0, $1) })
             peers.start(events)
             let now = state.now
-            if !now.members.contains(replica.raft.id) {
+            if !now.members.contains(replica.raft.id), !joinsByItself {
                 logger.notice(
                     "this node is no member yet and waits to be added",
                     metadata: [
@@ -324,14 +340,20 @@ final class Member: Sendable {
                 $0.scrub = Task { [scrub] in await scrub.run() }
                 $0.check = Task { [startCheck] in await startCheck.run() }
                 $0.site = Task { [site] in await site.run() }
+                $0.growth = Task { [services] in await Reconfiguration.keepGrowing(at: services) }
             }
             if replica.raft.confState.voters == [replica.raft.id] { replica.take(.campaign) }
         }
     }
 
     /// Returns when this node has heard what the other members that answer remember of it, or is stopped.
+    /// A node that joins also waits until the leader has reached it.
     func ready() async {
-        while state.now.standing == .started, !state.now.isStopped, !Task.isCancelled {
+        let own = stores.directory.identity.node
+        while state.now.standing == .started
+            || (joinsByItself && !state.now.members.contains(own) && fault.error == nil), !state.now.isStopped,
+            !Task.isCancelled
+        {
             // Cancellation ends the pause, and then the loop.
             try? await Task.sleep(nanoseconds: 10_000_000)
         }
@@ -374,10 +396,15 @@ final class Member: Sendable {
 
     /// This node's word on a hello (on the control loop).
     func admit(_ hello: Hello, _ remote: String) -> Admission {
-        guard running.withLock({ $0.isOpen }) else { return .refuse(.unavailable, "the node is starting or stopping") }
+        hearClaim(in: hello)
+        guard running.withLock({ $0.isOpen }) else { return .refuse(.unavailable, closedSentence) }
         if let (code, sentence) = rules.refusal(of: hello) {
-            logger.warning(
-                "connection refused", metadata: ["remote": "\(remote)", "reason": "\(sentence)"])
+            // Whoever looks for another node here says so in its own log.
+            let isNews =
+                code != .otherNode && refusals.withLock { $0.isNews(hello.identity.nodeID, sentence, now: .now()) }
+            logger.log(
+                level: isNews ? .warning : .debug, "This node refused a connection.",
+                metadata: ["remote": "\(remote)", "reason": "\(sentence)"])
             return .refuse(code, sentence)
         }
         let peer = hello.identity

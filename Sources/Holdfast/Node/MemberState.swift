@@ -14,6 +14,10 @@ final class MemberState: Sendable {
         private(set) var lineage: Lineage?
         /// The addresses of the first configuration's members, as this node was formatted with them.
         var firstEndpoints: [NodeID: String]
+        /// This node, if it joined the cluster later.
+        private let newcomer: NodeID?
+        /// What callers have said about the disk that belongs at this address.
+        var claims = Claims()
         var leadership = Leadership(role: .follower, leader: noNode, term: 0)
         var commit: LogIndex = 0
         /// The index through which consensus holds no entries for followers.
@@ -32,12 +36,13 @@ final class MemberState: Sendable {
         var isStopped = false
 
         init(
-            _ replicated: ReplicatedState, lineage: Lineage? = nil, firstEndpoints: [NodeID: String],
+            _ replicated: ReplicatedState, lineage: Lineage? = nil, identity: NodeIdentity,
             startIndex: LogIndex
         ) {
             self.replicated = replicated
             self.lineage = replicated.lineage ?? lineage
-            self.firstEndpoints = firstEndpoints
+            firstEndpoints = Dictionary(uniqueKeysWithValues: identity.members.map { ($0.node, $0.endpoint) })
+            newcomer = firstEndpoints[identity.node] == nil ? identity.node : nil
             self.startIndex = startIndex
         }
 
@@ -53,6 +58,8 @@ final class MemberState: Sendable {
 
         /// Where a member is, `HOST:PORT`: as the newest change says, or as this node was formatted.
         func endpoint(of node: NodeID) -> String? {
+            // The log from before this node joined may name addresses that the first member has left since.
+            if let newcomer, replicated.roster[newcomer] == nil, let first = firstEndpoints[node] { return first }
             if let record = replicated.roster[node], !record.endpoint.isEmpty { return record.endpoint }
             return firstEndpoints[node]
         }

@@ -48,6 +48,8 @@ final class Peers: @unchecked Sendable {
     /// These are for members that joined while this node was away, and that dial it before it knows them. A few at a
     /// time are enough.
     private static let visitorsMax = 16
+    /// The longest pause between two dials of a member. A node with an empty disk relies on it: see `Claim`.
+    static let dialPauseMillisecondsMax: Int64 = 500
     /// How long this node waits before it asks the members for new members again.
     private static let questionPause = TimeAmount.milliseconds(500)
     /// How long this node waits before it looks at a node's address again.
@@ -81,7 +83,8 @@ final class Peers: @unchecked Sendable {
         makeLink = { node, endpoint in
             Link(
                 to: endpoint, purpose: .consensus, on: loops.request, settings: settings,
-                backoff: Backoff(seed: UInt64.random(in: 0...(.max))), hello: { hello(.consensus, node, endpoint) })
+                backoff: Backoff(maximum: Self.dialPauseMillisecondsMax, seed: UInt64.random(in: 0...(.max))),
+                hello: { hello(.consensus, node, endpoint) })
         }
         makeRemote = { node, endpoint in
             RemoteNode(

@@ -59,7 +59,14 @@ public final class HoldfastNode: Sendable {
     /// The address that a member listens on, `HOST:PORT`; nil for other kinds.
     public var endpoint: String? {
         guard case .member = configuration.kind else { return nil }
-        return running.member?.endpoint
+        return running.member?.listener?.endpoint.description
+    }
+
+    /// The address for more nodes to join at, while this node is the only voter of a cluster that it made itself.
+    public var invitation: String? {
+        guard case .member = configuration.kind, let member = running.member else { return nil }
+        let identity = member.stores.directory.identity
+        return identity.isFounder && member.state.now.members.voters == [identity.node] ? member.endpoint : nil
     }
 
     /// The node's ID; nil for a client.
@@ -193,12 +200,7 @@ public final class HoldfastNode: Sendable {
         }
         let node = id ?? report.nextID
         try report.checkUnused(node)
-        var request = JoinRequest(
-            node: node, cluster: report.cluster, bootstrap: report.bootstrap, lineage: report.lineage,
-            members: report.first.map { .init(node: $0.node, endpoint: $0.endpoint) }, address: listen,
-            nowMilliseconds: WallClock.milliseconds)
-        request.formatVersion = max(request.formatVersion, Int(report.featureVersion))
-        try MemberStores.join(directory, request)
+        try MemberStores.join(directory, report.joinRequest(of: node, at: listen))
         return node
     }
 
@@ -267,19 +269,30 @@ public final class HoldfastNode: Sendable {
         _ directory: String, _ budget: ResourceBudget, isLocal: Bool, _ group: MultiThreadedEventLoopGroup,
         _ loops: ClientLoops, _ settings: TransportSettings, _ held: borrowing Mutex<HeldStores?>
     ) async throws(HoldfastError) -> Running {
-        let stores = try await openWholeStores(directory, budget, isLocal: isLocal, loops, settings)
-        held.withLock { $0 = HeldStores(stores) }
         let inbox = Inbox(loop: loops.request)
-        var listener: Listener?
+        let doorway = Doorway(configuration: configuration, loops: loops, settings: settings, inbox: inbox)
+        let first = FirstStart(directory: directory, configuration: configuration, doorway: doorway, logger: logger)
+        var door = isLocal ? nil : try await first.run()
+        let isNew = door != nil
+        let stores: MemberStores
+        do throws(HoldfastError) {
+            stores = try await openWholeStores(directory, budget, isLocal: isLocal, loops, settings)
+        } catch {
+            await door?.listener.close()
+            throw error
+        }
+        held.withLock { $0 = HeldStores(stores) }
         var made: Member?
         do throws(HoldfastError) {
-            if !isLocal { listener = try await bind(stores, loops, settings, inbox) }
+            if !isLocal, !isNew { door = try await doorway.open(for: stores) }
             let member = Member(
-                stores: stores, inbox: inbox, configuration: configuration, loops: loops, listener: listener,
+                stores: stores, inbox: inbox, configuration: configuration, loops: loops, listener: door?.listener,
+                address: door?.address,
                 registry: registry,
                 factory: factory, settings: settings, logger: logger)
             made = member
             try await member.start()
+            if let door { try await member.takePlace(at: door, doorway, configuration, isNew: isNew) }
             if isLocal { try await member.settle() }
             member.open()
             let source = RoutedChunks(
@@ -294,7 +307,6 @@ public final class HoldfastNode: Sendable {
             if let made {
                 await made.stop()
             } else {
-                await listener?.close()
                 stores.log.close()
             }
             throw error
@@ -337,7 +349,7 @@ public final class HoldfastNode: Sendable {
     /// A local node makes its own directory: one member that nobody dials.
     private static func formatIfAbsent(_ directory: String) throws(HoldfastError) {
         guard DataDirectory.isAbsentOrEmpty(directory) else { return }
-        _ = try format(directory: directory, id: 1, cluster: "local", members: [1: "localhost:1"])
+        _ = try format(directory: directory, id: 1, cluster: "local", members: [1: NodeIdentity.noAddress])
     }
 
     /// A member of several has no quorum without its peers: a local node would wait for them in vain.
@@ -350,35 +362,6 @@ public final class HoldfastNode: Sendable {
             .incompatible,
             "\(directory) belongs to node \(identity.node) of cluster '\(identity.cluster)', which has \(members.count) "
                 + "members and works only with a quorum of them; run: holdfast serve --data \(directory)")
-    }
-
-    private func bind(
-        _ stores: MemberStores, _ loops: ClientLoops, _ settings: TransportSettings, _ inbox: Inbox
-    ) async throws(HoldfastError) -> Listener {
-        let identity = stores.directory.identity
-        let own = identity.members.first { $0.node == identity.node }?.endpoint
-        let record = stores.applier.roster[identity.node]?.endpoint ?? ""
-        guard let text = configuration.listen ?? stores.directory.address ?? own ?? (record.isEmpty ? nil : record)
-        else {
-            throw HoldfastError(
-                .invalidArgument,
-                "node \(identity.node) was formatted without an address; give one with --listen HOST:PORT")
-        }
-        guard let endpoint = Endpoint(text) else {
-            throw HoldfastError(.invalidArgument, "'\(text)' is not an address to listen on; write HOST:PORT")
-        }
-        do throws(TransportError) {
-            return try await Listener.bind(
-                endpoint, controlLoop: loops.request, bulkLoop: loops.bulk, settings: settings,
-                admit: { hello, remote in
-                    inbox.member?.admit(hello, remote)
-                        ?? .refuse(.unavailable, "the node is starting; try again in a moment")
-                })
-        } catch {
-            let code: HoldfastError.Code
-            if case .plaintextRefused = error { code = .permissionDenied } else { code = .unavailable }
-            throw HoldfastError(code, "\(error)")
-        }
     }
 }
 
@@ -430,6 +413,9 @@ extension NodeConfiguration {
         }
         guard rowCacheBytes >= 0 else {
             throw HoldfastError(.invalidArgument, "rowCacheBytes (\(rowCacheBytes)) must not be negative")
+        }
+        if let replace, replace == 0 || join.isEmpty {
+            throw HoldfastError(.invalidArgument, "Only a node that joins can replace a member. Add --join HOST.")
         }
         if case .client(let endpoints) = kind, endpoints.isEmpty {
             throw HoldfastError(.invalidArgument, "a client needs at least one endpoint, HOST:PORT")

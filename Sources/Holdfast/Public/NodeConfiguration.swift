@@ -7,16 +7,26 @@ public struct NodeConfiguration: Sendable {
     public enum Kind: Sendable, Hashable {
         /// One process with a directory of its own and no peers: the embedded default. Creates the directory if it is absent.
         case local(directory: String)
-        /// A member of a cluster, on a directory that `format` made.
+        /// A member of a cluster, on a formatted directory. For an empty one, see `foundsCluster` and `join`.
         case member(directory: String)
         /// No directory: every request goes to one of these endpoints, `HOST:PORT`.
         case client(endpoints: [String])
     }
 
+    /// The port of a new cluster, and of an address that the command line gets without one.
+    public static let defaultPort = 7001
+
     /// What part the node plays.
     public var kind: Kind
     /// Where a member listens, `HOST:PORT`; port 0 lets the system choose. Nil takes the member's own address from its directory.
     public var listen: String?
+    /// Whether a member with an empty directory, and nothing in `join`, starts a new cluster. It refuses if another cluster
+    /// expects a member at its address.
+    public var foundsCluster = false
+    /// Nodes of the cluster that a member with an empty directory joins, `HOST:PORT`. It becomes a voter by itself.
+    public var join: [String] = []
+    /// The member whose place a joining node takes.
+    public var replace: UInt64?
     /// Whether a member may listen beyond loopback without encryption.
     public var allowPlaintext = false
     /// How often a leader is heard of, in milliseconds.

@@ -59,7 +59,7 @@ struct RowsRepair {
         let state = MemberState(
             MemberState.Values(
                 ReplicatedState(members: Members(voters: identity.members.map(\.node))), lineage: directory.lineage,
-                firstEndpoints: Dictionary(uniqueKeysWithValues: identity.members.map { ($0.node, $0.endpoint) }),
+                identity: identity,
                 startIndex: 0))
         let rules = AdmissionRules(
             directory: directory, state: state, featureVersion: seal.known, activeFeatureVersion: { 0 })

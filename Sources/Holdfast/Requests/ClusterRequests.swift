@@ -9,6 +9,8 @@ enum ClusterRequests {
     static let status = Request("cluster.status", Nothing.self, answers: ClusterStatus.self, for: .anyone)
     /// Who is a member, as the node that is asked has applied it.
     static let members = Request("cluster.members", Nothing.self, answers: MembershipReport.self, for: .anyone)
+    /// A new disk asks for an ID. It finds itself in the answer by its incarnation.
+    static let join = change("cluster.join", Applicant.self)
     static let addLearner = change("cluster.addLearner", MemberPlace.self)
     static let promote = change("cluster.promote", NodeNumber.self)
     static let remove = change("cluster.remove", NodeNumber.self)
@@ -27,6 +29,14 @@ enum ClusterRequests {
             .task(members) { (_, call) async throws(HoldfastError) in
                 if call.consistency != .stale { try await call.parts.replica.barrier(deadline: call.deadline) }
                 return call.parts.members
+            },
+            .task(join) { (asked, call) async throws(HoldfastError) in
+                guard asked.incarnation != .zero, NodeIdentity.Member.isEndpoint(asked.endpoint),
+                    Endpoint(asked.endpoint)?.isWildcard == false
+                else { throw HoldfastError(.invalidArgument, "A node that joins must name its address and its disk.") }
+                if let old = asked.replaces { await call.parts.orphans.look(at: old) }
+                let wish = VoteWish(replaces: asked.replaces ?? 0)
+                return try await carryOut(.join(endpoint: asked.endpoint, disk: asked.incarnation, wish: wish), call)
             },
             .task(addLearner) { (asked, call) async throws(HoldfastError) in
                 try await carryOut(.addLearner(asked.node, endpoint: asked.endpoint), call)
@@ -66,7 +76,7 @@ enum ClusterRequests {
             else {
                 throw HoldfastError(
                     .invalidArgument,
-                    "'\(newcomer.node)=\(newcomer.endpoint)' is no member; write ID=HOST:PORT, with an ID from 1 to "
+                    "'\(newcomer.node)=\(newcomer.endpoint)' is not valid. Write ID=HOST:PORT, with an ID from 1 to "
                         + "\(Limits.nodeIDMax)")
             }
         }
@@ -87,7 +97,9 @@ extension NodeParts {
         let everyone = now.members.everyone
         return MembershipReport(
             cluster: identity.cluster, bootstrap: identity.bootstrap, lineage: now.lineage ?? .zero,
-            first: identity.members.map { MemberAddress(node: $0.node, endpoint: $0.endpoint) },
+            first: identity.members.map {
+                MemberAddress(node: $0.node, endpoint: now.endpoint(of: $0.node) ?? $0.endpoint)
+            },
             members: now.members,
             addresses: everyone.map { node in
                 MemberAddress(
@@ -114,6 +126,15 @@ struct MemberPlace: Codable, Sendable {
     var endpoint: String
 }
 
+/// A node that wants to join, and has no ID yet.
+struct Applicant: Codable, Sendable {
+    /// `HOST:PORT`.
+    var endpoint: String
+    var incarnation: Incarnation
+    /// The member whose place it takes.
+    var replaces: UInt64?
+}
+
 struct MemberReplacement: Codable, Sendable {
     /// The member that leaves.
     var old: UInt64
@@ -130,7 +151,7 @@ struct MembershipReport: Codable, Sendable, Hashable {
     var bootstrap: Digest
     /// Zero until it is named.
     var lineage: Lineage
-    /// The members of the first configuration, ascending by ID, as the first members were formatted with them.
+    /// The members of the first configuration, ascending by ID, at their latest addresses.
     var first: [MemberAddress]
     /// The configuration as applied there.
     var members: Members
@@ -149,19 +170,29 @@ struct MembershipReport: Codable, Sendable, Hashable {
 }
 
 extension MembershipReport {
+    /// What the directory of a new node of this cluster is formatted with.
+    func joinRequest(of node: UInt64, at address: String?) -> JoinRequest {
+        var request = JoinRequest(
+            node: node, cluster: cluster, bootstrap: bootstrap, lineage: lineage,
+            members: first.map { .init(node: $0.node, endpoint: $0.endpoint) }, address: address,
+            nowMilliseconds: WallClock.milliseconds)
+        request.formatVersion = max(request.formatVersion, Int(featureVersion))
+        return request
+    }
+
     /// Refuses an ID that a new disk may not have. A learner that was added before its directory was made has no disk yet.
     func checkUnused(_ node: UInt64) throws(HoldfastError) {
         if removed.contains(node) || first.contains(where: { $0.node == node }) {
             throw HoldfastError(
                 .alreadyExists,
-                "node ID \(node) was used before, and IDs are never used again; take another, such as \(nextID)")
+                "The ID \(node) was used before, and IDs are never used again. Take another one, such as \(nextID).")
         }
         let address = addresses.first { $0.node == node }
         if members.voters.contains(node) || (address.map { $0.incarnation != .zero } ?? false) {
             throw HoldfastError(
                 .alreadyExists,
-                "node \(node) is a member already, with a disk of its own; if that disk is lost, format the new one under a new ID, such "
-                    + "as \(nextID), and run: holdfast cluster replace \(node) \(nextID)=HOST:PORT")
+                "Node \(node) is already a member, with another disk. Take a new ID, such as \(nextID). If that "
+                    + "disk is lost, type: holdfast serve --data DIR --join HOST --replace \(node)")
         }
     }
 }

@@ -22,6 +22,8 @@ final class NodeParts: Sendable {
     let site: SiteService
     let metricsText: @Sendable ([Condition]) -> String
     private let log = Mutex(ConditionLog())
+    /// The kinds of condition that the last regular look found.
+    private let logged = Mutex<Set<String>>([])
     /// The members without a connection at the last regular look. Only the control loop may ask `peers` for them.
     private let silent = Mutex<[NodeID]>([])
 
@@ -64,6 +66,10 @@ final class NodeParts: Sendable {
         silent.withLock { $0 = others }
         let found = facts.conditions
         log.withLock { $0.update(found, now: WallClock.milliseconds) }
+        let before = logged.withLock { exchange(&$0, with: Set(found.map(\.id))) }
+        for new in found where !before.contains(new.id) && ConditionFacts.Kind(rawValue: new.id)?.isLogged == true {
+            services.log(new.severity == .critical ? .error : .notice, new.text, ["command": new.command ?? ""])
+        }
     }
 
     private var facts: ConditionFacts {
@@ -76,11 +82,17 @@ final class NodeParts: Sendable {
         (facts.isDiskFull, facts.freeBytes) = space.report
         facts.missingBytes = chunks.completeness.missingBytes
         facts.isVoteWithheld = now.hasNoVote
+        let growth = Growth(now.members, now.roster)
+        // While the node applies its log again after a crash, the members are those of long ago.
+        if now.applied.index >= now.startIndex {
+            facts.claims = now.claims.current(configuration: now.roster.index)
+            if growth.waitsForPartner == identity.node { facts.waitsForPartnerAt = now.endpoint(of: identity.node) }
+        }
         if now.leadership.role == .leader {
             facts.cluster = ConditionFacts.ClusterFacts(
                 silentMembers: silent.withLock { $0 }.map { ($0, now.endpoint(of: $0) ?? "") },
                 fullQuorum: space.fullQuorum(of: now.members),
-                areHistoriesTied: now.isFeedTied, isChangingMembers: now.members.isJoint,
+                areHistoriesTied: now.isFeedTied, isChangingMembers: now.members.isJoint, joining: growth.joining,
                 featureVersion: now.featureVersion, knownFeatureVersion: seal.known,
                 site: now.site.role == .alone ? nil : site.knownStatus(now.site, at: now.applied.revision))
         }

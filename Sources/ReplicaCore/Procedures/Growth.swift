@@ -77,7 +77,9 @@ extension MembershipPlan {
         let old = wish.replaces
         if old != 0, !view.members.contains(old), view.roster[old] == nil { return .refuse(stranger(old, view)) }
         if view.orphaned.contains(old) { return .refuse(orphaned(old)) }
-        if !view.members.contains(old), let other = view.members.everyone.first(where: { view.endpoints[$0] == endpoint }) {
+        if !view.members.contains(old),
+            let other = view.members.everyone.first(where: { view.endpoints[$0] == endpoint })
+        {
             return .refuse(
                 Refusal(
                     .alreadyExists,
@@ -88,7 +90,9 @@ extension MembershipPlan {
         let node = view.roster.nextID(beside: view.members)
         let plan = adding(node, endpoint, besides: old, view)
         guard case .propose(var change) = plan else { return plan }
-        change.context = MemberAddress.encode([MemberAddress(node: node, endpoint: endpoint, incarnation: disk, wish: wish)])
+        change.context = MemberAddress.encode([
+            MemberAddress(node: node, endpoint: endpoint, incarnation: disk, wish: wish)
+        ])
         return .propose(change)
     }
 

@@ -98,18 +98,21 @@ enum MembershipPlan: Equatable {
                 Refusal(
                     .alreadyExists,
                     "Node \(node) is already a member, at \(known). Give the new node another ID, such as "
-+ "\(view.roster.nextID(beside: view.members))."))
+                        + "\(view.roster.nextID(beside: view.members))."))
         }
         if view.roster[node] != nil {
             return .refuse(view.roster.refusal(ofUsed: node, beside: view.members))
         }
         if let other = view.members.everyone.first(where: { view.endpoints[$0] == endpoint && $0 != old }) {
             return .refuse(
-                Refusal(.alreadyExists, "Node \(other) already has the address \(endpoint). Choose another address, or remove that node: "
-+ "holdfast cluster remove \(other)"))
+                Refusal(
+                    .alreadyExists,
+                    "Node \(other) already has the address \(endpoint). Choose another address, or remove that node: "
+                        + "holdfast cluster remove \(other)"))
         }
         guard view.members.everyone.count < Limits.membersMax else {
-            return .refuse(Refusal(.resourceExhausted, "A cluster has at most \(Limits.membersMax) members. Remove one first."))
+            return .refuse(
+                Refusal(.resourceExhausted, "A cluster has at most \(Limits.membersMax) members. Remove one first."))
         }
         return .propose(ConfigurationChange([.init(.addLearner, node)]))
     }
@@ -151,7 +154,7 @@ enum MembershipPlan: Equatable {
                 Refusal(
                     .invalidArgument,
                     "Node \(old) cannot replace itself. Give the new node another ID, such as "
-+ "\(view.roster.nextID(beside: view.members))."))
+                        + "\(view.roster.nextID(beside: view.members))."))
         }
         guard view.members.contains(old) else {
             if view.roster[old] == nil { return .refuse(stranger(old, view)) }
@@ -161,7 +164,7 @@ enum MembershipPlan: Equatable {
                 Refusal(
                     .preconditionFailed,
                     "Node \(old) was already removed. Add the new node with: "
-+ "holdfast cluster add-learner \(new)=\(endpoint)"
+                        + "holdfast cluster add-learner \(new)=\(endpoint)"
                 ))
         }
         guard !view.orphaned.contains(old) else { return .refuse(orphaned(old)) }
@@ -177,7 +180,7 @@ enum MembershipPlan: Equatable {
                 Refusal(
                     .preconditionFailed,
                     "Node \(new) already votes, so it cannot take the place of node \(old). To go on with one voter "
-+ "fewer, type: holdfast cluster remove \(old)"))
+                        + "fewer, type: holdfast cluster remove \(old)"))
         }
         if let lack = lack(of: new, view) { return lack }
         // Nobody but the one that leaves could lead: the new one votes beside it first, and is handed the leadership.
@@ -193,8 +196,12 @@ enum MembershipPlan: Equatable {
             return .waitBriefly(
                 "Node \(node) does not answer at \(view.endpoints[node] ?? "its address"). Start it, and try again.")
         }
-        if !view.caughtUp.contains(node) { return .wait("Node \(node) has not caught up yet. Repeat the command to wait longer.") }
-        if !view.complete.contains(node) { return .wait("Node \(node) is still copying models. Repeat the command to wait longer.") }
+        if !view.caughtUp.contains(node) {
+            return .wait("Node \(node) has not caught up yet. Repeat the command to wait longer.")
+        }
+        if !view.complete.contains(node) {
+            return .wait("Node \(node) is still copying models. Repeat the command to wait longer.")
+        }
         return nil
     }
 
@@ -207,14 +214,15 @@ enum MembershipPlan: Equatable {
         guard next.isQuorum(answering) else {
             return .waitBriefly(
                 "After this change, only \(answering.count) of \(voters.count) voters would answer, which is no quorum. "
-+ "First start or replace \(names(next.voters.filter { !answering.contains($0) })).")
+                    + "First start or replace \(names(next.voters.filter { !answering.contains($0) })).")
         }
         if let lack = lackOfCopies(on: next, view) { return lack }
         if leaving == view.node {
             let able = next.voters.filter { view.answering.contains($0) && view.caughtUp.contains($0) }
             guard let successor = able.first(where: view.complete.contains) ?? able.first else {
-                return .wait("Node \(view.node) cannot hand its leadership over, because no other voter has caught up. "
-+ "Try again in a moment.")
+                return .wait(
+                    "Node \(view.node) cannot hand its leadership over, because no other voter has caught up. "
+                        + "Try again in a moment.")
             }
             return .handOver(to: successor)
         }
@@ -226,7 +234,7 @@ enum MembershipPlan: Equatable {
         Refusal(
             .preconditionFailed,
             "Node \(node) has acknowledged writes that the others lack, and these would be lost. Save them first: "
-+ "holdfast cluster orphans export \(node) FILE"
+                + "holdfast cluster orphans export \(node) FILE"
         )
     }
 
@@ -237,7 +245,7 @@ enum MembershipPlan: Equatable {
         guard next.isQuorum(complete) else {
             return .wait(
                 "Only \(complete.count) of the \(next.voters.count) remaining voters would hold every published model, which "
-+ "is no quorum. Wait for the others: holdfast cluster status --wait complete")
+                    + "is no quorum. Wait for the others: holdfast cluster status --wait complete")
         }
         let unseen = complete.filter { !view.looked.contains($0) }
         return unseen.isEmpty ? nil : .look(at: unseen)

@@ -15,6 +15,8 @@ package struct FormatRequest: Sendable {
     package var nowMilliseconds: UInt64
     /// Bytes of the reserve; nil lets the disk decide.
     package var reserveBytes: Int?
+    /// Set if the node formats the directory by itself.
+    package var preparation: Preparation?
 
     package init(
         node: UInt64, cluster: String, token: String = "", members: [NodeIdentity.Member], nowMilliseconds: UInt64
@@ -39,7 +41,7 @@ extension DataDirectory {
     ) throws(DirectoryError) -> NodeIdentity {
         try request.validate()
         let layout = DataLayout(path)
-        try requireUnformatted(layout)
+        try requireUnformatted(layout, isPrepared: request.preparation != nil)
         return try make(
             layout, try request.makeIdentity(), NodeIdentity.formatVersions.lowerBound, request.reserveBytes,
             prepare: prepare)
@@ -52,7 +54,7 @@ extension DataDirectory {
     ) throws(DirectoryError) -> NodeIdentity {
         try request.validate()
         let layout = DataLayout(path)
-        try requireUnformatted(layout)
+        try requireUnformatted(layout, isPrepared: request.preparation != nil)
         return try make(layout, try request.makeIdentity(), request.formatVersion, request.reserveBytes) {
             layout, identity throws(DirectoryError) in
             try prepare(layout, identity)
@@ -109,10 +111,12 @@ extension DataDirectory {
     }
 
     /// Refuses what is there already. Changes nothing.
-    private static func requireUnformatted(_ layout: DataLayout) throws(DirectoryError) {
+    private static func requireUnformatted(_ layout: DataLayout, isPrepared: Bool) throws(DirectoryError) {
         let names: [String]
         do {
-            names = try FileTree.names(in: layout.root).filter { $0 != "lost+found" }
+            names = try FileTree.names(in: layout.root).filter {
+                $0 != "lost+found" && !(isPrepared && Preparation.names.contains($0))
+            }
         } catch {
             if error.isMissing { return }
             throw DirectoryError(error, doing: "format \(layout.root)")
@@ -167,8 +171,10 @@ extension FormatRequest {
     }
 
     fileprivate func makeIdentity() throws(DirectoryError) -> NodeIdentity {
-        NodeIdentity(
-            node: node, incarnation: try Identifier.random(), cluster: cluster,
+        let incarnation: Incarnation =
+            if let preparation { preparation.note.incarnation } else { try Identifier.random() }
+        return NodeIdentity(
+            node: node, incarnation: incarnation, cluster: cluster,
             bootstrap: NodeIdentity.bootstrapID(cluster: cluster, token: token, members: members),
             members: members.sorted { $0.node < $1.node }, createdMilliseconds: nowMilliseconds)
     }

@@ -20,6 +20,15 @@ extension DataDirectory {
         return values[0]
     }
 
+    /// Records durably where the node listens at its next start.
+    package func record(address: String) throws(DirectoryError) {
+        do {
+            try FileTree.replace(layout.address, with: Self.text(address: address).bytes)
+        } catch {
+            throw DirectoryError(error, doing: "record the node's address")
+        }
+    }
+
     /// Records durably that the node was removed from its cluster: it does not start again.
     package func recordRemoval(_ reason: String) throws(DirectoryError) {
         let line = reason.map { $0.isNewline ? " " : $0 }
@@ -35,11 +44,10 @@ extension DataDirectory {
     /// Refuses the directory of a node that was removed: whatever it holds, its cluster has gone on without it.
     static func refuseRemoved(_ layout: DataLayout) throws(DirectoryError) {
         guard try exists(layout.removed) else { return }
-        let text = try SealedText.read(layout.removed, kind: removedKind, version: 1)
         throw DirectoryError(
             .removed,
-            "\(layout.root) is of a node that was removed (\(text.values("reason")?[0] ?? "")); give a new directory and a new ID to "
-                + "join again")
+            "\(layout.root) belongs to a node that was removed from its cluster. Join again with an empty directory: "
+                + "holdfast serve --data DIR --join HOST")
     }
 
     static func exists(_ path: String) throws(DirectoryError) -> Bool {

@@ -66,6 +66,7 @@ extension DataDirectory {
             try FileTree.replace(layout.lineage, with: Self.text(mark.lineage).bytes)
             try FileTree.replace(layout.peers, with: PeerPins.text([:]).bytes)
             try FileTree.remove(layout.remembered)
+            try FileTree.remove(layout.address)
             // There are no others that this node differs from, or could be repaired from.
             for cause in RepairMark.Cause.allCases { try FileTree.remove(layout.repairMark(cause)) }
             try FileTree.replace(layout.identity, with: new.text(version: formatVersion).bytes)

@@ -14,8 +14,7 @@ package import ReplicaCore
 package final class DataDirectory: Sendable {
     package let layout: DataLayout
     package let identity: NodeIdentity
-    /// Where a node that joined listens, `HOST:PORT`, if its formatting said so; the first members'
-    /// addresses are in `identity`.
+    /// The address that was recorded when the directory was opened, `HOST:PORT`. It comes before the one in `identity`.
     package let address: String?
     private let lock: OpenLock
     /// Rises when the directory is no longer locked.
@@ -71,6 +70,7 @@ package final class DataDirectory: Sendable {
         do throws(FileError) {
             // Left by a crash between the last two steps of formatting: the identity is there, so it is complete.
             try FileTree.remove(layout.formatting)
+            if try FileTree.remove(layout.preparing) { try FileTree.syncDirectory(layout.root) }
             self.reserveBytes = try DataDirectory.reserveBytes(reserveBytes, on: layout.root)
             self.reserve = try SpaceReserve(path: layout.reserve, bytes: self.reserveBytes)
             // A node must start on a full disk, or nothing could be deleted there: what it needs
@@ -247,7 +247,7 @@ extension DataDirectory {
         guard FileTree.isDirectory(layout.root) else {
             throw DirectoryError(
                 .notFormatted,
-                "there is no data directory at \(layout.root); run: holdfast node format --data "
+                "There is no data directory at \(layout.root). Check the path, or start a new cluster: holdfast serve --data "
                     + layout.root)
         }
         let names: [String]
@@ -260,12 +260,12 @@ extension DataDirectory {
         if names.contains("formatting") {
             throw DirectoryError(
                 .halfFormatted,
-                "formatting of \(layout.root) was interrupted; remove what is in it and run: "
-                    + "holdfast node format --data \(layout.root)")
+                "The formatting of \(layout.root) was interrupted. Empty the directory, and try again.")
         }
         if names.isEmpty {
             throw DirectoryError(
-                .notFormatted, "\(layout.root) is empty; run: holdfast node format --data \(layout.root)")
+                .notFormatted,
+                "\(layout.root) is empty. Check the path, or start a new cluster: holdfast serve --data \(layout.root)")
         }
         throw DirectoryError(
             .notEmpty,

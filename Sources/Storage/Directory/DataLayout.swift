@@ -33,6 +33,8 @@ package struct DataLayout: Sendable, Equatable {
     package var quarantine: String { root + "/quarantine" }
     /// Present while something of this node must be repaired.
     func repairMark(_ cause: RepairMark.Cause) -> String { root + "/repair-" + cause.rawValue }
+    /// The note of a `Preparation`; present until the directory is first opened.
+    var preparing: String { root + "/preparing" }
     /// Present while `DataDirectory.format` runs.
     var formatting: String { root + "/formatting" }
 }

@@ -17,6 +17,8 @@ package struct JoinRequest: Sendable {
     /// Milliseconds since 1970.
     package var nowMilliseconds: UInt64
     package var reserveBytes: Int?
+    /// Set if the node formats the directory by itself.
+    package var preparation: Preparation?
 
     package init(
         node: UInt64, cluster: String, bootstrap: Digest, lineage: Lineage, members: [NodeIdentity.Member],
@@ -62,8 +64,10 @@ package struct JoinRequest: Sendable {
     }
 
     func makeIdentity() throws(DirectoryError) -> NodeIdentity {
-        NodeIdentity(
-            node: node, incarnation: try Identifier.random(), cluster: cluster, bootstrap: bootstrap,
+        let incarnation: Incarnation =
+            if let preparation { preparation.note.incarnation } else { try Identifier.random() }
+        return NodeIdentity(
+            node: node, incarnation: incarnation, cluster: cluster, bootstrap: bootstrap,
             members: members.sorted { $0.node < $1.node }, createdMilliseconds: nowMilliseconds)
     }
 }

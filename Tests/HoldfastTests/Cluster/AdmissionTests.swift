@@ -87,7 +87,7 @@ extension ClusterTests {
                 }
                 let error = await ended.value
                 #expect(error?.code == .incompatible)
-                #expect(error?.message.contains("wiped voter") == true)
+                #expect(error?.message.contains("forgotten its votes") == true)
                 // The other two go on, and the node was counted by nobody.
                 try await client.put("k", "w")
                 #expect(try await client.text("k") == "w")
@@ -156,7 +156,7 @@ extension ClusterTests {
             let scratch = try Scratch()
             let missing = await refusal { try await start(NodeConfiguration(.member(directory: scratch("none")))) }
             #expect(missing?.code == .notFound)
-            #expect(missing?.message.contains("node format") == true)
+            #expect(missing?.message.contains("holdfast serve") == true)
             #expect(!FileManager.default.fileExists(atPath: scratch("none")))
 
             try FileManager.default.createDirectory(atPath: scratch("empty"), withIntermediateDirectories: true)

@@ -319,7 +319,7 @@ extension ClusterTests {
                 try await cluster.restart(3)
                 let told = await (try cluster.node(3)).failure()
                 #expect(told?.code == .incompatible)
-                for command in ["node format --data DIR --id 4", "--listen \(place)", "cluster replace 3 4=\(place)"] {
+                for command in ["holdfast serve --data DIR", "--listen \(place)", "--replace 3"] {
                     #expect(told?.message.contains(command) == true, "\(told?.message ?? "")")
                 }
                 try await cluster.stop(3)

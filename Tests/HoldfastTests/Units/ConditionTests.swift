@@ -1,5 +1,6 @@
 import ReplicaCore
 import Testing
+import Transport
 
 @testable import Holdfast
 
@@ -32,6 +33,10 @@ import Testing
 
     @Test func `every kind of condition is found, and a sound node has none`() {
         var found = facts.conditions
+        let claim = Claim(Hello(purpose: .consensus, target: 2, identity: PeerIdentity(role: .member, endpoint: "h:1")))
+        let claims = Claims(foreign: claim, ahead: claim)
+        found +=
+            ConditionFacts(node: 2, claims: claims, waitsForPartnerAt: "h:2", cluster: .init(joining: [3])).conditions
         for link in SiteStatus.Link.allCases { found += site { $0.link = link }.conditions }
         found += site { $0.isReplaced = true }.conditions + site { $0.role = .standby }.conditions
         found += site { $0.peerRole = .fenced }.conditions

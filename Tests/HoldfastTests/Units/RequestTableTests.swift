@@ -68,6 +68,9 @@ import Testing
                 #"{"cluster":"c","conditions":[\#(condition)],"featureVersion":2,"leader":1,"lineage":"ab","nodes":[\#(node)],"revision":3,"term":4}"#
             ),
             try same(ClusterRequests.members, "{}", members),
+            try same(
+                ClusterRequests.join,
+                #"{"endpoint":"h:1","incarnation":"0123456789abcdef0123456789abcdef","replaces":2}"#, members),
             try same(ClusterRequests.addLearner, #"{"endpoint":"h:1","node":1}"#, members),
             try same(ClusterRequests.promote, #"{"node":1}"#, members),
             try same(ClusterRequests.remove, #"{"node":1}"#, members),

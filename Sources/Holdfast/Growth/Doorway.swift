@@ -1,0 +1,116 @@
+internal import NIOCore
+internal import Storage
+internal import Synchronization
+internal import Transport
+
+/// Where a member listens, and the address that it gives to others.
+struct Door: Sendable {
+    let listener: Listener
+    /// The listener's address, unless that is a wildcard.
+    let address: Endpoint
+}
+
+/// Chooses a member's address and listens there. Until the member is made, every hello is told to come again.
+final class Doorway: Sendable {
+    private let configuration: NodeConfiguration
+    private let loops: ClientLoops
+    private let settings: TransportSettings
+    private let inbox: Inbox
+    private let heard = Mutex<Claim?>(nil)
+
+    private static let loopback = "127.0.0.1"
+    /// How many ports a joining node tries: one for each member that a cluster can have.
+    private static let portsMax = 64
+
+    init(configuration: NodeConfiguration, loops: ClientLoops, settings: TransportSettings, inbox: Inbox) {
+        self.configuration = configuration
+        self.loops = loops
+        self.settings = settings
+        self.inbox = inbox
+    }
+
+    /// What a member of some cluster has claimed before this node's member was made.
+    var claim: Claim? { heard.withLock { $0 } }
+
+    /// Listens for the node of a formatted directory.
+    func open(for stores: MemberStores) async throws(HoldfastError) -> Door {
+        let identity = stores.directory.identity
+        let kept = stores.directory.address.flatMap { Endpoint($0) }
+        if identity.isFounder { return try await openForFounder(kept: kept) }
+        let named =
+            identity.members.first { $0.node == identity.node }?.endpoint
+            ?? stores.applier.roster[identity.node]?.endpoint
+        let known = kept ?? named.flatMap { Endpoint($0) }
+        let listener = try await bind(try asked(kept: kept) ?? [known].compactMap { $0 })
+        return Door(
+            listener: listener, address: listener.endpoint.isWildcard ? known ?? listener.endpoint : listener.endpoint)
+    }
+
+    /// Listens for a node that makes, or has made, its own cluster. It never tries another port: a member that has lost its
+    /// disk must be where the others look for it.
+    func openForFounder(kept: Endpoint?) async throws(HoldfastError) -> Door {
+        var usual = kept ?? Endpoint(host: Self.loopback, port: NodeConfiguration.defaultPort)
+        if configuration.allowPlaintext, await usual.isLoopback {
+            usual.host = await Endpoint.machineHost ?? usual.host
+        }
+        return door(try await bind(try asked(kept: kept) ?? [usual]), host: usual.host)
+    }
+
+    /// Listens for a node that joins: on the address that leads to `member`, at that member's port or the next free one.
+    ///
+    /// - Parameter kept: an address to try first, if it is on the same host.
+    func open(beside member: Endpoint, kept: Endpoint?) async throws(HoldfastError) -> Door {
+        guard let host = await member.sourceHost else {
+            throw HoldfastError(.unavailable, "This machine cannot reach the member at \(member). Check the network.")
+        }
+        let ports = member.port...min(member.port + Self.portsMax, Int(UInt16.max))
+        let usual = [kept].compactMap { $0?.host == host ? $0 : nil } + ports.map { Endpoint(host: host, port: $0) }
+        return door(try await bind(try asked(kept: kept) ?? usual), host: host)
+    }
+
+    /// Says a client's hello at an address. Returns who answers there.
+    func greet(_ endpoint: Endpoint) async throws(TransportError) -> PeerIdentity {
+        let channel = try await RequestChannel.dial(
+            endpoint, hello: Hello(purpose: .request, identity: PeerIdentity(role: .client)), on: loops.request,
+            settings: settings, deadline: .seconds(2))
+        defer { channel.close() }
+        return channel.connection.peer
+    }
+
+    /// The addresses that the configuration asks for. With port 0, a node first tries the port that the others know.
+    private func asked(kept: Endpoint?) throws(HoldfastError) -> [Endpoint]? {
+        guard let text = configuration.listen else { return nil }
+        guard let asked = Endpoint(text) else {
+            throw HoldfastError(.invalidArgument, "'\(text)' is not an address to listen on. Write HOST:PORT.")
+        }
+        guard asked.port == 0, let kept else { return [asked] }
+        return [Endpoint(host: asked.host, port: kept.port), asked]
+    }
+
+    private func door(_ listener: Listener, host: String) -> Door {
+        let bound = listener.endpoint
+        return Door(listener: listener, address: bound.isWildcard ? Endpoint(host: host, port: bound.port) : bound)
+    }
+
+    /// Listens on the first of these addresses that is free.
+    private func bind(_ endpoints: [Endpoint]) async throws(HoldfastError) -> Listener {
+        for (place, endpoint) in endpoints.enumerated() {
+            do throws(TransportError) {
+                return try await Listener.bind(
+                    endpoint, controlLoop: loops.request, bulkLoop: loops.bulk, settings: settings,
+                    admit: { self.admit($0, $1) })
+            } catch {
+                if case .addressInUse = error, place + 1 < endpoints.count { continue }
+                if case .plaintextRefused = error { throw HoldfastError(.permissionDenied, "\(error)") }
+                throw HoldfastError(.unavailable, "\(error)")
+            }
+        }
+        throw HoldfastError(.invalidArgument, "This node was formatted without an address. Add --listen HOST:PORT.")
+    }
+
+    private func admit(_ hello: Hello, _ remote: String) -> Admission {
+        if let member = inbox.member { return member.admit(hello, remote) }
+        if let claim = Claim(hello) { heard.withLock { $0 = claim } }
+        return .refuse(.unavailable, "the node is starting; try again in a moment")
+    }
+}

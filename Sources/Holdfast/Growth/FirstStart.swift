@@ -1,0 +1,169 @@
+internal import Logging
+internal import NIOCore
+internal import ReplicaCore
+internal import Storage
+internal import Transport
+
+/// The start of a member on an empty directory: it founds a cluster, or joins one.
+///
+/// ```
+///   found:  listen ─▶ nobody claims this address ─▶ note ─▶ format
+///   join:   ask for the members ─▶ listen ─▶ note ─▶ the leader gives an ID ─▶ format
+/// ```
+/// The node keeps listening from then on, so that no other node of this machine takes its port.
+struct FirstStart: Sendable {
+    let directory: String
+    let configuration: NodeConfiguration
+    let doorway: Doorway
+    let logger: Logger
+
+    /// Formats the directory. Returns nil, and does nothing, if this is not a first start.
+    func run() async throws(HoldfastError) -> Door? {
+        guard configuration.foundsCluster || !configuration.join.isEmpty,
+            try await onDisk({ Preparation.isDue(at: directory) })
+        else { return nil }
+        let note = try await onDisk { try Preparation.note(at: directory) }
+        let endpoints = configuration.join.isEmpty ? note?.join ?? [] : configuration.join
+        guard !endpoints.isEmpty else { return try await found() }
+        var asking = NodeConfiguration(.client(endpoints: endpoints))
+        asking.timeoutMilliseconds = configuration.timeoutMilliseconds
+        let client = try HoldfastNode(asking, logger: logger)
+        try await client.start()
+        do throws(HoldfastError) {
+            let door = try await join(client.store, at: endpoints, kept: note?.endpoint)
+            await client.stop()
+            return door
+        } catch {
+            await client.stop()
+            throw error
+        }
+    }
+
+    private func found() async throws(HoldfastError) -> Door {
+        let door = try await doorway.openForFounder(kept: nil)
+        do throws(HoldfastError) {
+            try await Self.wait(await Claim.patience(at: door.address)) { doorway.claim != nil }
+            if let claim = doorway.claim { throw claim.refusal(of: directory, isFormatted: false) }
+            try await onDisk {
+                let preparation = try Preparation(at: directory, endpoint: "\(door.address)", join: [])
+                defer { preparation.end() }
+                var request = FormatRequest(
+                    node: 1, cluster: "holdfast", token: preparation.note.incarnation.hex,
+                    members: [.init(node: 1, endpoint: NodeIdentity.noAddress)], nowMilliseconds: WallClock.milliseconds
+                )
+                request.preparation = preparation
+                _ = try MemberStores.format(directory, request)
+            }
+        } catch {
+            await door.listener.close()
+            throw error
+        }
+        logger.warning(
+            "The directory was empty, so this node starts a new cluster.", metadata: ["data": "\(directory)"])
+        return door
+    }
+
+    private func join(_ cluster: Store, at endpoints: [String], kept: String?) async throws(HoldfastError) -> Door {
+        let report = try await members(of: cluster, at: endpoints)
+        guard report.featureVersion <= configuration.featureVersionKnown else {
+            throw HoldfastError(
+                .incompatible,
+                "The cluster runs a newer release than this node. Install the release that the others run.")
+        }
+        // The lowest port, so that a member with an empty disk comes to its old address and is noticed. The member
+        // that is replaced comes last, because the name of a lost machine may be gone as well.
+        let others = report.addresses.filter { $0.node != configuration.replace } + report.addresses
+        guard let member = others.compactMap({ Endpoint($0.endpoint) }).min(by: { $0.port < $1.port }) else {
+            throw HoldfastError(.incompatible, "The node at \(endpoints[0]) names no members. Join at another node.")
+        }
+        let replaced = report.addresses.first { $0.node == configuration.replace }?.endpoint
+        let door = try await doorway.open(beside: member, kept: (kept ?? replaced).flatMap { Endpoint($0) })
+        do throws(HoldfastError) {
+            guard await door.address.isLoopback == member.isLoopback else {
+                throw HoldfastError(
+                    .invalidArgument,
+                    "This node would be at \(door.address) and another member is at \(member), but other machines can "
+                        + "reach only one of them. Leave out --listen.")
+            }
+            try await enter(cluster, at: endpoints, as: "\(door.address)")
+            return door
+        } catch {
+            await door.listener.close()
+            throw error
+        }
+    }
+
+    /// Asks for the members until the timeout: all nodes of a new cluster may be started at the same time.
+    private func members(of cluster: Store, at endpoints: [String]) async throws(HoldfastError) -> MembershipReport {
+        let deadline = cluster.deadline
+        let names = endpoints.joined(separator: ", ")
+        var isFirst = true
+        while true {
+            do throws(HoldfastError) {
+                return try await cluster.router.call(
+                    ClusterRequests.members, Nothing(), .stale, deadline: .now() + .seconds(isFirst ? 1 : 4))
+            } catch {
+                guard Attempts.isWorthRepeating(error.code) else { throw error }
+                guard .now() < deadline else {
+                    throw HoldfastError(
+                        .unavailable, "No node answers at \(names). Start the first node, or correct --join.",
+                        details: ["reason": error.message])
+                }
+                if isFirst { logger.warning("No node answers at \(names) yet. This node keeps trying to join.") }
+                isFirst = false
+            }
+            try await Self.wait(.milliseconds(100)) { false }
+        }
+    }
+
+    /// Gets an ID from the leader, and formats the directory with it.
+    private func enter(_ cluster: Store, at endpoints: [String], as address: String) async throws(HoldfastError) {
+        let preparation = try await onDisk { try Preparation(at: directory, endpoint: address, join: endpoints) }
+        defer { preparation.end() }
+        let disk = preparation.note.incarnation
+        let report: MembershipReport
+        do throws(HoldfastError) {
+            report = try await cluster.carryOut(
+                ClusterRequests.join, Applicant(endpoint: address, incarnation: disk, replaces: configuration.replace))
+        } catch {
+            if error.code == .alreadyExists || error.code == .notFound {
+                try await onDisk { try preparation.abandon() }
+            }
+            guard error.code == .outcomeUnknown else { throw error }
+            throw HoldfastError(
+                .unavailable, "The leader did not answer this node's request to join. Start the node again.",
+                details: ["reason": error.message])
+        }
+        guard let node = report.addresses.first(where: { $0.incarnation == disk })?.node else {
+            throw HoldfastError(.unavailable, "The cluster gave this node no ID. Start the node again.")
+        }
+        try await onDisk {
+            var request = report.joinRequest(of: node, at: address)
+            request.preparation = preparation
+            try MemberStores.join(directory, request)
+        }
+        logger.notice("This node has joined as node \(node), and waits for the leader to reach it at \(address).")
+    }
+
+    private func onDisk<Value: Sendable>(_ body: @escaping @Sendable () throws -> Value) async throws(HoldfastError)
+        -> Value
+    {
+        do {
+            return try await LaneThread.run("hf-open", body)
+        } catch {
+            throw HoldfastError(opening: error, at: directory)
+        }
+    }
+
+    /// Waits until something is so, or the time is over. Throws if the start is cancelled.
+    static func wait(_ time: TimeAmount, until isSo: () -> Bool) async throws(HoldfastError) {
+        let deadline = NIODeadline.now() + time
+        while !isSo(), .now() < deadline {
+            do {
+                try await Task.sleep(for: .milliseconds(10))
+            } catch {
+                throw HoldfastError(.unavailable, "The node was stopped while it was starting.")
+            }
+        }
+    }
+}

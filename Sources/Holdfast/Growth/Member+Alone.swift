@@ -1,0 +1,104 @@
+internal import Logging
+internal import NIOCore
+internal import RaftCore
+internal import ReplicaCore
+internal import Storage
+internal import Transport
+
+// The only member of a cluster needs nobody's vote. So it must find out by itself whether it is in the right place.
+extension Member {
+    private var isAlone: Bool { state.now.members.everyone == [stores.directory.identity.node] }
+
+    /// Whether this is a cluster of one in which nothing was ever written. After a crash, only the whole log shows that.
+    private var holdsNothing: Bool {
+        let now = state.now
+        return now.members.everyone.count == 1 && now.applied.index >= now.startIndex && now.applied.revision == 0
+    }
+
+    /// What a node that began alone does between `start` and `open`: it checks that no other cluster was meant, and
+    /// records its address.
+    ///
+    /// - Parameter isNew: the directory was formatted at this start, so the node has listened for claims already.
+    func takePlace(
+        at door: Door, _ doorway: Doorway, _ configuration: NodeConfiguration, isNew: Bool
+    ) async throws(HoldfastError) {
+        let directory = stores.directory
+        let own = directory.identity
+        // Any other address was given by an operator, and may lead here through a proxy.
+        guard own.members.map(\.node) == [own.node], await Endpoint(own.members[0].endpoint)?.isLoopback == true else {
+            return
+        }
+        let address = "\(door.address)"
+        let kept = directory.address ?? own.members[0].endpoint
+        guard own.isFounder || kept != address else { return }
+        // Changes of the members may still wait in the log.
+        try await FirstStart.wait(.seconds(30)) {
+            let now = state.now
+            return !isAlone || fault.error != nil || now.quarantine != nil
+                || (now.leadership.role == .leader && now.applied.index >= now.startIndex && now.lineage != nil)
+        }
+        guard isAlone else {
+            guard !door.listener.endpoint.isWildcard, await Endpoint(kept)?.isLoopback == true,
+                await !door.address.isLoopback
+            else { return }
+            throw HoldfastError(
+                .preconditionFailed,
+                "The other members know this node at \(kept), so it cannot move to \(address). Start it with --listen "
+                    + "\(kept), and remove the others first.")
+        }
+        if own.isFounder, !isNew {
+            try await refuseToJoin(configuration.join, doorway)
+            try await FirstStart.wait(await Claim.patience(at: door.address)) { !holdsNothing || fault.error != nil }
+        }
+        if let error = fault.error { throw error }
+        guard kept != address || state.now.endpoint(of: own.node) != address else { return }
+        try await services.answering { () throws(ReplicaCore.Refusal) in
+            try await Reconfiguration.carryOut(.move(endpoint: address), at: services, patience: .seconds(30))
+        }
+        do {
+            try await LaneThread.run("hf-open") { try directory.record(address: address) }
+        } catch {
+            throw HoldfastError(opening: error, at: directory.layout.root)
+        }
+    }
+
+    /// Refuses to serve this cluster of one for an operator who named another cluster. A list that names this node is fine.
+    private func refuseToJoin(_ endpoints: [String], _ doorway: Doorway) async throws(HoldfastError) {
+        guard !endpoints.isEmpty else { return }
+        var isNamed = false
+        var isOtherCluster = false
+        for other in endpoints.compactMap({ Endpoint($0) }) {
+            do throws(TransportError) {
+                if try await doorway.greet(other).lineage != identity.lineage { isOtherCluster = true }
+            } catch {
+                // Only this node's own refusal matters. The other nodes may not run yet.
+                if error == .refused(.unavailable, closedSentence) { isNamed = true }
+            }
+        }
+        guard isOtherCluster || !isNamed else { return }
+        throw HoldfastError(
+            .incompatible,
+            "\(stores.directory.layout.root) holds a cluster of its own, so it cannot join \(endpoints[0]). Give --data "
+                + "an empty directory, or leave out --join.")
+    }
+
+    /// What a hello is told before `open` and after `stop`.
+    var closedSentence: String { "the node at \(identity.endpoint) is starting or stopping" }
+
+    /// Looks whether a hello says that another disk belongs here (on the control loop).
+    func hearClaim(in hello: Hello) {
+        guard let claim = Claim(hello) else { return }
+        let now = state.now
+        let own = identity
+        let peer = hello.identity
+        if peer.bootstrap == own.bootstrap, peer.lineage == own.lineage || Lineage(peer.lineage) == .zero {
+            guard now.members.voters == [own.nodeID], claim.configuration > now.roster.index,
+                now.claims.ahead?.configuration ?? 0 <= now.roster.index
+            else { return }
+            state.update { $0.claims.ahead = claim }
+        } else if stores.directory.identity.isFounder {
+            state.update { $0.claims.foreign = claim }
+            if holdsNothing { fault.report(claim.refusal(of: stores.directory.layout.root, isFormatted: true)) }
+        }
+    }
+}

@@ -1,0 +1,43 @@
+internal import Holdfast
+
+/// What `serve` prints while the first node is the only voter: how to use the cluster, and how to add to it.
+struct Invitation {
+    let directory: String
+    /// Where others reach the node, `HOST:PORT`.
+    let address: String
+
+    var text: String {
+        let port = ":\(NodeConfiguration.defaultPort)"
+        let place = address.hasSuffix(port) ? String(address.dropLast(port.count)) : address
+        let use = """
+
+            This cluster has one voter. Look at it with:
+              holdfast cluster status --endpoint \(place)
+            """
+        guard Endpoint.isLoopback(address) else {
+            return """
+                \(use)
+                Three nodes survive the loss of one. Run this on two more machines:
+                  \(Self.serve(directory)) --join \(place) --allow-plaintext
+                """
+        }
+        var stem = directory
+        while stem.hasSuffix("/") { stem.removeLast() }
+        // Nothing may lie inside this node's own directory.
+        if stem.split(separator: "/").last?.allSatisfy({ $0 == "." }) ?? true { stem += "/../node" }
+        return """
+            \(use)
+            Three nodes survive the loss of one. Start two more on this machine:
+              \(Self.serve(stem + "-2")) --join \(place)
+              \(Self.serve(stem + "-3")) --join \(place)
+            For other machines on a network that you trust, restart this node instead:
+              \(Self.serve(directory)) --allow-plaintext
+            """
+    }
+
+    /// The command that serves a directory, as a shell takes it.
+    static func serve(_ directory: String) -> String {
+        let isPlain = directory.allSatisfy { $0.isLetter || $0.isNumber || "/._-".contains($0) }
+        return "holdfast serve --data " + (isPlain ? directory : "'" + directory.replacing("'", with: #"'\''"#) + "'")
+    }
+}

@@ -1,0 +1,121 @@
+import Foundation
+import ReplicaCore
+import Storage
+import Testing
+
+@testable import Holdfast
+
+/// Nodes that start as `holdfast serve` does, each place on a port of its own.
+private final class Places: Sendable {
+    let scratch: Scratch
+    let addresses: [String]
+    private let nodes = Shared<[HoldfastNode]>([])
+
+    private init() throws {
+        scratch = try Scratch()
+        addresses = try freePorts(4).map { "127.0.0.1:\($0)" }
+    }
+
+    static func with(_ body: (Places) async throws -> Void) async throws {
+        let places = try Places()
+        await #expect(throws: Never.self) { try await body(places) }
+        for node in places.nodes.withLock({ $0 }) { await node.stop() }
+    }
+
+    @discardableResult
+    func serve(_ name: String, at place: Int, join: Int? = nil) async throws -> HoldfastNode {
+        var configuration = NodeConfiguration(.member(directory: scratch(name)))
+        configuration.foundsCluster = true
+        configuration.listen = addresses[place]
+        configuration.join = join.map { [addresses[$0]] } ?? []
+        let node = try HoldfastNode(configuration, logger: quiet)
+        try await node.start()
+        nodes.withLock { $0.append(node) }
+        await node.ready()
+        return node
+    }
+
+    /// Makes a local store with one key.
+    func fill(_ name: String) async throws {
+        let local = try HoldfastNode(NodeConfiguration(.local(directory: scratch(name))), logger: quiet)
+        try await local.start()
+        _ = try await local.store.put("key", Array(name.utf8))
+        await local.stop()
+    }
+}
+
+extension HoldfastNode {
+    fileprivate func shows(_ condition: String) async throws {
+        try await eventually("the status shows \(condition)") {
+            try await store.status().conditions.contains { $0.id == condition }
+        }
+    }
+}
+
+extension ClusterTests {
+    @Suite struct FoundingTests {
+        @Test func `a local store moves and grows, and a join that was interrupted keeps its ID`() async throws {
+            try await Places.with { places in
+                try await places.fill("a")
+                try await places.serve("a", at: 3).stop()
+                let first = try await places.serve("a", at: 0)
+                // The leader has accepted the node, which died in the middle of its formatting.
+                let note = try Preparation(
+                    at: places.scratch("b"), endpoint: places.addresses[1], join: [places.addresses[0]]
+                ).note
+                _ = try await first.store.carryOut(
+                    ClusterRequests.join, Applicant(endpoint: note.endpoint, incarnation: note.incarnation))
+                for name in ["formatting", "log"] { try Data().write(to: URL(filePath: places.scratch("b/" + name))) }
+                #expect(try await places.serve("b", at: 1).id == 2)
+                try await first.shows("waits-for-partner")
+                let third = try await places.serve("c", at: 2, join: 1)
+                try await eventually("three vote") {
+                    try await first.store.members().members.allSatisfy { $0.role == .voter }
+                }
+                #expect(try await third.store.members().members.map(\.endpoint) == Array(places.addresses[..<3]))
+                #expect(try await third.store.get("key")?.value == Array("a".utf8))
+            }
+        }
+
+        @Test
+        func `a member that comes late stops an empty cluster at its peer's address, and only warns one with data`()
+            async throws
+        {
+            try await Places.with { places in
+                try await places.fill("a")
+                let first = try await places.serve("a", at: 0)
+                try await places.serve("b", at: 1, join: 0).stop()
+                await first.stop()
+
+                let empty = try await places.serve("empty", at: 0)
+                try await places.serve("b", at: 1)
+                try await eventually("the empty node gives up") { (try? await empty.store.members()) == nil }
+                #expect(await empty.failure()?.message.contains("--join \(places.addresses[1]) --replace 1") == true)
+                await empty.stop()
+                let again = await #expect(throws: HoldfastError.self) { try await places.serve("empty", at: 0) }
+                #expect(again?.message.contains("Is the disk mounted?") == true)
+
+                try await places.fill("full")
+                let joining = await #expect(throws: HoldfastError.self) {
+                    try await places.serve("full", at: 2, join: 1)
+                }
+                #expect(joining?.message.contains("a cluster of its own") == true)
+                let full = try await places.serve("full", at: 0, join: 0)
+                try await full.shows("address-claimed")
+                #expect(try await full.store.get("key")?.value == Array("full".utf8))
+            }
+        }
+
+        @Test func `a copy from the time when a node was alone says that the cluster has grown`() async throws {
+            try await Places.with { places in
+                try await places.fill("a")
+                try await places.serve("a", at: 0).stop()
+                try FileManager.default.copyItem(atPath: places.scratch("a"), toPath: places.scratch("copy"))
+                let first = try await places.serve("a", at: 0)
+                try await places.serve("b", at: 1, join: 0)
+                await first.stop()
+                try await places.serve("copy", at: 0).shows("old-disk")
+            }
+        }
+    }
+}
