@@ -150,15 +150,12 @@ import Testing
 
 extension ClusterTests {
     @Suite struct Metrics {
-        /// The names that a page of the documentation gives in its tables.
+        /// The metrics that the documentation names.
         private func documented() throws -> [String] {
             let page = URL(fileURLWithPath: #filePath).deletingLastPathComponent()
                 .appendingPathComponent("../../../Docs/Reference/Metrics.md")
-            var names: Set<String> = []
-            for line in try String(contentsOf: page, encoding: .utf8).split(separator: "\n") {
-                guard line.hasPrefix("|"), let first = line.split(separator: "|").first else { continue }
-                for part in first.split(separator: "`") where part.hasPrefix("holdfast_") { names.insert(String(part)) }
-            }
+            let parts = try String(contentsOf: page, encoding: .utf8).split(separator: "`")
+            let names = Set(parts.filter { $0.hasPrefix("holdfast_") }.map { String($0) })
             return names.sorted()
         }
 
