@@ -229,6 +229,8 @@ extension EndToEndTests {
             let published = try #require(try resumed.documents.last)
             #expect(published.text("upload") == upload)
             #expect(try #require(published.number("newBytes")) < 14_000_000, "what was sent is not sent again")
+            let logged = try await cluster.run("model", "log", "halves", "--json").document.list("events")?.first
+            #expect(try #require(logged?.number("newBytes")) >= 20_000_000, "the log counts both attempts")
             let target = scratch.path + "/t"
             #expect(try await cluster.run("model", "pull", "halves", target, at: [3]).status == 0)
             #expect(try tree(target) == tree(path))

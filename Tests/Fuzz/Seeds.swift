@@ -83,6 +83,7 @@ enum Seeds {
                     .init(node: 1, incarnation: Incarnation(1, 1)), .init(node: 2, incarnation: Incarnation(2, 2)),
                 ])),
         .retire(name: "m", version: "1"), .complete(node: 1, incarnation: Incarnation(1, 1), through: 0),
+        .alias(AliasChange(name: "m", alias: "prod", .set("latest"), if: .absent)),
         .raiseFeatures(to: 2),
     ]
 

@@ -94,6 +94,8 @@ import Testing
         let effects: [FeedEntry.Effect] = [
             .delete(.system, .prefix([])), .put(.system, key: "model/x".asBytes, value: [], lease: 0),
             .put(.system, key: "model/x/1".asBytes, value: [1, 2, 3], lease: 0),
+            .put(.system, key: "alias/x".asBytes, value: [1, 2], lease: 0),
+            .put(.system, key: "log/x@1".asBytes, value: [1, 1, 1, 1, 0, 0, 0], lease: 0),
         ]
         let put = FeedEntry.Effect.put(.user, key: "b".asBytes, value: [1], lease: 0)
         for effect in effects.map({ [$0] }) + [[put, put], [put, .delete(.user, .prefix([]))]] {
