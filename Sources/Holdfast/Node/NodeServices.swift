@@ -95,8 +95,7 @@ struct NodeServices: SiteServices {
                 guard leads, state.site.epoch == epoch else {
                     throw HoldfastError(.unavailable, "this site no longer follows the one that published it")
                 }
-                return try await router.send(
-                    .siteChunk, ByteBuffer(bytes: id.bytes), to: .any, deadline: .now() + ChunkLimits.fetchWait)
+                return try await connections.chunk(id, from: router)
             }
         }
     }

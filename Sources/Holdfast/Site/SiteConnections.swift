@@ -16,6 +16,7 @@ final class SiteConnections: Sendable {
     private let settings: TransportSettings
     private let logger: Logger
     private let line = Mutex<Line?>(nil)
+    private let patience = Mutex(ChunkPatience())
 
     init(loops: ClientLoops, settings: TransportSettings, logger: Logger) {
         self.loops = loops
@@ -52,6 +53,18 @@ final class SiteConnections: Sendable {
         }
         old?.router.close()
         return router
+    }
+
+    /// Fetches one chunk from the other site, as a `LinkChunk`.
+    func chunk(_ id: ChunkID, from router: Router) async throws(HoldfastError) -> ByteBuffer {
+        let (begun, attempt) = (NIODeadline.now(), patience.withLock { $0.attempt })
+        var bytes = 0
+        defer { patience.withLock { $0.ended(after: .now() - begun, bytes: bytes) } }
+        // There is time to ask a second node.
+        let sent = try await router.send(
+            .siteChunk, ByteBuffer(bytes: id.bytes), to: .any, deadline: begun + attempt * 2, attempt: attempt)
+        bytes = sent.readableBytes
+        return sent
     }
 
     /// Whether another cluster has answered at the addresses of the other site.
