@@ -84,9 +84,11 @@ extension GlobalOptions {
         let node = try await place.open(configuration, logger: try logger(default: .error))
         do {
             let result = try await body(node.store)
+            await SiteNote.take(from: node.store)
             await node.stop()
             return result
         } catch {
+            await SiteNote.take(from: node.store)
             await node.stop()
             throw error
         }

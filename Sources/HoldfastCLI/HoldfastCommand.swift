@@ -75,6 +75,7 @@ enum Main {
     static func main() async {
         Interrupt.ignoreBrokenPipes()
         let status = await HoldfastCommand.perform(Array(CommandLine.arguments.dropFirst()))
+        SiteNote.print(status: status, json: CommandLine.arguments.prefix { $0 != "--" }.contains("--json"))
         Interrupt.exit(status)
     }
 }

@@ -90,6 +90,7 @@ extension Router {
             state.preferred = place
             state.uploads = place
             state.leader = nil
+            state.detour = (name, names.map { "\($0)" })
             // Sessions do not cross sites.
             state.session = nil
             return true

@@ -41,6 +41,10 @@ final class Router: Sendable {
         /// The highest epoch of a pair of sites that this client has seen, and the targets that know it.
         var word: SiteWord?
         var told: Set<String> = []
+        /// The last node that sent this client on to the primary, and the addresses that it named.
+        var detour: (asked: String, primary: [String])?
+        /// The last node that was asked for keys or models without the need to be the primary.
+        var staleReader: String?
         /// When each target last showed that it hears of all changes.
         var current: [String: NIODeadline] = [:]
         var session: ClientSession?
@@ -105,14 +109,19 @@ final class Router: Sendable {
     ///   - isWrite: whether a missing answer is `outcomeUnknown` rather than a missed deadline.
     ///   - history: what the request belongs to, if it is a part of something longer; nil for what the client talks to now.
     ///   - needsNewest: whether only the latest primary may answer; nil if the kind of the frame says so.
+    ///   - isOfPrimary: whether the request reads keys or models, of which a standby may have older ones.
     func send(
         _ kind: FrameKind, _ body: ByteBuffer, to route: Route, deadline: NIODeadline, isWrite: Bool = false,
         attempt: TimeAmount = .milliseconds(attemptMilliseconds), in history: ClientHistory? = nil,
-        needsNewest: Bool? = nil
+        needsNewest: Bool? = nil, isOfPrimary: Bool = false
     ) async throws(HoldfastError) -> ByteBuffer {
         try await ask(route, isWrite: isWrite, deadline: deadline, in: history ?? self.history) {
             target throws(CallFailure) in
-            if needsNewest ?? Self.needsNewest(kind, body) { try await self.tellEpoch(target, deadline: deadline) }
+            if needsNewest ?? Self.needsNewest(kind, body) {
+                try await self.tellEpoch(target, deadline: deadline)
+            } else if isOfPrimary || kind == .range {
+                self.state.withLock { $0.staleReader = target.name }
+            }
             let answer = try await target.call(kind, body, deadline: min(deadline, .now() + attempt))
             self.answered(target, route)
             return answer

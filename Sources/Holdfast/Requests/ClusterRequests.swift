@@ -108,7 +108,8 @@ extension NodeParts {
             },
             removed: now.roster.records.filter(\.isRemoved).map(\.node),
             nextID: now.roster.nextID(beside: now.members), featureVersion: now.featureVersion,
-            site: SiteWord(now.site, own: now.lineage), otherSite: now.site.peer?.site ?? .zero)
+            site: SiteWord(now.site, own: now.lineage), otherSite: now.site.peer?.site ?? .zero,
+            siteRole: SiteStatus.Role(now.site.role))
     }
 }
 
@@ -167,6 +168,8 @@ struct MembershipReport: Codable, Sendable, Hashable {
     var site: SiteWord?
     /// The lineage of the cluster at the other site; zero if there is none.
     var otherSite = Lineage.zero
+    /// What this cluster is in its pair of sites.
+    var siteRole: SiteStatus.Role?
 }
 
 extension MembershipReport {

@@ -130,7 +130,8 @@ extension Router {
         let answer = try await send(
             .call, try request.body(input, consistency), to: request.route, deadline: deadline,
             isWrite: request.isWrite,
-            attempt: attempt, in: history, needsNewest: request.isOfPrimary && consistency == .linearizable)
+            attempt: attempt, in: history, needsNewest: request.isOfPrimary && consistency == .linearizable,
+            isOfPrimary: request.isOfPrimary)
         return try request.answer(in: answer)
     }
 

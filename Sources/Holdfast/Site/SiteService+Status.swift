@@ -77,7 +77,7 @@ extension SiteStatus.Link {
 }
 
 extension SiteStatus.Role {
-    fileprivate init(_ role: SiteRecord.Role) {
+    init(_ role: SiteRecord.Role) {
         self =
             switch role {
             case .alone: .alone
