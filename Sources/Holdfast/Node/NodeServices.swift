@@ -69,9 +69,14 @@ struct NodeServices: SiteServices {
     }
 
     func propose(_ command: Command, patience: Duration) async throws(ReplicaCore.Refusal) -> Outcome {
-        try await refusing { () throws(HoldfastError) in
+        let outcome = try await refusing { () throws(HoldfastError) in
             try await commands.propose(command, deadline: .now() + TimeAmount(patience))
         }
+        if case .refused = outcome { return outcome }
+        if case .site(let command) = command, let news = command.news {
+            logger.log(level: news.level, "\(news.sentence)", metadata: ["revision": "\(state.applied.revision)"])
+        }
+        return outcome
     }
 
     // MARK: The pair

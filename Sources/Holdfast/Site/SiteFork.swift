@@ -85,7 +85,9 @@ struct SiteFork: Sendable {
         result.revision = state.revision
         var configuration = NodeConfiguration(.local(directory: path))
         configuration.rowCacheBytes = 4 << 20
-        let node = try HoldfastNode(configuration, logger: logger)
+        // The lines of the copy would look like an election of this node. What goes wrong is in the result.
+        let silent = Logger(label: logger.label) { _ in SwiftLogNoOpLogHandler() }
+        let node = try HoldfastNode(configuration, logger: silent)
         try await node.start()
         do throws(HoldfastError) {
             try await look(at: node, state, lineage, hash)

@@ -16,8 +16,13 @@ extension SiteService {
             // The same, and the switchover has ended meanwhile.
             return
         } else {
-            try requireStandby(before)
-            try await requireModels(before, deadline: deadline)
+            do throws(HoldfastError) {
+                try requireStandby(before)
+                try await requireModels(before, deadline: deadline)
+            } catch {
+                logger.warning("a switchover was asked for and refused", metadata: ["reason": "\(error.message)"])
+                throw error
+            }
             id = Identifier(UInt64.random(in: 0...(.max)), UInt64.random(in: 1...(.max)))
             try await propose(.freeze(id))
         }
@@ -116,6 +121,5 @@ extension SiteService {
             }
         }
         try await propose(.force(seen: view.record.seen))
-        logger.warning("this site was promoted by force", metadata: ["revision": "\(view.state.revision)"])
     }
 }

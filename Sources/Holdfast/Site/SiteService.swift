@@ -92,6 +92,7 @@ final class SiteService: Sendable {
         var pace = try await view().record.pace
         pace.isPaused = isPaused
         try await propose(.pace(pace))
+        logger.notice("an operator \(isPaused ? "paused" : "resumed") the link to the primary")
     }
 
     /// Sets the rates of the link. A paused link stays paused.
@@ -99,6 +100,7 @@ final class SiteService: Sendable {
         var pace = wanted
         pace.isPaused = try await view().record.pace.isPaused
         try await propose(.pace(pace))
+        logger.notice("an operator changed the speed limit of the link")
     }
 
     /// A client has seen an epoch elsewhere.
