@@ -38,9 +38,12 @@ public struct SiteVerification: Sendable, Equatable {
     /// nothing, or if that is unknown.
     public var lack = ""
 
-    /// Nothing speaks against the site.
+    /// Whether there was neither a revision nor a chunk to check. That proves nothing about the site.
+    public var hasCheckedNothing: Bool { revisionsChecked == 0 && chunksChecked == 0 && wrongRevision == nil }
+
+    /// Something was checked, and nothing speaks against the site.
     public var isSound: Bool {
-        agreement != .different && wrongRevision == nil && badChunks.isEmpty && lack.isEmpty
+        agreement != .different && wrongRevision == nil && badChunks.isEmpty && lack.isEmpty && !hasCheckedNothing
     }
 }
 

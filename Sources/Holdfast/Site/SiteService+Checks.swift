@@ -98,6 +98,9 @@ extension SiteService {
             result.failure =
                 "nobody knows what this site lacks, since the primary does not say how far it is: \(error.message)"
         }
+        if result.failure.isEmpty, node.state.applied.revision == 0 {
+            result.failure = "There is nothing to check here yet. Write a key or push a model at the primary first."
+        }
         if result.failure.isEmpty {
             result = await fork.run(chunks: sample) { [verifier] revision throws(HoldfastError) in
                 try await verifier.hash(after: revision)
