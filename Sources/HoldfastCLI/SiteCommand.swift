@@ -85,7 +85,7 @@ struct SiteCommand: ParsableCommand {
             if global.json {
                 StandardOutput.json(SiteDocument(status))
             } else {
-                for line in SiteDocument(status).lines { StandardOutput.line(line) }
+                Report.print(SiteDocument(status).lines)
             }
         }
 
@@ -190,119 +190,5 @@ extension GlobalOptions {
     func showSite(_ sentence: String) async throws {
         guard json else { return StandardOutput.text(sentence) }
         StandardOutput.json(SiteDocument(try await withStore { store in try await store.siteStatus() }))
-    }
-}
-
-/// The document of `site status --json`.
-struct SiteDocument: Encodable {
-    private var status: SiteStatus
-
-    init(_ status: SiteStatus) { self.status = status }
-
-    private struct Window: Encodable {
-        var from: String
-        var below: String
-        var bytesPerSecond: UInt64?
-
-        init(_ window: LinkPace.Window) {
-            from = LinkPaceText.time(window.fromMinute)
-            below = LinkPaceText.time(window.belowMinute)
-            bytesPerSecond = window.bytesPerSecond
-        }
-    }
-
-    private enum Name: String, CodingKey {
-        case role, epoch, lineage, link, revision, peerRevision, missingEntries, missingBytes, missingVersions
-        case recoveryPointSeconds
-        case retentionHeadroomBytes, fencing, lastDrill, peer, frozen, replaced, obstacle, paused, bytesPerSecond,
-            windows,
-            seeding
-    }
-
-    func encode(to encoder: any Encoder) throws {
-        var object = encoder.container(keyedBy: Name.self)
-        try object.encode(status.role.rawValue, forKey: .role)
-        try object.encode(status.epoch, forKey: .epoch)
-        try object.encode(status.lineage, forKey: .lineage)
-        try object.encode(status.link.rawValue, forKey: .link)
-        try object.encode(status.revision, forKey: .revision)
-        // Encoded also where they are null: the fields are always there.
-        try object.encode(status.peerRevision, forKey: .peerRevision)
-        try object.encode(status.missingEntries, forKey: .missingEntries)
-        try object.encode(status.missingBytes, forKey: .missingBytes)
-        try object.encode(status.missingVersions, forKey: .missingVersions)
-        try object.encode(status.recoveryPointSeconds, forKey: .recoveryPointSeconds)
-        try object.encode(status.retentionHeadroomBytes, forKey: .retentionHeadroomBytes)
-        try object.encode(status.fencing, forKey: .fencing)
-        try object.encode(status.lastDrill.map(DrillDocument.init), forKey: .lastDrill)
-        try object.encode(status.peer, forKey: .peer)
-        try object.encode(status.isFrozen, forKey: .frozen)
-        try object.encode(status.isReplaced, forKey: .replaced)
-        try object.encode(status.obstacle, forKey: .obstacle)
-        try object.encode(status.pace.isPaused, forKey: .paused)
-        try object.encode(status.rateBytesPerSecond, forKey: .bytesPerSecond)
-        try object.encode(status.pace.windows.map(Window.init), forKey: .windows)
-        try object.encode(status.seeding.map(Seeding.init), forKey: .seeding)
-    }
-
-    /// How far a seed is.
-    private struct Seeding: Encodable {
-        var revision, rows, bytes, sameRanges, changedRanges: UInt64
-
-        init(_ seeding: SiteStatus.Seeding) {
-            (revision, rows, bytes) = (seeding.revision, seeding.rows, seeding.bytes)
-            (sameRanges, changedRanges) = (seeding.sameRanges, seeding.changedRanges)
-        }
-    }
-
-    /// The same for people.
-    var lines: [String] {
-        let recovery = status.recoveryPointSeconds.map { "\($0) s" } ?? "not known"
-        let peer = status.peerRevision.map { "\($0)" } ?? "not known"
-        var lines = [
-            "role \(status.role.rawValue)\(status.isFrozen ? ", handing over" : "")  epoch \(status.epoch)"
-                + "  lineage \(status.lineage.isEmpty ? "none" : status.lineage)",
-            "revision \(status.revision)  there \(peer)  link \(status.link.rawValue)",
-        ]
-        if status.isReplaced {
-            lines.append(
-                "REPLACED: another cluster was enrolled in place of this one, which takes no writes; 'site rejoin' keeps what only "
-                    + "it has as orphans")
-        }
-        if !status.obstacle.isEmpty {
-            lines.append("STUCK: this site cannot take the primary's next revision: \(status.obstacle)")
-        }
-        if !status.peer.isEmpty { lines.append("other site \(status.peer.joined(separator: ","))") }
-        if let entries = status.missingEntries {
-            let bytes = status.missingBytes.map {
-                "about \(Units.bytes($0))\(entries > 0 ? " besides chunks" : "")"
-            }
-            lines.append("missing \(entries) revisions, \(bytes ?? "bytes not known")")
-        }
-        if !status.missingVersions.isEmpty {
-            lines.append(
-                "MISSING CHUNKS of \(status.missingVersions.joined(separator: ", ")): no quorum of this site's nodes "
-                    + "reports that it has them all"
-            )
-        }
-        if let seeding = status.seeding {
-            lines.append(
-                "seeding to revision \(seeding.revision): \(seeding.rows) rows, \(Units.bytes(seeding.bytes)); "
-                    + "\(seeding.changedRanges) ranges differed, \(seeding.sameRanges) did not")
-        }
-        if status.role == .standby { lines.append("recovery point \(recovery)") }
-        if status.role == .standby || status.pace != LinkPace() {
-            lines.append("chunks cross at \(LinkPaceText.line(status.pace, now: status.rateBytesPerSecond))")
-        }
-        if let headroom = status.retentionHeadroomBytes {
-            lines.append("headroom \(Units.bytes(headroom))")
-        } else if status.role == .primary, !status.peer.isEmpty {
-            lines.append("headroom none: what the standby lacks is not kept for it any more")
-        }
-        if let drill = status.lastDrill {
-            lines.append("last \(DrillDocument(drill).line), on \(Units.time(milliseconds: drill.begunMilliseconds))")
-        }
-        lines.append("fencing \(status.fencing)")
-        return lines
     }
 }

@@ -72,13 +72,32 @@ import Testing
             $0.missingEntries = 2
             $0.missingBytes = 123
         }
-        #expect(SiteDocument(status).lines.contains("missing 2 revisions, about 123 B besides chunks"))
+        #expect(SiteDocument(status).lines.contains("standby lacks   2 changes, about 123 B without models"))
         status.missingBytes = nil
-        #expect(SiteDocument(status).lines.contains("missing 2 revisions, bytes not known"))
+        #expect(SiteDocument(status).lines.contains("standby lacks   2 changes, size unknown"))
         status.role = .primary
-        #expect(SiteDocument(status).lines.contains { $0.hasPrefix("headroom none") })
+        #expect(SiteDocument(status).lines.contains { $0.hasPrefix("headroom        none") })
         status.retentionHeadroomBytes = 5
-        #expect(SiteDocument(status).lines.contains("headroom 5 B"))
+        #expect(SiteDocument(status).lines.contains { $0.hasPrefix("headroom        5 B") })
+    }
+
+    @Test func `a recovery point is rounded up, never down`() {
+        let shown = [0.05611222, 0.9991, 1.01, 10.1, 3_601].map(Report.loss)
+        #expect(shown == ["57 ms", "1.0 s", "1.1 s", "11 s", "1 h 01 min"])
+    }
+
+    @Test func `a status leaves out what does not apply, and fits 80 columns`() {
+        #expect(SiteDocument(standby { $0.role = .alone }).lines.count == 1)
+        #expect(!SiteDocument(standby()).lines.joined().contains("limit"))
+        let troubled = standby {
+            $0.peer = (1...5).map { "node-\($0).far-away.example.org:7001" }
+            $0.link = .diverged
+            $0.recoveryPointSeconds = nil
+            $0.copying = .init(model: "m@1", bytes: 91_600_000, fetchedBytes: 40_000_000)
+        }
+        let lines = Report.fitted(SiteDocument(troubled).lines).split(separator: "\n")
+        #expect(lines.allSatisfy { $0.count <= 80 })
+        #expect(lines.contains("copying         m@1: 40.0 MB of at most 91.6 MB"))
     }
 
     @Test func `every objection has a sentence for people and a name for programs`() throws {

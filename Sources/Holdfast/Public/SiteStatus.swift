@@ -44,6 +44,16 @@ public struct SiteStatus: Codable, Sendable, Equatable {
         public var changedRanges: UInt64
     }
 
+    /// How far the copy of one version is.
+    public struct Copying: Codable, Sendable, Equatable {
+        /// `NAME@VERSION`.
+        public var model: String
+        /// The size of its files.
+        public var bytes: UInt64
+        /// What has arrived since the copy began. Chunks that were here before do not cross, and do not count.
+        public var fetchedBytes: UInt64
+    }
+
     /// What this site is.
     public var role: Role
     /// The epoch that the role belongs to; 0 while alone.
@@ -73,6 +83,8 @@ public struct SiteStatus: Codable, Sendable, Equatable {
     public var retentionHeadroomBytes: UInt64?
     /// On a standby whose primary's feed does not reach back to it: what it is being brought to; nil otherwise.
     public var seeding: Seeding?
+    /// The version that this standby is copying from the primary, if any.
+    public var copying: Copying?
     /// Where the other site is, `HOST:PORT` each.
     public var peer: [String]
     /// A switchover is under way here.

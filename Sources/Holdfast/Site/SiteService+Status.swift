@@ -12,6 +12,9 @@ extension SiteService {
                 revision: seed.target.revision, rows: seed.rows, bytes: seed.bytes, sameRanges: seed.sameRanges,
                 changedRanges: seed.changedRanges)
         }
+        if status.role == .standby, let copy = leader.copying {
+            status.copying = .init(model: copy.model, bytes: copy.bytes, fetchedBytes: copy.fetchedBytes)
+        }
         if status.role == .primary { status.retentionHeadroomBytes = view.progress.headroomBytes }
         return status
     }

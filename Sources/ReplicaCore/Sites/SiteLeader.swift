@@ -30,6 +30,8 @@ package final class SiteLeader<Node: SiteServices>: Sendable {
     private let missing = Mutex<[String]>([])
     /// Why the last request to the other site failed.
     private let complaint = Mutex("")
+    /// The last version whose chunks were asked for and have not all arrived, and `fetchedBytes` before that.
+    private let arriving = Mutex<(model: String, bytes: UInt64, before: UInt64)?>(nil)
     private let early: SiteEarly<Node>
     /// When this node, as a leader, looked last whether time alone ends what is kept for the standby. This outlasts a
     /// change of the leader.
@@ -61,6 +63,7 @@ package final class SiteLeader<Node: SiteServices>: Sendable {
         guard node.leads, state.site.role != .alone || state.isSeeding else {
             other.withLock { $0 = OtherSite() }
             missing.withLock { $0 = [] }
+            arriving.withLock { $0 = nil }
             await early.end()
             return settings.otherPause
         }
@@ -119,7 +122,10 @@ package final class SiteLeader<Node: SiteServices>: Sendable {
 
     /// Beside the polls, while the link lets something over and nothing is brought that is published already.
     private func bringEarly() async {
-        guard node.state.site.role == .standby else { return await early.end() }
+        guard node.state.site.role == .standby else {
+            arriving.withLock { $0 = nil }
+            return await early.end()
+        }
         guard snapshot.link == .connected else { return await early.rest() }
         early.goOn()
     }
@@ -146,6 +152,11 @@ package final class SiteLeader<Node: SiteServices>: Sendable {
     /// missing are `missingVersions`. Nil if that is unknown.
     package func recoveryPoint(_ record: SiteRecord) -> UInt64? {
         snapshot.recoveryPoint(record, now: node.clocks)
+    }
+
+    /// The version that is being copied, its size, and the bytes that have arrived since the copy began.
+    package var copying: (model: String, bytes: UInt64, fetchedBytes: UInt64)? {
+        arriving.withLock { $0 }.map { ($0.model, $0.bytes, min(node.fetchedBytes - $0.before, $0.bytes)) }
     }
 
     /// The versions that the last look found missing.
@@ -266,6 +277,7 @@ package final class SiteLeader<Node: SiteServices>: Sendable {
         do throws(Refusal) {
             let value = try await body()
             other.withLock { $0.goesOn() }
+            arriving.withLock { $0 = nil }
             return value
         } catch {
             if Task.isCancelled || !node.leads { throw error }
@@ -336,6 +348,9 @@ package final class SiteLeader<Node: SiteServices>: Sendable {
     ) async throws(Refusal) -> [Publication.Receipt] {
         await early.rest()
         let record = publish.record
+        let (model, before) = ("\(publish.name)@\(publish.version)", node.fetchedBytes)
+        // Another attempt at the same version counts on.
+        arriving.withLock { if $0?.model != model { $0 = (model, record.bytes, before) } }
         var first: UInt64 = 0
         while first < record.chunks {
             let ids = try await node.chunks(of: record.upload, number: record.uploadNumber, from: first, at: peer)

@@ -23,6 +23,8 @@ package protocol SiteServices: Services {
     func gather(_ chunks: [ChunkID], from peer: SitePeer, isEarly: Bool) async throws(Refusal)
     /// Names a quorum that has all chunks of an upload. The other members fetch what they lack from those who have it.
     func receipts(for upload: UploadID, count: UInt64) async throws(Refusal) -> [Publication.Receipt]
+    /// Bytes of chunks that this node has fetched from the other site since it started.
+    var fetchedBytes: UInt64 { get }
     /// Keeps chunks that no row names. They may be removed once the answer is gone.
     func pin(_ chunks: [ChunkID]) -> any Sendable
 }

@@ -140,6 +140,24 @@ extension ClusterTests.SiteTests {
         }
     }
 
+    @Test func `a standby says how much of a model has arrived`() async throws {
+        try await withSites { _, _, here, there in
+            let scratch = try Scratch()
+            let file = scratch("weights")
+            try Data((0..<3).flatMap { [UInt8](repeating: $0, count: 4 << 20) }).write(to: URL(fileURLWithPath: file))
+            try await there.pauseSite(true)
+            _ = try await here.push(file, as: "m")
+            try await there.paceSite(LinkPace(bytesPerSecond: 1))
+            try await there.pauseSite(false)
+            try await eventually("it names the model") { try await there.siteStatus().copying?.model == "m@1" }
+            let copying = try #require(try await there.siteStatus().copying)
+            #expect(copying.bytes == 12 << 20 && copying.fetchedBytes < copying.bytes)
+            try await there.paceSite(LinkPace())
+            try await caughtUp(here, there)
+            try await eventually("the copy is over") { try await there.siteStatus().copying == nil }
+        }
+    }
+
     @Test func `no switchover goes to a standby that lacks chunks`() async throws {
         try await withSites { primary, standby, here, there in
             let scratch = try Scratch()

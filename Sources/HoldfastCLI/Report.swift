@@ -1,0 +1,29 @@
+/// What the verbs for sites, backups and repairs tell people.
+enum Report {
+    /// Writes lines to standard output. Like a table, they fit 80 columns also in a file.
+    static func print(_ lines: [String]) { StandardOutput.text(fitted(lines)) }
+
+    /// The lines as one text that fits the screen.
+    static func fitted(_ lines: [String]) -> String {
+        let text = lines.map(Visible.line).joined(separator: "\n")
+        return Screen.isWide ? text : Screen.wrapped(text, columns: Screen.usualColumns)
+    }
+
+    /// `1 key`, `2 keys`.
+    static func count(_ number: some BinaryInteger, _ noun: String) -> String {
+        "\(number) \(noun)\(number == 1 ? "" : "s")"
+    }
+
+    /// A recovery point, rounded up: it must never look better than it is.
+    static func loss(_ seconds: Double) -> String {
+        let stepsPerSecond: Double = seconds < 1 ? 1_000 : seconds < 10 ? 10 : seconds < 3_600 ? 1 : 1 / 60
+        let rounded = (seconds * stepsPerSecond).rounded(.up) / stepsPerSecond
+        return Units.seconds(rounded)
+    }
+
+    /// What a promotion by force may lose, as a sentence.
+    static func lossSentence(_ seconds: Double?) -> String {
+        seconds.map { "A promotion now loses at most the writes of the last \(loss($0))." }
+            ?? "Nobody knows how much a promotion would lose."
+    }
+}
