@@ -119,56 +119,6 @@ struct SiteCommand: ParsableCommand {
         }
     }
 
-    /// `site promote`.
-    struct Promote: AsyncParsableCommand {
-        static let configuration = CommandConfiguration(
-            abstract: "Make this site the primary without the other's leave.",
-            discussion: """
-                What this site does not have is lost to it; 'site rejoin' at the other site lists that later. An isolated
-                primary goes on writing until it hears of this one.
-
-                At a site that is the primary already it says that this one goes on, where the other site was promoted, too.
-                Nothing is lost here then. Of two sites that were promoted, the one that was promoted last goes on.
-
-                Example:
-                  holdfast site promote --force --accept-loss 5
-                """)
-
-        @Flag(help: "Required: nothing else makes this safe.")
-        var force = false
-        @Option(help: ArgumentHelp("The loss that is accepted: seconds, or 'unknown'.", valueName: "seconds"))
-        var acceptLoss: String
-        @OptionGroup(title: "Global options")
-        var global: GlobalOptions
-
-        func validate() throws {
-            guard force else { throw ValidationError("a promotion without the primary's leave needs --force") }
-            guard acceptLoss == "unknown" || (Double(acceptLoss).map { $0 >= 0 } ?? false) else {
-                throw ValidationError("--accept-loss takes seconds, or 'unknown'")
-            }
-        }
-
-        func run() async throws {
-            let seconds = Double(acceptLoss)
-            try await global.withStore { store in
-                let status = try await store.siteStatus()
-                if status.role == .primary {
-                    StandardError.line("this site is the primary already and goes on in a new epoch; it loses nothing")
-                    return try await store.promoteSite(acceptingLossOf: seconds)
-                }
-                let bound = status.recoveryPointSeconds.map { "\($0) seconds" } ?? "not known"
-                StandardError.line("the most that can be lost: \(bound)")
-                if !status.missingVersions.isEmpty {
-                    StandardError.line(
-                        "this site may lack chunks of \(status.missingVersions.joined(separator: ", ")): no quorum of "
-                            + "its nodes reports that it has them all. Without the primary these versions may be lost")
-                }
-                try await store.promoteSite(acceptingLossOf: seconds)
-            }
-            try await global.showSite("this site is the primary")
-        }
-    }
-
     /// `site rejoin`.
     struct Rejoin: AsyncParsableCommand {
         static let configuration = CommandConfiguration(

@@ -81,6 +81,13 @@ import Testing
         #expect(SiteDocument(status).lines.contains { $0.hasPrefix("headroom        5 B") })
     }
 
+    @Test func `a promotion without its options suggests one whole command`() {
+        let advice = SiteCommand.Promote.advice
+        #expect(advice(standby()).hasSuffix("holdfast site promote --force --accept-loss 301"))
+        #expect(advice(standby { $0.recoveryPointSeconds = nil }).hasSuffix("--force --accept-loss unknown"))
+        #expect(advice(standby { $0.link = .connected }).hasSuffix("holdfast site switchover --endpoint p:1"))
+    }
+
     @Test func `a recovery point is rounded up, never down`() {
         let shown = [0.05611222, 0.9991, 1.01, 10.1, 3_601].map(Report.loss)
         #expect(shown == ["57 ms", "1.0 s", "1.1 s", "11 s", "1 h 01 min"])

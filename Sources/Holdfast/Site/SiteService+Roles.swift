@@ -103,20 +103,21 @@ extension SiteService {
             guard missing.isEmpty else {
                 throw HoldfastError(
                     .preconditionFailed,
-                    "it is not known how much would be lost: no quorum of this site says that it holds every chunk of "
-                        + "\(Self.list(missing)), which come from the primary as long as that one answers; accept an unknown "
-                        + "loss to go on all the same")
+                    "This site may lack parts of \(Self.list(missing)), so only --accept-loss unknown "
+                        + "promotes it. See what is at risk: holdfast site status --why-not-promote")
             }
             guard let loss = leader.recoveryPoint(view.record).map({ $0 / 1_000_000 }) else {
                 throw HoldfastError(
                     .preconditionFailed,
-                    "it is not known how much would be lost: this leader has not heard of the primary; look at 'site status'"
+                    "This site does not know how far it is behind the primary, so only --accept-loss "
+                        + "unknown promotes it. See what is at risk: holdfast site status --why-not-promote"
                 )
             }
             guard loss <= accepted else {
                 throw HoldfastError(
                     .preconditionFailed,
-                    "writes of the last \(Double(loss) / 1_000) seconds may be lost, more than is accepted",
+                    "The writes of the last \(loss / 1_000 + 1) s may be lost, which is more than "
+                        + "--accept-loss allows. See what is at risk: holdfast site status --why-not-promote",
                     details: ["lossMilliseconds": String(loss)])
             }
         }

@@ -1,0 +1,82 @@
+internal import ArgumentParser
+internal import Holdfast
+
+extension SiteCommand {
+    /// `site promote`.
+    struct Promote: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Make this site the primary when the other is lost.",
+            discussion: """
+                Writes that have not reached this site are lost, unless the old primary comes back. First make sure \
+                that no client can reach the old primary: it takes writes until it hears of this site.
+
+                A promotion needs both --force and --accept-loss. Without them, the command changes nothing. It says \
+                how much may be lost, and what to type.
+
+                If both sites were promoted, the one that was promoted last goes on. So the command also works at a \
+                primary, which loses nothing.
+
+                Example:
+                  holdfast site promote --force --accept-loss 600 --endpoint STANDBY
+                """)
+
+        @Flag(help: "Go on without asking the primary.")
+        var force = false
+        @Option(help: ArgumentHelp("How many seconds of writes may be lost, or 'unknown'.", valueName: "seconds"))
+        var acceptLoss: String?
+        @OptionGroup(title: "Global options")
+        var global: GlobalOptions
+
+        /// The recovery point grows while a person reads the suggested command and decides.
+        private static let marginSeconds = 300.0
+
+        func validate() throws {
+            guard let acceptLoss, acceptLoss != "unknown" else { return }
+            guard let seconds = Double(acceptLoss), seconds >= 0 else {
+                throw ValidationError("--accept-loss takes a number of seconds, or 'unknown'.")
+            }
+        }
+
+        func run() async throws {
+            guard force, let acceptLoss else { throw await missingOptions() }
+            try await global.withStore { store in
+                let status = try await store.siteStatus()
+                if !global.json { for line in Self.risks(status) { StandardError.line(line) } }
+                try await store.promoteSite(acceptingLossOf: Double(acceptLoss))
+            }
+            try await global.showSite("This site is now the primary.")
+        }
+
+        /// Names both options at once, in a command that fits the state of the site.
+        private func missingOptions() async -> Failure {
+            let needs = "A promotion needs both --force and --accept-loss."
+            do {
+                let status = try await global.withStore { store in try await store.siteStatus() }
+                return .usage(([needs] + Self.risks(status) + [Self.advice(status)]).joined(separator: " "))
+            } catch {
+                return .usage("\(needs) \(Failure(reporting: error)?.error.message ?? "\(error)")")
+            }
+        }
+
+        private static func risks(_ status: SiteStatus) -> [String] {
+            guard status.role != .alone else { return [] }
+            guard status.role != .primary else { return ["This site is the primary already, so it loses nothing."] }
+            let missing = status.missingVersions.joined(separator: ", ")
+            return [Report.lossSentence(status.recoveryPointSeconds)]
+                + (missing.isEmpty ? [] : ["This site may lack parts of \(missing), so these may be lost."])
+        }
+
+        /// What to type next.
+        static func advice(_ status: SiteStatus) -> String {
+            guard status.role != .alone else { return "But this cluster has no second site to take over from." }
+            if status.role == .standby, status.link == .connected {
+                return "But the primary still answers, and a switchover loses nothing: "
+                    + "holdfast site switchover --endpoint \(status.peer.joined(separator: ","))"
+            }
+            let seconds = status.role == .primary ? 0 : status.recoveryPointSeconds.map { $0 + marginSeconds }
+            let accepted = seconds.map { "\(UInt64($0.rounded(.up)))" } ?? "unknown"
+            return
+                "If no client can reach the other site, type: holdfast site promote --force --accept-loss \(accepted)"
+        }
+    }
+}
