@@ -1,3 +1,5 @@
+internal import Holdfast
+
 /// What the verbs for sites, backups and repairs tell people.
 enum Report {
     /// Writes lines to standard output. Like a table, they fit 80 columns also in a file.
@@ -7,6 +9,16 @@ enum Report {
     static func fitted(_ lines: [String]) -> String {
         let text = lines.map(Visible.line).joined(separator: "\n")
         return Screen.isWide ? text : Screen.wrapped(text, columns: Screen.usualColumns)
+    }
+
+    /// The command that starts a directory whose node has this address.
+    static func serve(_ directory: String, at endpoint: String) -> String {
+        "holdfast serve --data \(directory)" + plaintextOption(for: endpoint)
+    }
+
+    /// What `serve` needs if other machines reach it at this address.
+    static func plaintextOption(for endpoint: String) -> String {
+        ["127.", "localhost:", "[::1]:"].contains { endpoint.hasPrefix($0) } ? "" : " --allow-plaintext"
     }
 
     /// `1 key`, `2 keys`.
@@ -25,5 +37,16 @@ enum Report {
     static func lossSentence(_ seconds: Double?) -> String {
         seconds.map { "A promotion now loses at most the writes of the last \(loss($0))." }
             ?? "Nobody knows how much a promotion would lose."
+    }
+}
+
+extension GlobalOptions {
+    /// As `withStore`, for work that may take long: it shows that `title` is still at work.
+    func withStore<Result>(showing title: String, _ body: (Store, Progress) async throws -> Result) async throws
+        -> Result
+    {
+        try await withStore { store in
+            try await Progress.showing(title, json: json) { progress in try await body(store, progress) }
+        }
     }
 }

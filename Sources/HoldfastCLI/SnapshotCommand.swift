@@ -1,15 +1,16 @@
 internal import ArgumentParser
+internal import Dispatch
 internal import Holdfast
 
 /// `holdfast snapshot …`: the state in one file.
 struct SnapshotCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "snapshot",
-        abstract: "Save the state into a file, look at it, make a new cluster of it.",
+        abstract: "Back up everything into one file, and restore it.",
         discussion: """
             Example:
               holdfast snapshot save backup.hfs --endpoint 127.0.0.1:7001
-              holdfast snapshot restore backup.hfs --data ./restored --id 1 --listen 127.0.0.1:7001
+              holdfast snapshot restore backup.hfs --data ./restored
             """,
         subcommands: [Save.self, Inspect.self, Restore.self])
 
@@ -49,14 +50,39 @@ struct SnapshotCommand: ParsableCommand {
         }
     }
 
-    static func show(_ file: String, _ summary: SnapshotSummary, json: Bool) {
+    /// Prints the document, or `headline` and what the file holds.
+    static func show(_ headline: String, _ file: String, _ summary: SnapshotSummary, json: Bool) {
         if json { return StandardOutput.json(Document(file, summary)) }
-        let chunks = summary.chunkBytes.map { "with their \(Units.bytes($0))" } ?? "named, without their bytes"
-        StandardOutput.line("cluster \(summary.cluster)  lineage \(summary.lineage)  revision \(summary.revision)")
-        StandardOutput.line("log index \(summary.index)  feed hash \(summary.feedHash)")
-        StandardOutput.line("rows \(Units.bytes(summary.rowBytes))  chunks \(summary.chunks), \(chunks)")
-        if summary.chunkBytes != nil, summary.missingChunks > 0 {
-            StandardOutput.line("the file does not contain \(summary.missingChunks) of these chunks")
+        var models = summary.chunkBytes.map(Units.bytes) ?? "NOT IN THE FILE: it was saved with --without-models"
+        if summary.chunks == 0 {
+            models = "none"
+        } else if summary.chunkBytes != nil, summary.missingChunks > 0 {
+            models += ", INCOMPLETE: \(summary.missingChunks) of \(summary.chunks) parts are missing"
+        }
+        var lines = [
+            headline, "cluster     \(summary.cluster), at revision \(summary.revision)",
+            "keys        \(Units.bytes(summary.rowBytes)), with their history", "models      \(models)",
+        ]
+        if Screen.isWide {
+            lines += [
+                "cluster ID  \(summary.lineage)", "log index   \(summary.index)", "hash        \(summary.feedHash)",
+            ]
+        }
+        Report.print(lines)
+    }
+
+    /// Does work that blocks on this machine's disk, on a thread of its own, so that progress is shown meanwhile.
+    static func onDisk(
+        _ title: String, json: Bool, _ work: @escaping @Sendable () throws -> SnapshotSummary
+    ) async throws -> SnapshotSummary {
+        do {
+            return try await Progress.showing(title, json: json) { _ in
+                try await withCheckedThrowingContinuation { answer in
+                    DispatchQueue.global().async { answer.resume(with: Result(catching: work)) }
+                }
+            }
+        } catch let error as HoldfastError where error.code == .unavailable || error.code == .permissionDenied {
+            throw Failure(error, status: ExitStatus.failed)
         }
     }
 
@@ -72,16 +98,15 @@ struct SnapshotCommand: ParsableCommand {
     struct Save: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "save",
-            abstract: "Save everything that was acknowledged into one file.",
+            abstract: "Save all keys and models into one file.",
             discussion: """
-                The file contains all keys with their history, and all models with their bytes. With --without-chunks it
-                does not contain the models' bytes. The file is then small, but a cluster that is restored from it
-                cannot deliver any model. If no node has a chunk any more, the command goes on, and names the versions
-                that need the chunk. It never overwrites a file: the exit status is then 2. An interrupted save goes on
-                where it stopped.
+                The file holds every write that was confirmed before the command began: all keys with their history, \
+                and all models. The command never overwrites a file (exit status 2). If it is interrupted, run it \
+                again.
 
-                If the primary does not answer, or no quorum, only --stale saves anything. The file then contains what
-                one node has, and may lack the newest writes.
+                With --without-models the file is small, but no model can be pulled after a restore.
+
+                Without a quorum, or at a standby whose primary is down, add --stale.
 
                 Example:
                   holdfast snapshot save backup.hfs
@@ -89,9 +114,11 @@ struct SnapshotCommand: ParsableCommand {
 
         @Argument(help: "The file to make.")
         var file: String
-        @Flag(help: "Save the bytes of models too. This is the default.")
+        @Flag(help: .private)
         var withChunks = false
-        @Flag(help: "Leave the bytes of models out.")
+        @Flag(help: "Leave the files of the models out.")
+        var withoutModels = false
+        @Flag(help: .private)
         var withoutChunks = false
         @Flag(help: "Save what one node has, even if it lacks the newest writes.")
         var stale = false
@@ -99,18 +126,25 @@ struct SnapshotCommand: ParsableCommand {
         var global: GlobalOptions
 
         func run() async throws {
-            guard !withChunks || !withoutChunks else {
-                throw Failure.usage("give one of --with-chunks and --without-chunks")
+            let hasModels = !withoutModels && !withoutChunks
+            guard hasModels || !withChunks else {
+                throw Failure.usage("The options contradict each other. To save the models too, leave both out.")
             }
-            let summary = try await global.withStore { store in
-                try await store.saveSnapshot(
-                    to: file, withChunks: !withoutChunks, consistency: stale ? .stale : .linearizable)
+            let summary: SnapshotSummary
+            do {
+                summary = try await global.withStore(showing: "snapshot save") { store, progress in
+                    try await store.saveSnapshot(
+                        to: file, withChunks: hasModels, consistency: stale ? .stale : .linearizable
+                    ) { progress.note("\($0) of \($1) parts of models") }
+                }
+            } catch let error as HoldfastError where error.details["file"] != nil {
+                throw Failure(error, status: ExitStatus.failed)
             }
-            SnapshotCommand.show(file, summary, json: global.json)
+            SnapshotCommand.show(
+                "Saved \(Units.bytes(summary.fileBytes)) to \(file).", file, summary, json: global.json)
             SnapshotCommand.warn(
                 summary.lackingModels,
-                "no node has all chunks of these versions, so the file does not contain them either; push the versions "
-                    + "again")
+                "The cluster has lost parts of these versions, so the file lacks them too. Push them again")
         }
     }
 
@@ -118,8 +152,11 @@ struct SnapshotCommand: ParsableCommand {
     struct Inspect: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "inspect",
-            abstract: "Check every byte of a saved state and say what it is.",
-            discussion: "Example:\n  holdfast snapshot inspect backup.hfs")
+            abstract: "Check every byte of a backup, and say what it holds.",
+            discussion: """
+                Example:
+                  holdfast snapshot inspect backup.hfs
+                """)
 
         @Argument(help: "The file.")
         var file: String
@@ -127,7 +164,11 @@ struct SnapshotCommand: ParsableCommand {
         var global: GlobalOptions
 
         func run() async throws {
-            SnapshotCommand.show(file, try HoldfastNode.inspectSnapshot(at: file), json: global.json)
+            let summary = try await SnapshotCommand.onDisk("snapshot inspect", json: global.json) { [file] in
+                try HoldfastNode.inspectSnapshot(at: file)
+            }
+            SnapshotCommand.show(
+                "\(file) (\(Units.bytes(summary.fileBytes))) is undamaged.", file, summary, json: global.json)
         }
     }
 
@@ -135,15 +176,15 @@ struct SnapshotCommand: ParsableCommand {
     struct Restore: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "restore",
-            abstract: "Make the directory of a new cluster of one member from a saved state.",
+            abstract: "Make a new cluster of one node from a backup.",
             discussion: """
-                The new cluster has its own lineage. Its node can never vote in the old cluster, nor join it. Start the
-                node with 'holdfast serve', then add the others with 'holdfast cluster add-learner'. The command never
-                changes a directory that is not empty: the exit status is then 2. It names the versions whose bytes are
-                not in the file. Nobody can pull these until they are pushed again.
+                The directory must be new or empty (else exit status 2). The command prints how to start the node. \
+                Other nodes can join it afterwards, with empty directories. Nodes of the old cluster cannot.
+
+                If models are missing from the file, the last line names them.
 
                 Example:
-                  holdfast snapshot restore backup.hfs --data ./restored --id 1 --listen 127.0.0.1:7001
+                  holdfast snapshot restore backup.hfs --data ./restored
                 """)
 
         @Argument(help: "The file.")
@@ -154,20 +195,22 @@ struct SnapshotCommand: ParsableCommand {
         var id: UInt64 = 1
         @Option(help: ArgumentHelp("Where the node will be reached.", valueName: "host:port"))
         var listen = "127.0.0.1:7001"
-        @Option(help: ArgumentHelp("The new cluster's name; else that of the old one.", valueName: "name"))
+        @Option(help: ArgumentHelp("The name of the new cluster (default: the old name).", valueName: "name"))
         var cluster: String?
         @OptionGroup(title: "Global options")
         var global: GlobalOptions
 
         func run() async throws {
             let listen = try Endpoint.check(listen, portZero: false)
-            let summary = try HoldfastNode.restoreSnapshot(
-                at: file, directory: data, id: id, endpoint: listen, cluster: cluster)
-            SnapshotCommand.show(file, summary, json: global.json)
+            let summary = try await SnapshotCommand.onDisk("snapshot restore", json: global.json) {
+                [file, data, id, listen, cluster] in
+                try HoldfastNode.restoreSnapshot(at: file, directory: data, id: id, endpoint: listen, cluster: cluster)
+            }
+            SnapshotCommand.show("Restored \(file) into \(data).", file, summary, json: global.json)
+            if !global.json { Report.print(["Start the new cluster:", "  " + Report.serve(data, at: listen)]) }
             SnapshotCommand.warn(
                 summary.lackingModels,
-                "the file does not contain all chunks of these versions; nobody can pull them until they are pushed "
-                    + "again"
+                "These versions are missing from the file. Nobody can pull them until you push them again"
             )
         }
     }

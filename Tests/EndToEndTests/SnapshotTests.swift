@@ -123,7 +123,7 @@ extension EndToEndTests {
             let weights = try scratch.write("weights.bin", noise(200_000, seed: 9))
             #expect(try await Program.run(["model", "push", "m", weights] + place).status == 0)
             let file = scratch.path + "/small.hfs"
-            let saved = try await Program.run(["snapshot", "save", file, "--without-chunks", "--json"] + place)
+            let saved = try await Program.run(["snapshot", "save", file, "--without-models", "--json"] + place)
             #expect(saved.status == 0, "\(saved.error)")
             #expect(try !saved.document.names.contains("chunkBytes"))
             let both = ["snapshot", "save", file + "2", "--with-chunks", "--without-chunks"]
@@ -155,7 +155,10 @@ extension EndToEndTests {
             let place = ["--local", scratch.path + "/source"]
             #expect(try await Program.run(["key", "put", "k", "v"] + place).status == 0)
             let file = scratch.path + "/state.hfs"
-            #expect(try await Program.run(["snapshot", "save", file] + place).status == 0)
+            let saved = try await Program.run(["snapshot", "save", file] + place)
+            #expect(saved.status == 0 && saved.text.hasPrefix("Saved ") && saved.text.contains(file))
+            let refused = try await Program.run(["snapshot", "save", file + "/below"] + place)
+            #expect(refused.status == 1 && refused.error.contains("The file \(file)/below cannot be written"))
             let whole = try Data(contentsOf: URL(fileURLWithPath: file))
             let damaged = scratch.path + "/damaged.hfs"
             let restored = scratch.path + "/restored"

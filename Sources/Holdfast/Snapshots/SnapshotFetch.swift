@@ -122,13 +122,14 @@ struct SnapshotFetch: Sendable {
                 try await fetch(manifest, from: [source])
                 return try await use(manifest)
             } catch {
-                if error.code == .resourceExhausted { throw error }
+                // No other node helps if the trouble is on this machine.
+                if error.code == .resourceExhausted || error.details["file"] != nil { throw error }
                 last = error
             }
         }
         throw HoldfastError(
             last.code == .corrupted ? .corrupted : .unavailable,
-            "no node gave a state snapshot that includes log index \(index): \(last.message)")
+            "The data could not be copied: \(last.message)")
     }
 
     // MARK: One manifest
@@ -154,7 +155,7 @@ struct SnapshotFetch: Sendable {
         }
         if let own = lineage(), let other = manifest.head.lineage, own != other {
             throw HoldfastError(
-                .incompatible, "a state snapshot of lineage \(other.hex) was offered to a node of \(own.hex)")
+                .incompatible, "The data that was offered has cluster ID \(other.hex), but this node has \(own.hex).")
         }
     }
 

@@ -8,7 +8,7 @@ extension HoldfastNode {
     ///
     /// - Throws: `notFound`, or `corrupted` for a file that is damaged, cut off or no snapshot.
     public static func inspectSnapshot(at path: String) throws(HoldfastError) -> SnapshotSummary {
-        try HoldfastError.snapshot { () throws(SnapshotError) in
+        try HoldfastError.snapshot(file: path) { () throws(SnapshotError) in
             let reader = try SnapshotFileReader(path)
             try reader.verifyFiles()
             let (names, hasBytes) = try reader.chunks()
@@ -49,8 +49,8 @@ extension HoldfastNode {
         guard summary.featureVersion <= FeatureVersion.known else {
             throw HoldfastError(
                 .incompatible,
-                "\(path) is a state of feature version \(summary.featureVersion), and this build knows "
-                    + "\(FeatureVersion.known); use the release that wrote it, or a newer one")
+                "A newer release wrote \(path): it has feature version \(summary.featureVersion), and this "
+                    + "program knows \(FeatureVersion.known). Use that release, or a later one.")
         }
         let lineage = Lineage(UInt64.random(in: 1...(.max)), UInt64.random(in: 0...(.max)))
         let request = FormatRequest(

@@ -43,18 +43,21 @@ extension Store {
     ///     has no bytes of any model.
     ///   - consistency: `.stale` saves what one node has, also at a standby or without a quorum. The file may then lack
     ///     the newest writes.
+    ///   - progress: hears how many of the models' chunks are saved.
     /// - Throws: `alreadyExists` if there is a file at `path`; `unavailable` where no node can be reached, `corrupted` if what came is not
-    ///   what the node named.
+    ///   what the node named. If the file cannot be written, the error has the detail `file`.
     public func saveSnapshot(
-        to path: String, withChunks: Bool = true, consistency: ReadConsistency = .linearizable
+        to path: String, withChunks: Bool = true, consistency: ReadConsistency = .linearizable,
+        progress: (@Sendable (_ chunks: Int, _ of: Int) -> Void)? = nil
     ) async throws(HoldfastError) -> SnapshotSummary {
         guard !SnapshotFile.exists(path) else {
-            throw HoldfastError(.alreadyExists, "there is a file at \(path) already; give another name")
+            throw HoldfastError(.alreadyExists, "The file \(path) exists already. Choose another name.")
         }
         // This names the newest acknowledged revision, and brings the requests that follow to a node that has it.
         let acknowledged = try await list(.prefix(""), limit: 1, consistency: consistency).revision
         let status = try await status()
         let index = status.nodes.map(\.commit).max() ?? 0
+        try HoldfastError.snapshot(file: path) { () throws(SnapshotError) in try SnapshotFile.makeParts(of: path) }
         let threads = ChunkThreads(count: 1)
         let staging = SnapshotStaging(SnapshotFile.parts(of: path))
         let fetch = SnapshotFetch(
@@ -67,9 +70,9 @@ extension Store {
                 try await fetch.gather(.atLeast(index)) { manifest throws(HoldfastError) in
                     guard manifest.head.state.revision >= acknowledged else {
                         throw HoldfastError(
-                            .unavailable, "another node answers now, which lacks the newest writes; try again")
+                            .unavailable, "The node that answers now lacks the newest writes. Try again.")
                     }
-                    return try await save(manifest, staging, threads, to: path, withChunks: withChunks)
+                    return try await save(manifest, staging, threads, to: path, withChunks: withChunks, progress)
                 })
         } catch {
             result = .failure(error)
@@ -80,20 +83,21 @@ extension Store {
 
     private func save(
         _ manifest: SnapshotManifest, _ staging: SnapshotStaging, _ threads: ChunkThreads, to path: String,
-        withChunks: Bool
+        withChunks: Bool, _ progress: (@Sendable (Int, Int) -> Void)?
     ) async throws(HoldfastError) -> SnapshotSummary {
         // The list is read before anything is written: it is checked by opening the files as rows.
         let chunks = try await threads.run { () throws(HoldfastError) in
-            try HoldfastError.snapshot { () throws(SnapshotError) in try staging.chunks(of: manifest) }
+            try HoldfastError.snapshot(file: path) { () throws(SnapshotError) in try staging.chunks(of: manifest) }
         }
         var bytes: UInt64 = 0
-        let writer = try HoldfastError.snapshot { () throws(SnapshotError) in
+        let writer = try HoldfastError.snapshot(file: path) { () throws(SnapshotError) in
             let writer = try SnapshotFileWriter(path, manifest, from: staging)
             try writer.add(chunks: chunks, bytes: withChunks)
             return writer
         }
         var missing: Set<ChunkID> = []
-        for id in withChunks ? chunks : [] {
+        for (done, id) in (withChunks ? chunks : []).enumerated() {
+            progress?(done, chunks.count)
             let chunk: ByteBuffer
             do throws(HoldfastError) {
                 chunk = try await chunkSource.readChunk(id)
@@ -101,20 +105,20 @@ extension Store {
                 // No member has this chunk. The backup is all the more important for everything else.
                 guard ChunkFault.isGone(error) else { throw error }
                 missing.insert(id)
-                try HoldfastError.snapshot { () throws(SnapshotError) in try writer.addMissing() }
+                try HoldfastError.snapshot(file: path) { () throws(SnapshotError) in try writer.addMissing() }
                 continue
             }
             guard chunk.withUnsafeReadableBytes({ SHA256.digest(of: $0) }) == id else {
                 await chunkSource.doubt(id)
-                throw HoldfastError(.corrupted, "the bytes of chunk \(id) do not match its name; try again")
+                throw HoldfastError(.corrupted, "A part of a model arrived damaged (chunk \(id)). Try again.")
             }
             bytes += UInt64(chunk.readableBytes)
-            try HoldfastError.snapshot { () throws(SnapshotError) in
+            try HoldfastError.snapshot(file: path) { () throws(SnapshotError) in
                 try chunk.withUnsafeReadableBytes { (buffer) throws(SnapshotError) in try writer.add(chunk: buffer) }
             }
         }
         let absent = missing
-        do throws(SnapshotError) {
+        return try HoldfastError.snapshot(file: path) { () throws(SnapshotError) -> SnapshotSummary in
             let lacking = absent.isEmpty ? [] : try staging.versions(of: manifest, lacking: absent)
             let size = try writer.finish()
             try SnapshotFile.removeParts(of: path)
@@ -123,21 +127,23 @@ extension Store {
                 chunkBytes: withChunks ? bytes : nil)
             summary.lackingModels = lacking
             return summary
-        } catch {
-            throw HoldfastError(error)
         }
     }
 }
 
 extension HoldfastError {
     /// Runs work on a state snapshot and says its failure in the words of the public interface.
+    ///
+    /// - Parameter file: the caller's own file, if the work is on that.
     static func snapshot<Value>(
-        _ body: () throws(SnapshotError) -> Value
+        file: String? = nil, _ body: () throws(SnapshotError) -> Value
     ) throws(HoldfastError) -> Value {
         do throws(SnapshotError) {
             return try body()
         } catch {
-            throw HoldfastError(error)
+            var failure = HoldfastError(error)
+            failure.details["file"] = file
+            throw failure
         }
     }
 }

@@ -28,6 +28,17 @@ package enum SnapshotFile {
     /// Where the parts of a file at `path` lie while it is being saved.
     package static func parts(of path: String) -> DataLayout { DataLayout(path + ".partial") }
 
+    /// Makes the directory for those parts. This shows whether the disk can be written.
+    package static func makeParts(of path: String) throws(SnapshotError) {
+        do {
+            try FileTree.makeDirectories(parts(of: path).staging)
+        } catch {
+            throw SnapshotError(
+                error.isNoSpace ? .noSpace : .inputOutput,
+                "The file \(path) cannot be written: \(String(cString: strerror(error.number))). Choose another place.")
+        }
+    }
+
     /// Removes those parts.
     package static func removeParts(of path: String) throws(SnapshotError) {
         do {
@@ -139,12 +150,12 @@ package final class SnapshotFileReader {
             bytes = UInt64(try opened.size())
             file = opened
         } catch {
-            if error.isMissing { throw SnapshotError(.missing, "there is no file at \(path)") }
+            if error.isMissing { throw SnapshotError(.missing, "There is no file at \(path). Check the name.") }
             throw SnapshotError(error)
         }
         let start = try Self.read(file, path, at: 0, count: 16)
         guard Array(start[..<8]) == SnapshotFile.magic else {
-            throw SnapshotError(.corrupted, "\(path) is no snapshot file of Holdfast")
+            throw SnapshotError(.corrupted, "\(path) is not a backup made by Holdfast. Check the name.")
         }
         let length = SnapshotFile.number(start[8...])
         guard length <= UInt64(SnapshotManifest.bytesMax) else { throw Self.damaged(path) }
@@ -154,7 +165,8 @@ package final class SnapshotFileReader {
         do throws(DecodeError) {
             manifest = try SnapshotManifest(decoding: encoded)
         } catch {
-            throw SnapshotError(.corrupted, "the manifest in \(path) cannot be read: \(error)")
+            throw SnapshotError(
+                .corrupted, "The table of contents in \(path) cannot be read (\(error)). Use another backup.")
         }
         filesStart = 16 + length + UInt64(Digest.byteCount)
     }
@@ -262,6 +274,6 @@ package final class SnapshotFileReader {
     }
 
     private static func damaged(_ path: String) -> SnapshotError {
-        SnapshotError(.corrupted, "\(path) is damaged or cut off; save the snapshot again")
+        SnapshotError(.corrupted, "\(path) is damaged or cut off. Use another backup.")
     }
 }
