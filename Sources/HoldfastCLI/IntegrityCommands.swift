@@ -5,12 +5,12 @@ internal import Holdfast
 struct RebuildVerb: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "rebuild",
-        abstract: "Make a quarantined node fetch its rows again from another node.",
+        abstract: "Copy a node's data again from another node.",
         discussion: """
-            This works only for a node that 'cluster status' calls quarantined. Any other node refuses it with exit
-            status 2 and keeps its rows. The quarantined node goes on voting meanwhile, and serves clients again
-            afterwards. It keeps its old rows in its directory, below quarantine/. If the command reaches its timeout,
-            the rebuild goes on; run the command again to wait for it.
+            This works only for a node that 'cluster status' calls quarantined (else exit status 2). The node keeps \
+            its old database in quarantine/, and serves clients again afterwards.
+
+            After a timeout the rebuild goes on. Run the command again to wait for it.
 
             Example:
               holdfast cluster rebuild 3
@@ -22,11 +22,11 @@ struct RebuildVerb: AsyncParsableCommand {
     var global: GlobalOptions
 
     func run() async throws {
-        try await global.withStore { store in try await store.rebuild(node) }
+        try await global.withStore(showing: "cluster rebuild") { store, _ in try await store.rebuild(node) }
         if global.json {
             StandardOutput.json(["rebuilt": node])
         } else {
-            StandardOutput.line("node \(node) is rebuilt")
+            StandardOutput.line("Node \(node) is rebuilt, and serves clients again.")
         }
     }
 }
@@ -35,45 +35,46 @@ struct RebuildVerb: AsyncParsableCommand {
 struct ScrubVerb: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "scrub",
-        abstract: "Make nodes check all their data, and repair what is missing or damaged.",
+        abstract: "Check all stored data, and repair what is damaged.",
         discussion: """
-            Each node first looks for the file of every published chunk. Then it reads the chunks, at a limited rate
-            (scrubBytesPerSecond), and compares them with their names. It fetches missing and damaged chunks from the
-            other members. It compares the rows with their checksums, and rebuilds itself if they are damaged. The
-            command returns when the scrub has ended. At the timeout it returns with exit status 69, and the scrub goes
-            on; 'holdfast node metrics' shows how far it is. The exit status is also 69 if a published chunk is still
-            missing at the end.
+            Each node reads its keys and models, no faster than scrubBytesPerSecond. It fetches what is missing or \
+            damaged from the other nodes.
+
+            The exit status is 69 if something is still missing at the end. It is also 69 after a timeout, and the \
+            check then goes on in the background.
 
             Example:
               holdfast cluster scrub
               holdfast cluster scrub 3 --timeout 600
             """)
 
-    @Argument(help: "The ID of the node; every member where it is left out.")
+    @Argument(help: "The ID of the node (default: all nodes).")
     var node: UInt64?
     @OptionGroup(title: "Global options")
     var global: GlobalOptions
 
     func run() async throws {
         let limit = Duration.milliseconds(try global.timeoutMilliseconds())
-        let results = try await global.withStore { store in
-            try await scrub(with: store, until: ContinuousClock.now + limit)
+        let results = try await global.withStore(showing: "cluster scrub") { store, progress in
+            try await scrub(with: store, progress, until: ContinuousClock.now + limit)
         }
         for result in results { show(result) }
         let failed = results.filter { !$0.failure.isEmpty }
         if let first = failed.first {
-            throw HoldfastError(.unavailable, "the scrub of node \(first.node) was given up: \(first.failure)")
+            throw HoldfastError(.unavailable, "Node \(first.node) could not finish its check: \(first.failure)")
         }
         if let poor = results.first(where: { $0.lackingChunks > 0 }) {
             throw HoldfastError(
                 .unavailable,
-                "node \(poor.node) still lacks \(poor.lackingChunks) published chunks. It is still fetching them, or "
-                    + "no member has them. Wait with 'holdfast cluster status --wait complete'; if that does not end, "
-                    + "push the model again")
+                "Node \(poor.node) still lacks \(Report.count(poor.lackingChunks, "part")) of models. If "
+                    + "no other node has them, you must push the models again. First wait with: holdfast cluster "
+                    + "status --wait complete")
         }
     }
 
-    private func scrub(with store: Store, until deadline: ContinuousClock.Instant) async throws -> [ScrubResult] {
+    private func scrub(with store: Store, _ progress: Progress, until deadline: ContinuousClock.Instant) async throws
+        -> [ScrubResult]
+    {
         let nodes = if let node { [node] } else { try await store.status().nodes.map(\.id) }
         var before: [UInt64: UInt64] = [:]
         for node in nodes {
@@ -88,10 +89,13 @@ struct ScrubVerb: AsyncParsableCommand {
                     results.append(result)
                     break
                 }
+                progress.note("node \(node) has read \(Units.bytes(result.bytes))")
                 guard ContinuousClock.now < deadline else {
                     throw HoldfastError(
                         .unavailable,
-                        "node \(node) is still scrubbing: \(result.chunks) chunks, \(result.badChunks) of them bad so far"
+                        "Node \(node) is still checking. So far it has read \(Units.bytes(result.bytes)) "
+                            + "and found \(Report.count(result.badChunks, "damaged part")). To wait for the end, "
+                            + "type: holdfast cluster scrub \(node) --timeout 86400"
                     )
                 }
                 try await Task.sleep(for: .milliseconds(100))
@@ -105,10 +109,17 @@ struct ScrubVerb: AsyncParsableCommand {
             StandardOutput.json(ScrubDocument(result))
             return
         }
-        StandardOutput.line(
-            "node \(result.node): \(result.chunks) chunks, \(Units.bytes(result.bytes)) read; \(result.badChunks) bad; "
-                + "\(result.missingChunks) missing; "
-                + "rows \(result.rowsBad ? "bad, being rebuilt" : "sound")")
+        var found: [String] = []
+        if result.badChunks > 0 { found.append("\(Report.count(result.badChunks, "damaged part")) of models") }
+        if result.missingChunks > 0 { found.append("\(Report.count(result.missingChunks, "missing part")) of models") }
+        if result.rowsBad { found.append("a damaged database") }
+        guard result.failure.isEmpty || !found.isEmpty else { return }
+        let verdict =
+            found.isEmpty
+            ? "no damage." : found.joined(separator: " and ") + ". It asks the other nodes for good copies."
+        Report.print([
+            "Node \(result.node) checked its keys and \(Units.bytes(result.bytes)) of models, and found \(verdict)"
+        ])
     }
 }
 

@@ -6,10 +6,11 @@ internal import Holdfast
 struct NodeOrphansCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "orphans",
-        abstract: "Acknowledged writes that one node still has and the others have lost.",
+        abstract: "Rescue writes that only one node still has.",
         discussion: """
-            A node can have such writes if it was away while the others lost their disks and went on without it. The
-            node then reports this in its log, and 'cluster status' calls it quarantined. Nobody overwrites its data.
+            A node can have such writes if it was down while the others lost data and went on. 'cluster status' then \
+            calls it quarantined. Nothing overwrites its data until you export or drop these writes.
+
             Example:
               holdfast cluster orphans export 3 orphans.jsonl
             """,
@@ -18,9 +19,13 @@ struct NodeOrphansCommand: ParsableCommand {
     /// `cluster orphans list NODE`.
     struct List: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "List what each of these revisions changed.",
-            discussion:
-                "With --json it prints one object a line, with the values. Example:\n  holdfast cluster orphans list 3"
+            abstract: "List the writes that only this node has.",
+            discussion: """
+                Each line has the revision, the kind of change and the name. --json adds the values.
+
+                Example:
+                  holdfast cluster orphans list 3
+                """
         )
 
         @Argument(help: "The ID of the node.")
@@ -41,17 +46,19 @@ struct NodeOrphansCommand: ParsableCommand {
     /// `cluster orphans export NODE FILE`.
     struct Export: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Write all of these revisions to a file, and let the node begin anew.",
+            abstract: "Save the writes to a file, and release the node.",
             discussion: """
-                The file has one JSON object a line, as with 'site orphans export'. It names versions of models that
-                only this node has, but does not contain their bytes. Their chunks stay in the node's directory until
-                the node begins anew. Example:
+                The file has one JSON object a line. It names models, but does not contain their files. At its next \
+                start, the node replaces its data with that of the others. If you need the models, copy its directory \
+                before that.
+
+                Example:
                   holdfast cluster orphans export 3 orphans.jsonl
                 """)
 
         @Argument(help: "The ID of the node.")
         var node: UInt64
-        @Argument(help: "The file; it must not exist.")
+        @Argument(help: "The file to make.")
         var file: String
         @OptionGroup(title: "Global options")
         var global: GlobalOptions
@@ -62,22 +69,24 @@ struct NodeOrphansCommand: ParsableCommand {
                 unlink(file)
                 throw HoldfastError(
                     .notFound,
-                    "node \(node) names no writes that the others lack, and nothing was changed. If it has just returned, "
-                        + "type the command again in a moment")
+                    "Node \(node) has no writes that the others lack. If it has only just started, try "
+                        + "again in a moment.")
             }
             try await global.withStore { store in try await store.settleNodeOrphans(of: node) }
-            StandardOutput.line("\(file) now has the \(count) orphans of node \(node)")
-            StandardOutput.line("restart node \(node): it then begins anew with what the others have")
+            StandardOutput.line("Saved \(Report.count(count, "write")) of node \(node) to \(file).")
+            StandardOutput.line("Now restart node \(node). It then copies the data of the other nodes.")
         }
     }
 
     /// `cluster orphans drop NODE`.
     struct Drop: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Give these revisions up, so that the node may be removed or begin anew.",
+            abstract: "Give up the writes, and release the node.",
             discussion: """
-                The node begins anew at its next start. This also works for a node that never comes back: the others
-                then allow its removal. Example:
+                At its next start, the node replaces its data with that of the others. If it never comes back, you \
+                can now remove it.
+
+                Example:
                   holdfast cluster orphans drop 3
                 """)
 
@@ -88,7 +97,7 @@ struct NodeOrphansCommand: ParsableCommand {
 
         func run() async throws {
             try await global.withStore { store in try await store.settleNodeOrphans(of: node) }
-            StandardOutput.line("the writes that only node \(node) had are given up")
+            StandardOutput.line("The writes that only node \(node) had are given up. Restart it, or remove it.")
         }
     }
 }

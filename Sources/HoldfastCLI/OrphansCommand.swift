@@ -6,60 +6,75 @@ internal import Holdfast
 struct OrphansCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "orphans",
-        abstract: "Writes of this site that did not survive a failover.",
-        discussion: "Ask the site that rejoined. Example:\n  holdfast site orphans list",
+        abstract: "Rescue writes that a failover left behind.",
+        discussion: """
+            Orphans are writes of an old primary that the new primary never got. Run these commands at the old \
+            primary, after it has rejoined.
+
+            Example:
+              holdfast site orphans list
+            """,
         subcommands: [List.self, Export.self, Replay.self, Drop.self])
 
     /// `site orphans list`.
     struct List: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "List what each undone revision did.",
-            discussion: "With --json one object a line, with the values. Example:\n  holdfast site orphans list")
+            abstract: "List the writes that the primary never got.",
+            discussion: """
+                Each line has the group, the revision, the kind of change and the name. A group is what a rejoin \
+                undid in one step. --json adds the values.
+
+                Example:
+                  holdfast site orphans list
+                """)
 
         @OptionGroup(title: "Global options")
         var global: GlobalOptions
 
         func run() async throws {
+            var isEmpty = true
             try await global.forEachOrphan { orphan in
+                isEmpty = false
                 if global.json { return StandardOutput.json(OrphanDocument(orphan)) }
                 for change in OrphanDocument(orphan).changes {
                     StandardOutput.line("\(orphan.rewind)  \(orphan.revision)  \(change.type)  \(change.name)")
                 }
             }
+            if isEmpty, !global.json { StandardError.line("This site has no orphans.") }
         }
     }
 
     /// `site orphans export FILE`.
     struct Export: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Write all of them to a file, one JSON object a line.",
+            abstract: "Save them to a file, one JSON object a line.",
             discussion: "Example:\n  holdfast site orphans export orphans.jsonl")
 
-        @Argument(help: "The file; it must not exist.")
+        @Argument(help: "The file to make.")
         var file: String
         @OptionGroup(title: "Global options")
         var global: GlobalOptions
 
         func run() async throws {
             let count = try await global.exportOrphans(to: file)
-            StandardOutput.line("\(count) orphans are in \(file)")
+            StandardOutput.line("Saved \(Report.count(count, "orphan")) to \(file).")
         }
     }
 
     /// `site orphans drop --through N`.
     struct Drop: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Forget the orphans of all rewinds through one.",
+            abstract: "Delete orphans for good.",
             discussion: "Example:\n  holdfast site orphans drop --through 4711")
 
-        @Option(help: ArgumentHelp("The first column of the list.", valueName: "rewind"))
+        @Option(help: ArgumentHelp("The last group to delete: the first column of the list.", valueName: "group"))
         var through: UInt64
         @OptionGroup(title: "Global options")
         var global: GlobalOptions
 
         func run() async throws {
             try await global.withStore { store in try await store.dropSiteOrphans(through: through) }
-            StandardOutput.line("forgotten")
+            StandardOutput.line("The orphans up to group \(through) are deleted.")
         }
     }
 }
@@ -71,9 +86,11 @@ extension GlobalOptions {
         let output = try NewFile(file)
         var count = 0
         do {
-            try await forEachOrphan(of: node) { orphan in
-                try output.write(line: JSON.text(OrphanDocument(orphan)))
-                count += 1
+            try await Progress.showing("orphans export", json: json) { _ in
+                try await forEachOrphan(of: node) { orphan in
+                    try output.write(line: JSON.text(OrphanDocument(orphan)))
+                    count += 1
+                }
             }
         } catch {
             output.remove()

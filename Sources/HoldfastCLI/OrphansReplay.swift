@@ -6,30 +6,28 @@ extension OrphansCommand {
     /// `site orphans replay --if-unchanged`.
     struct Replay: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Repeat this site's lost changes at the primary, unless it has changed the same things.",
+            abstract: "Repeat the lost writes at the primary.",
             discussion: """
-                A key gets the last value that it had here, or is deleted if it was deleted here. If the primary has
-                changed or deleted the key since the two sites parted, the key stays as it is. The primary checks this
-                and writes in one step.
+                Each key gets the last value that it had here, or is deleted. The command skips keys that the primary \
+                has changed since the failover.
 
-                For a version of a model, the command pulls the files from this site into a temporary directory, and
-                pushes them to the primary under the same name and version. It does not send chunks that the primary has
-                already.
+                Models are pulled into a temporary directory, and pushed to the primary under the same name and \
+                version.
 
-                The command names everything that it leaves as it is on standard error, with the reason. If it is
-                interrupted, run it again: it does nothing twice.
+                The command names everything that it skips, with the reason. You can run it again: it does nothing \
+                twice.
 
                 Example:
                   holdfast site orphans replay --if-unchanged
-                  holdfast site orphans replay --if-unchanged --directory /var/tmp --timeout 600
+                  holdfast site orphans replay --if-unchanged --directory /var/tmp
                 """)
 
         @Flag(
             name: [.customLong("if-unchanged"), .customLong("if-absent")],
-            help: "Required: skips what the primary has changed meanwhile. --if-absent means the same.")
+            help: "Skip what the primary has changed meanwhile (required).")
         var ifUnchanged = false
         @Option(
-            help: ArgumentHelp("Where models are put together; default TMPDIR.", valueName: "dir"),
+            help: ArgumentHelp("Where to keep models meanwhile (default: TMPDIR).", valueName: "dir"),
             completion: .directory)
         var directory: String?
         @OptionGroup(title: "Global options")
@@ -38,11 +36,14 @@ extension OrphansCommand {
         func validate() throws {
             guard ifUnchanged else {
                 throw ValidationError(
-                    "add --if-unchanged: the command only repeats what the primary has not changed meanwhile")
+                    "Add --if-unchanged. The command skips what the primary has changed meanwhile.")
             }
         }
 
         func run() async throws {
+            // Lines about what is skipped would tear a bar apart.
+            let progress = Progress("orphans replay", style: global.json ? .none : .log)
+            defer { progress.finish() }
             var plan = ReplayPlan()
             try await global.forEachOrphan { plan.add($0) }
             plan.finish()
@@ -56,25 +57,26 @@ extension OrphansCommand {
                     })
                 try await replayModels(branch, &document)
             }
+            SiteNote.forget()
             show(document)
             guard document.modelsLacking.isEmpty else {
                 throw Failure(
                     HoldfastError(
                         .notFound,
-                        "no node of this site has all bytes of \(document.modelsLacking.joined(separator: ", ")), so the "
-                            + "primary did not get them; everything else was repeated"))
+                        "This site lacks parts of \(document.modelsLacking.joined(separator: ", ")), so "
+                            + "push these to the primary yourself. The rest of the replay is done."))
             }
         }
 
         private func show(_ document: ReplayDocument) {
             if global.json { return StandardOutput.json(document) }
             StandardOutput.line(
-                "repeated the changes of \(document.keysWritten) of \(document.keys) keys and \(document.modelsPushed) "
-                    + "of \(document.models) versions of models")
+                "Repeated the changes to \(document.keysWritten) of \(document.keys) keys and "
+                    + "\(document.modelsPushed) of \(document.models) versions of models.")
             if document.keysUnknown > 0 {
                 StandardOutput.line(
-                    "left \(document.keysUnknown) keys as they are: the primary no longer knows whether it has deleted "
-                        + "them"
+                    "Skipped \(Report.count(document.keysUnknown, "key")) that the primary may have "
+                        + "deleted meanwhile."
                 )
             }
         }
@@ -124,17 +126,17 @@ private struct KeyReplay {
             if result.succeeded {
                 document.keysWritten += 1
             } else if case .keys(let found)? = result.answers.first, found.keys.first?.value == step.value {
-                StandardError.line("left as it is: key \(key). It has this state already")
+                StandardError.line("Skipped key \(key). It has this state already.")
             } else {
-                StandardError.line("left as it is: key \(key). The primary has changed it meanwhile")
+                StandardError.line("Skipped key \(key). The primary has changed it meanwhile.")
             }
         } catch {
             guard error.code == .compacted else { throw error }
             // The key does not exist, and the primary has compacted its history.
             document.keys += 1
-            if step == .delete { return StandardError.line("left as it is: key \(key). It has this state already") }
+            if step == .delete { return StandardError.line("Skipped key \(key). It has this state already.") }
             document.keysUnknown += 1
-            StandardError.line("left as it is: key \(key). The primary may have deleted it meanwhile")
+            StandardError.line("Skipped key \(key). The primary may have deleted it meanwhile.")
         }
     }
 
@@ -186,15 +188,17 @@ extension OrphansCommand.Replay {
                     document.modelsPushed += 1
                 } catch let error as HoldfastError where error.code == .notFound {
                     document.modelsLacking.append("\(reference)")
-                    StandardError.line("left as it is: \(reference). \(error.message)")
+                    StandardError.line("Skipped \(reference). \(error.message)")
                 }
             case (.publish(let model), let there?):
-                let what = there.root == model.root ? "which is there already" : "since the primary has another content"
-                StandardError.line("left as it is: \(reference), \(what)")
+                let what =
+                    there.root == model.root
+                    ? "The primary has it already." : "The primary has other files under that name."
+                StandardError.line("Skipped \(reference). \(what)")
             case (.retire, let there?) where !there.retired && there.revision <= branch.parted:
                 try await global.withStore { store in try await store.retire(reference) }
                 document.modelsPushed += 1
-            case (.retire, _): StandardError.line("left as it is: \(reference), which was retired here")
+            case (.retire, _): StandardError.line("Skipped \(reference), which was retired here")
             }
         }
     }

@@ -6,24 +6,25 @@ internal import Holdfast
 struct RecoverVerb: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "recover",
-        abstract: "Make a survivor of a lost quorum a cluster of its own.",
+        abstract: "Go on with one node when most are lost for good.",
         discussion: """
-            Only when a majority of the voters is gone for good: as long as one of them may come back, wait for it. Works on the
-            directory of a survivor that is stopped. It says what may be lost and asks; --yes answers. Of several survivors take
-            the one whose log ends at the highest term, then the highest index: run it on each without --yes to see.
+            Use this only if most voters are gone for good. If they may come back, wait for them. You cannot undo a \
+            recovery.
 
-            The node becomes the only member of a new lineage, with every entry of its log. The old members cannot join it: give
-            them new directories with 'holdfast node format --join'. There is no way back.
+            Stop the surviving node first. The command says what will be lost, and asks before it changes anything. \
+            If several nodes survive, take the one with the highest term, and then the highest index.
+
+            The node becomes a cluster of its own. Other nodes join it with new, empty directories.
 
             Example:
               holdfast cluster recover --from-survivors --data ./n3
             """)
 
-    @Flag(help: "Go on from what this survivor has; what only the others had is lost.")
+    @Flag(help: "Accept the loss of writes that only the lost nodes had.")
     var fromSurvivors = false
     @Option(help: ArgumentHelp("The survivor's directory.", valueName: "dir"))
     var data: String
-    @Option(help: ArgumentHelp("Where the node will be; else where it was.", valueName: "host:port"))
+    @Option(help: ArgumentHelp("The node's new address (default: the old one).", valueName: "host:port"))
     var listen: String?
     @Flag(help: "Do not ask.")
     var yes = false
@@ -48,18 +49,24 @@ struct RecoverVerb: AsyncParsableCommand {
 
     func run() async throws {
         guard fromSurvivors else {
-            throw Failure.usage("say --from-survivors: what only the lost members had is lost")
+            throw Failure.usage(
+                "A recovery loses the writes that only the lost nodes had. Add --from-survivors to see what "
+                    + "this node has.")
         }
         let listen = try listen.map { try Endpoint.check($0, portZero: false) }
         let logger = try global.logger(default: .warning)
-        let survivor = try await HoldfastNode.survey(directory: data, logger: logger)
-        for line in Self.warning(survivor) { StandardError.line(line) }
+        let survivor = try await Progress.showing("reading the log", json: global.json) { _ in
+            try await HoldfastNode.survey(directory: data, logger: logger)
+        }
+        StandardError.text(Report.fitted(Self.warning(survivor)))
         guard yes || confirmed() else {
             throw HoldfastError(
                 .preconditionFailed,
-                "the recovery of \(data) was not confirmed and nothing was changed; answer yes, or give --yes")
+                "Nothing was changed, because you did not confirm. Answer yes, or add --yes.")
         }
-        let made = try await HoldfastNode.recover(directory: data, listen: listen, logger: logger)
+        let made = try await Progress.showing("cluster recover", json: global.json) { _ in
+            try await HoldfastNode.recover(directory: data, listen: listen, logger: logger)
+        }
         if global.json {
             StandardOutput.json(
                 Document(
@@ -72,53 +79,45 @@ struct RecoverVerb: AsyncParsableCommand {
             return
         }
         let place = listen ?? survivor.endpoint
-        StandardOutput.line("node \(survivor.node) is the only member of lineage \(made.lineage)")
-        StandardOutput.line("start it:       holdfast serve --data \(data)")
-        StandardOutput.line("then, for each other node, in a new directory:")
-        StandardOutput.line("                holdfast node format --data DIR --join \(place) --listen HOST:PORT")
-        StandardOutput.line("                holdfast serve --data DIR")
-        StandardOutput.line("                holdfast cluster add-learner ID=HOST:PORT --endpoint \(place)")
-        StandardOutput.line("                holdfast cluster promote ID --endpoint \(place)")
+        Report.print([
+            "Node \(survivor.node) is now a cluster of its own (ID \(made.lineage)).",
+            "Start it:", "  " + Report.serve(data, at: place),
+            "Then start each other node with a new, empty directory:",
+            "  holdfast serve --data DIR --join \(place)" + Report.plaintextOption(for: place),
+        ])
     }
 
     /// What everybody must know before the answer.
     static func warning(_ survivor: SurvivorReport) -> [String] {
         var lines = [
-            "WARNING: this gives up lineage \(survivor.lineage) of cluster '\(survivor.cluster)'. There is no way back.",
-            "  Node \(survivor.node) has the log through index \(survivor.lastIndex) of term \(survivor.lastTerm), and revision "
-                + "\(survivor.revision).",
+            "WARNING: Node \(survivor.node) will leave cluster '\(survivor.cluster)' and become a cluster of its own. "
+                + "You cannot undo this.",
+            "-  The node has revision \(survivor.revision). Its log ends at term \(survivor.lastTerm), "
+                + "index \(survivor.lastIndex).",
         ]
         if survivor.others.isEmpty {
-            lines.append("  It is the only member: nothing but its lineage is lost. Is this what you want?")
+            lines.append("-  It is the only member already, so you probably do not need a recovery.")
         } else {
-            let others = survivor.others.map { "\($0)" }.joined(separator: ", ")
-            lines.append(
-                "  MAY BE LOST: every write that was acknowledged by nodes \(others) after that index and never reached this node."
-            )
-            lines.append(
-                "  Nodes \(others) must never run again with their present directories: they would be another cluster under the same name."
-            )
-        }
-        if survivor.unconfirmedEntries > 0 {
-            lines.append(
-                "  It does not know whether the last \(survivor.unconfirmedEntries) of its entries were committed. They are kept."
-            )
+            let others =
+                (survivor.others.count == 1 ? "node " : "nodes ")
+                + survivor.others.map { "\($0)" }.joined(separator: ", ")
+            lines.append("-  Later writes that reached only \(others) WILL BE LOST.")
+            lines.append("-  Never start \(others) with the old data again. You would have two clusters with one name.")
         }
         if survivor.confirmedRevision < survivor.revision {
             lines.append(
-                "  The writes after revision \(survivor.confirmedRevision) get new revisions, because the lost nodes may have "
-                    + "given the old ones to other writes.")
+                "-  The writes after revision \(survivor.confirmedRevision) may never have been confirmed to their "
+                    + "clients. They are kept, and get new revisions.")
         }
         if !survivor.unconfirmedModels.isEmpty {
             lines.append(
-                "  Check that these versions hold what you expect: \(survivor.unconfirmedModels.joined(separator: ", ")). "
+                "-  Check that these versions hold what you expect: \(survivor.unconfirmedModels.joined(separator: ", ")). "
                     + "The lost nodes may have given the same names to other pushes.")
         }
         if !survivor.lackingModels.isEmpty {
             lines.append(
-                "  It lacks chunks of \(survivor.lackingModels.count) published versions: "
-                    + survivor.lackingModels.joined(separator: ", ")
-                    + "; push them again, or copy the chunks from a lost node's disk.")
+                "-  The node lacks parts of \(survivor.lackingModels.joined(separator: ", ")). "
+                    + "Push these versions again afterwards.")
         }
         return lines
     }

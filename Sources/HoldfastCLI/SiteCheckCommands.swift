@@ -7,31 +7,39 @@ extension SiteCommand {
     struct Verify: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             abstract:
-                "Hold this site against the other one, its rows against the feed, and chunks against their names.",
+                "Check that both sites have the same data.",
             discussion: """
-                Compares the chain hash at one revision with the other site's, hashes all rows above the feed floor again,
-                and reads a sample of the chunks, at the leader of the cluster that is asked; a chunk that is not whole is
-                fetched anew from the other nodes. Exit status 0 where all agrees, 1 where something does not, 69 where the other site could not be asked.
+                The leader of this site compares its history with the other site. Then it checks its keys against \
+                that history, and reads a sample of the models. It fetches damaged parts of models again.
+
+                The exit status is 1 if something is wrong, or if there is nothing to check. It is 69 if the other \
+                site does not answer.
 
                 Example:
-                  holdfast site verify --endpoint STANDBY:PORT
+                  holdfast site verify --endpoint STANDBY
                   holdfast site verify --all --timeout 60
                 """)
 
-        @Option(help: ArgumentHelp("About how many chunks to read.", valueName: "n"))
+        @Option(help: ArgumentHelp("About how many parts of models to read.", valueName: "n"))
         var chunks: UInt64 = 128
-        @Flag(help: "Read every chunk.")
+        @Flag(help: "Read all models, not a sample.")
         var all = false
         @OptionGroup(title: "Global options")
         var global: GlobalOptions
 
+        func validate() throws {
+            guard chunks > 0 else { throw ValidationError("--chunks must be at least 1.") }
+        }
+
         func run() async throws {
             let sample = all ? nil : chunks
-            let found = try await global.withStore { store in try await store.verifySite(chunks: sample) }
+            let found = try await global.withStore(showing: "site verify") { store, progress in
+                try await store.verifySite(chunks: sample) { progress.note("\(Int($0 * 100))% checked") }
+            }
             if global.json {
                 StandardOutput.json(SiteVerificationDocument(found))
             } else {
-                for line in SiteVerificationDocument.lines(found) { StandardOutput.line(line) }
+                Report.print(SiteVerificationDocument.lines(found))
             }
             if !found.isSound { throw ExitCode(ExitStatus.failed) }
             if found.agreement == .unknown { throw ExitCode(ExitStatus.unavailable) }
@@ -41,28 +49,34 @@ extension SiteCommand {
     /// `site drill`.
     struct Drill: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Try whether this standby could take over, on a fork that is thrown away.",
+            abstract: "Test whether this standby could take over.",
             discussion: """
-                The leader of the standby forks itself in place, with a lineage of its own: the feed's hash is compared, a
-                model loaded, a sample of chunks verified, and a write accepted. The link goes on all the while, nobody
-                hears of the fork, and it is gone afterwards whatever came of it. 'site status' keeps the result. Exit
-                status 0 where it passed, 1 where it failed.
+                The leader of the standby makes a temporary copy of itself. The copy checks its data, loads a model \
+                and takes a write. Clients and the primary notice nothing. 'site status' shows the last result.
+
+                The drill fails (exit status 1) if the standby is empty, behind or damaged.
 
                 Example:
-                  holdfast site drill --endpoint STANDBY:PORT --timeout 120
+                  holdfast site drill --endpoint STANDBY --timeout 120
                 """)
 
-        @Option(help: ArgumentHelp("About how many chunks to verify.", valueName: "n"))
+        @Option(help: ArgumentHelp("About how many parts of models to read.", valueName: "n"))
         var chunks: UInt64 = 64
         @OptionGroup(title: "Global options")
         var global: GlobalOptions
 
+        func validate() throws {
+            guard chunks > 0 else { throw ValidationError("--chunks must be at least 1.") }
+        }
+
         func run() async throws {
-            let result = try await global.withStore { store in try await store.drillSite(chunks: chunks) }
+            let result = try await global.withStore(showing: "site drill") { store, _ in
+                try await store.drillSite(chunks: chunks)
+            }
             if global.json {
                 StandardOutput.json(DrillDocument(result))
             } else {
-                StandardOutput.line(DrillDocument(result).line)
+                Report.print(DrillDocument(result).lines)
             }
             if !result.hasPassed { throw ExitCode(ExitStatus.failed) }
         }
@@ -99,28 +113,31 @@ struct SiteVerificationDocument: Encodable {
 
     /// The same for people.
     static func lines(_ found: SiteVerification) -> [String] {
-        var lines: [String] = []
+        let lack = found.lack.isEmpty ? [] : ["FAILED: \(found.lack)"]
+        guard !found.hasCheckedNothing || found.agreement == .different else {
+            let next = lack.isEmpty ? ["Write a key or push a model at the primary first."] : []
+            return lack + ["FAILED: There is nothing to check here yet."] + next
+        }
+        var lines = lack
         switch found.agreement {
-        case .equal: lines.append("both sites have the same history through revision \(found.revision)")
-        case .different:
-            lines.append("THE SITES DIFFER at revision \(found.revision): their chain hashes are not the same")
-        case .unknown: lines.append("the sites could not be compared at revision \(found.revision): \(found.silence)")
+        case .equal: lines.append("Both sites have the same history up to revision \(found.revision).")
+        case .different: lines.append("FAILED: The two sites have different histories at revision \(found.revision).")
+        case .unknown: lines.append("The two sites could not be compared. \(found.silence)")
         }
-        if !found.lack.isEmpty { lines.append("THE STANDBY LACKS SOMETHING THAT THE PRIMARY HAS: \(found.lack)") }
         if let wrong = found.wrongRevision {
-            lines.append("THE ROWS OF REVISION \(wrong) DO NOT HOLD: \(found.wrongReason)")
+            lines.append("FAILED: Revision \(wrong) is damaged here: \(found.wrongReason).")
         } else if found.revisionsChecked > 0 {
-            lines.append("the rows of revisions \(found.firstRevision) to \(found.revision) give the feed's hashes")
+            lines.append("The data of revisions \(found.firstRevision) to \(found.revision) is undamaged.")
         } else {
-            lines.append("no revision's rows can be hashed again: the feed begins after \(found.revision)")
+            lines.append("No keys were checked, because their history is not kept here.")
         }
-        if found.badChunks.isEmpty {
-            lines.append("\(found.chunksChecked) of \(found.chunks) chunks were read and are whole")
-        } else {
-            lines.append(
-                "\(found.badChunks.count) OF \(found.chunksChecked) CHUNKS ARE NOT WHOLE; the leader fetches them anew:"
-            )
+        if !found.badChunks.isEmpty {
+            lines.append("FAILED: These parts of models are missing or damaged. The leader fetches them again:")
             lines += found.badChunks.map { "  \($0)" }
+        } else if found.chunks == 0 {
+            lines.append("This site has no models.")
+        } else {
+            lines.append("Read \(found.chunksChecked) of \(found.chunks) parts of models, and found no damage.")
         }
         return lines
     }
@@ -146,11 +163,15 @@ struct DrillDocument: Encodable {
         failure = result.failure
     }
 
-    /// One line for people.
-    var line: String {
-        let what = "drill of node \(node) at revision \(revision)"
-        guard passed else { return "\(what) FAILED after \(Units.seconds(seconds)): \(failure)" }
-        return "\(what) passed: first write after \(Units.seconds(seconds)), \(chunksChecked) chunks verified"
+    /// The same for people.
+    var lines: [String] {
+        guard passed else { return ["The drill FAILED on node \(node), at revision \(revision).", failure] }
+        let models =
+            chunksChecked == 0 ? "It has no models." : "It checked \(Report.count(chunksChecked, "part")) of models."
+        return [
+            "The drill passed on node \(node), at revision \(revision).",
+            "A copy of the node took a write after \(Units.seconds(seconds)). \(models)",
+        ]
     }
 }
 
@@ -182,11 +203,8 @@ struct ObjectionsDocument: Encodable {
 
     /// The same for people.
     var lines: [String] {
-        let bound = recoveryPointSeconds.map { "the most that can be lost: \(Units.decimal($0, 3)) s" }
-        guard !objections.isEmpty else {
-            return ["nothing stands against promoting this site"] + (bound.map { [$0] } ?? [])
-        }
-        let listed = objections.map { Visible.line("- \($0.text)" + ($0.command.map { " Next: \($0)" } ?? "")) }
-        return listed + (bound.map { [$0] } ?? [])
+        let bound = recoveryPointSeconds.map { [Report.lossSentence($0)] } ?? []
+        guard !objections.isEmpty else { return ["Nothing speaks against promoting this site."] + bound }
+        return objections.map { "-  \($0.text)" + ($0.command.map { " Next: \($0)" } ?? "") } + bound
     }
 }

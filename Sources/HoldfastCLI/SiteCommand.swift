@@ -5,12 +5,12 @@ internal import Holdfast
 struct SiteCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "site",
-        abstract: "A second site that follows and can take over.",
+        abstract: "Keep a second site that can take over.",
         discussion: """
             Example:
-              holdfast site enroll --endpoint 10.0.1.1:7001
-              holdfast site follow --primary 10.0.1.1:7001 --token TOKEN --endpoint 10.0.2.1:7001
-              holdfast site status --endpoint 10.0.2.1:7001
+              holdfast site enroll --endpoint PRIMARY
+              holdfast site follow --primary PRIMARY --token TOKEN --endpoint STANDBY
+              holdfast site status --endpoint STANDBY
             """,
         subcommands: [
             Enroll.self, Follow.self, Status.self, Switchover.self, Promote.self, Rejoin.self, OrphansCommand.self,
@@ -20,8 +20,13 @@ struct SiteCommand: ParsableCommand {
     /// `site enroll`.
     struct Enroll: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Print a token with which one other cluster may follow this one, once, within an hour.",
-            discussion: "Example:\n  holdfast site enroll")
+            abstract: "Make a token for a new standby.",
+            discussion: """
+                Run this at the primary. One other cluster can use the token, once, within an hour.
+
+                Example:
+                  holdfast site enroll --endpoint PRIMARY
+                """)
 
         @OptionGroup(title: "Global options")
         var global: GlobalOptions
@@ -31,8 +36,8 @@ struct SiteCommand: ParsableCommand {
                 let status = try await store.siteStatus()
                 if !status.peer.isEmpty {
                     StandardError.line(
-                        "note: the cluster that uses this token takes the place of the one at "
-                            + "\(status.peer.joined(separator: ",")), which follows no more then")
+                        "Note: A new cluster that uses this token replaces the standby at "
+                            + "\(status.peer.joined(separator: ", ")).")
                 }
                 return try await store.enrollSite()
             }
@@ -43,37 +48,46 @@ struct SiteCommand: ParsableCommand {
     /// `site follow`.
     struct Follow: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Make this cluster, which must be new, the standby of another.",
-            discussion: "Example:\n  holdfast site follow --primary 10.0.1.1:7001,10.0.1.2:7001 --token TOKEN")
+            abstract: "Make this empty cluster the standby of another.",
+            discussion: """
+                The standby copies everything from the primary, and then follows every write.
+
+                Example:
+                  holdfast site follow --primary PRIMARY --token TOKEN --endpoint STANDBY
+                """)
 
         @Option(help: ArgumentHelp("Nodes of the primary.", valueName: "host:port,…"))
         var primary: String
-        @Option(help: "What 'site enroll' printed there.")
+        @Option(help: "The token that 'site enroll' printed at the primary.")
         var token: String
         @OptionGroup(title: "Global options")
         var global: GlobalOptions
 
         func run() async throws {
             let endpoints = primary.split(separator: ",").map(String.init)
-            try await global.withStore { store in try await store.followSite(at: endpoints, token: token) }
-            try await global.showSite("this cluster follows \(primary)")
+            try await global.withStore(showing: "site follow") { store, _ in
+                try await store.followSite(at: endpoints, token: token)
+            }
+            try await global.showSite("This cluster is now the standby of \(primary).")
         }
     }
 
     /// `site status`.
     struct Status: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Show what this site is and how far the two are apart.",
+            abstract: "Show this site's role, and what the standby lacks.",
             discussion: """
-                --why-not-promote lists what stands against promoting this site now, one line each: exit status 0 where
-                nothing does, 2 where something does.
+                The recovery point says how much you would lose with the primary: only writes that are younger may be \
+                missing at the standby.
+
+                With --why-not-promote, the exit status is 2 if something speaks against a promotion.
 
                 Example:
-                  holdfast site status --json
+                  holdfast site status
                   holdfast site status --why-not-promote
                 """)
 
-        @Flag(help: "List what stands against promoting this site.")
+        @Flag(help: "List what speaks against promoting this site.")
         var whyNotPromote = false
 
         @OptionGroup(title: "Global options")
@@ -98,7 +112,7 @@ struct SiteCommand: ParsableCommand {
             if global.json {
                 StandardOutput.json(document)
             } else {
-                for line in document.lines { StandardOutput.line(line) }
+                Report.print(document.lines)
             }
             if !objections.isEmpty { throw ExitCode(ExitStatus.conflict) }
         }
@@ -107,30 +121,41 @@ struct SiteCommand: ParsableCommand {
     /// `site switchover`.
     struct Switchover: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Hand the role of the primary to the standby; nothing is lost.",
-            discussion: "Ask the primary. Example:\n  holdfast site switchover")
+            abstract: "Swap the primary and the standby, losing nothing.",
+            discussion: """
+                Run this at the primary. Writes wait for a moment, and clients go on at the other site by themselves.
+
+                Example:
+                  holdfast site switchover --endpoint PRIMARY
+                """)
 
         @OptionGroup(title: "Global options")
         var global: GlobalOptions
 
         func run() async throws {
-            try await global.withStore { store in try await store.switchOverSite() }
-            try await global.showSite("the other site is the primary, and this one follows it")
+            try await global.withStore(showing: "site switchover") { store, _ in try await store.switchOverSite() }
+            try await global.showSite("The other site is now the primary, and this site is the standby.")
         }
     }
 
     /// `site rejoin`.
     struct Rejoin: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Let this old primary follow the new one; what only it has is kept as orphans.",
-            discussion: "Example:\n  holdfast site rejoin --timeout 600")
+            abstract: "Make an old primary the standby of the new one.",
+            discussion: """
+                Run this at the old primary. It undoes the writes that the new primary lacks, and keeps them aside as \
+                orphans.
+
+                Example:
+                  holdfast site rejoin --timeout 600
+                """)
 
         @OptionGroup(title: "Global options")
         var global: GlobalOptions
 
         func run() async throws {
-            try await global.withStore { store in try await store.rejoinSite() }
-            try await global.showSite("this site follows the other one")
+            try await global.withStore(showing: "site rejoin") { store, _ in try await store.rejoinSite() }
+            try await global.showSite("This site is now the standby. Writes that only it had are kept as orphans.")
         }
     }
 }
@@ -138,7 +163,7 @@ struct SiteCommand: ParsableCommand {
 extension GlobalOptions {
     /// Prints the site after a verb: the document, or one sentence.
     func showSite(_ sentence: String) async throws {
-        guard json else { return StandardOutput.text(sentence) }
+        guard json else { return Report.print([sentence]) }
         StandardOutput.json(SiteDocument(try await withStore { store in try await store.siteStatus() }))
     }
 }

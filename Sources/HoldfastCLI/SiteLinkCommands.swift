@@ -6,13 +6,13 @@ extension SiteCommand {
     /// `site pause`.
     struct Pause: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Stop the link: nothing crosses until 'site resume'.",
+            abstract: "Stop copying from the primary for a while.",
             discussion: """
-                Ask the standby, which pulls. The two go on hearing of each other, and what may be lost grows with every
-                write at the primary. Ends by itself when the standby becomes the primary.
+                Run this at the standby. New writes are then only at the primary, and are lost with it. The pause \
+                ends with 'site resume', or when the standby becomes the primary.
 
                 Example:
-                  holdfast site pause
+                  holdfast site pause --endpoint STANDBY
                 """)
 
         @OptionGroup(title: "Global options")
@@ -20,59 +20,64 @@ extension SiteCommand {
 
         func run() async throws {
             try await global.withStore { store in try await store.pauseSite(true) }
-            try await global.showSite("the link is paused; 'site resume' goes on")
+            try await global.showSite("The link is paused. New writes do not reach this site until you resume it.")
         }
     }
 
     /// `site resume`.
     struct Resume: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Let a paused link go on.",
-            discussion: "Example:\n  holdfast site resume")
+            abstract: "Go on copying after a pause.",
+            discussion: """
+                Example:
+                  holdfast site resume --endpoint STANDBY
+                """)
 
         @OptionGroup(title: "Global options")
         var global: GlobalOptions
 
         func run() async throws {
             try await global.withStore { store in try await store.pauseSite(false) }
-            try await global.showSite("the link goes on")
+            try await global.showSite("This site copies from the primary again.")
         }
     }
 
     /// `site limit`.
     struct Limit: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Bound how fast chunks cross, or what is kept for a standby that does not keep up.",
+            abstract: "Limit the link's speed, or what waits for the standby.",
             discussion: """
-                --rate and --at belong to the standby, which pulls: they replace each other's last values. The first
-                window that a moment lies in counts, times are in UTC, and one may go over midnight. Rows are not
-                slowed down.
+                At the standby, --rate and --at limit how fast models are copied. Together they replace all earlier \
+                rates. Times are in UTC. If two periods overlap, the first one counts.
 
-                --keep-bytes and --keep-hours belong to the primary: past either a standby that is too far behind must
-                be seeded anew.
+                At the primary, --keep-bytes and --keep-hours limit the changes that are kept for a standby that is \
+                behind. Past either limit, the standby must compare all its keys with the primary to catch up. It \
+                does so by itself.
 
                 Example:
-                  holdfast site limit --rate 25000000 --at 22:00-06:00=unlimited --endpoint STANDBY:PORT
-                  holdfast site limit --keep-bytes 16000000000 --keep-hours 168 --endpoint PRIMARY:PORT
+                  holdfast site limit --rate 25000000 --at 22:00-06:00=unlimited
+                  holdfast site limit --keep-bytes 16000000000 --keep-hours 168
                 """)
 
         @Option(help: ArgumentHelp("Bytes a second, or 'unlimited'.", valueName: "rate"))
         var rate: String?
-        @Option(help: ArgumentHelp("A part of every day with another rate; repeat it.", valueName: "hh:mm-hh:mm=rate"))
+        @Option(
+            help: ArgumentHelp(
+                "Another rate for a part of every day. You can repeat it.", valueName: "hh:mm-hh:mm=rate"))
         var at: [String] = []
-        @Option(help: ArgumentHelp("Bytes of the feed.", valueName: "bytes"))
+        @Option(help: ArgumentHelp("How many bytes of changes to keep for the standby.", valueName: "bytes"))
         var keepBytes: UInt64?
-        @Option(help: ArgumentHelp("Age of the oldest write that is kept for it.", valueName: "hours"))
+        @Option(help: ArgumentHelp("How long to keep changes for the standby.", valueName: "hours"))
         var keepHours: UInt64?
         @OptionGroup(title: "Global options")
         var global: GlobalOptions
 
         func validate() throws {
             guard (keepBytes == nil) == (keepHours == nil) else {
-                throw ValidationError("--keep-bytes and --keep-hours are set together")
+                throw ValidationError("Give both --keep-bytes and --keep-hours.")
             }
             guard keepBytes != nil || rate != nil || !at.isEmpty else {
-                throw ValidationError("say what to limit: --rate or --at, or --keep-bytes with --keep-hours")
+                throw ValidationError("Which limit? Give --rate, or --keep-bytes with --keep-hours.")
             }
             _ = try pace()
         }
@@ -81,11 +86,11 @@ extension SiteCommand {
             guard rate != nil || !at.isEmpty else { return nil }
             guard let rate = LinkPaceText.rate(rate ?? LinkPaceText.unlimited) else {
                 throw ValidationError(
-                    "--rate takes bytes a second, at least 1, or 'unlimited'; to stop the link, pause it")
+                    "--rate takes bytes a second (at least 1), or 'unlimited'.")
             }
             let windows = try at.map { text in
                 guard let window = LinkPaceText.window(text) else {
-                    throw ValidationError("'\(text)' is no window; write HH:MM-HH:MM=RATE, as 22:00-06:00=unlimited")
+                    throw ValidationError("'\(text)' is not a period with a rate. Write it like 22:00-06:00=unlimited.")
                 }
                 return window
             }
@@ -97,18 +102,20 @@ extension SiteCommand {
             try await global.withStore { store in
                 if let pace { try await store.paceSite(pace) }
                 if let keepBytes, let keepHours {
-                    try await store.limitSite(bytes: keepBytes, seconds: keepHours * 3_600)
+                    try await store.limitSite(bytes: keepBytes, seconds: min(keepHours, .max / 3_600) * 3_600)
                 }
             }
             var words: [String] = []
             if let pace {
                 let status = try await global.withStore { store in try await store.siteStatus() }
-                words.append("chunks cross at \(LinkPaceText.line(pace, now: status.rateBytesPerSecond))")
+                words.append("Speed of the link: \(LinkPaceText.line(pace, now: status.rateBytesPerSecond)).")
             }
             if let keepBytes, let keepHours {
-                words.append("kept for the standby: at most \(Units.bytes(keepBytes)), and \(keepHours) hours")
+                words.append(
+                    "The primary keeps at most \(Units.bytes(keepBytes)) of changes for the standby, for "
+                        + "\(Report.count(keepHours, "hour")).")
             }
-            try await global.showSite(words.joined(separator: "\n"))
+            try await global.showSite(words.joined(separator: " "))
         }
     }
 }

@@ -15,6 +15,9 @@ enum SiteNote {
         }
     }
 
+    /// For a verb whose purpose is to go from one site to the other.
+    static func forget() { found.withLock { $0 = nil } }
+
     /// Prints the line on standard error. If a command with `--json` has failed, its error stands there alone.
     static func print(status: Int32, json: Bool) {
         guard !json || status == ExitStatus.ok, let found = found.withLock({ $0 }) else { return }

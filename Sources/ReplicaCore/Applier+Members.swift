@@ -50,8 +50,8 @@ extension Applier {
         if let seed, seed.versions > 0, !seed.isGivenUp(by: site) {
             return Refusal(
                 .unavailable,
-                "this site is being seeded, with versions that new voters may not hold; wait until 'holdfast site status' "
-                    + "shows that it is over")
+                "The voters cannot change while this site is being filled. See how far it is: holdfast "
+                    + "site status")
         }
         group.overlay.settle()
         let last = try ModelReader.lastPublish(at: state, rows: group.overlay)

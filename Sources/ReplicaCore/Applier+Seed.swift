@@ -7,8 +7,8 @@ extension Applier {
             Refusal(
                 .unavailable,
                 seed.isGivenUp(by: site)
-                    ? "rows of a seed that was given up are being removed; try again"
-                    : "this site is being seeded with the primary's revision \(seed.target.revision)")
+                    ? "This site is still removing an unfinished copy of the old primary. Try again."
+                    : "This site is being filled up to the primary's revision \(seed.target.revision).")
         }
     }
 
@@ -46,7 +46,7 @@ extension Applier {
                 throw .invalid(what: "feed row of a seed")
             }
         } catch {
-            return .refused(Refusal(.corrupted, "the primary's feed row cannot be used: \(error)"))
+            return .refused(Refusal(.corrupted, "The primary sent a revision that cannot be used: \(error)"))
         }
         // What is staged already is the primary's history too: it is compared like all else.
         var next = SeedRecord(epoch: head.epoch, target: head.target, feedRow: head.feedRow)
@@ -58,7 +58,7 @@ extension Applier {
     /// Why a seed of an epoch cannot go on here, if so.
     private func refusal(ofSeedOf epoch: UInt64) -> Refusal? {
         guard site.role == .standby else {
-            return Refusal(.preconditionFailed, "this site is \(site.role), and only a standby is seeded")
+            return Refusal(.preconditionFailed, "This site is \(site.role.words), and only a standby is filled.")
         }
         guard epoch == site.epoch, site.seen == epoch else {
             return Refusal(.fenced, "a seed of epoch \(epoch) at a standby of \(site.epoch) that heard of \(site.seen)")

@@ -48,13 +48,16 @@ extension Applier {
         by command: SiteCommand.RecordCommand, _ group: inout ApplyGroup
     ) throws(RowError) -> Outcome {
         guard let own = lineage else {
-            return .refused(Refusal(.unavailable, "the cluster has no lineage yet; try again when it has a leader"))
+            return .refused(Refusal(.unavailable, "The cluster is still starting. Try again."))
         }
         var record = site
         let consequence: SiteRecord.Consequence
         if case .follow = command, site.role == .alone, try hasLeftovers(&group) {
             return .refused(
-                Refusal(.unavailable, "uploads were begun on this cluster and their rows are not swept yet; try again"))
+                Refusal(
+                    .unavailable,
+                    "This cluster still holds unfinished pushes. Try again later, or use a new cluster as the "
+                        + "standby."))
         }
         do throws(Refusal) {
             consequence = try record.change(by: command, at: position, own: own, time: group.time)
@@ -232,7 +235,7 @@ extension Applier {
             }
             guard hash == shipment.hash else { throw .invalid(what: "chain hash of a shipment") }
         } catch {
-            return .refused(Refusal(.corrupted, "what the primary shipped cannot be applied: \(error)"))
+            return .refused(Refusal(.corrupted, "The primary sent changes that cannot be applied: \(error)"))
         }
         // Every version must be whole on a quorum here before its row is.
         var models: [(record: ModelRecord, name: String, version: String)] = []

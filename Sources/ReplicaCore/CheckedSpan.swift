@@ -67,7 +67,7 @@ extension SeedSpan {
         guard rows.allSatisfy({ $0.revision > revision && $0.revision <= target }) else {
             return Refusal(
                 .corrupted,
-                "the primary holds other rows at or below revision \(revision) than this site: it is no prefix")
+                "The primary has other data than this site up to revision \(revision).")
         }
         return nil
     }

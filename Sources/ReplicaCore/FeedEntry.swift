@@ -175,7 +175,7 @@ extension Refusal {
     static func reseedRequired(_ revision: UInt64, floor: UInt64) -> Refusal {
         Refusal(
             .reseedRequired,
-            "the feed begins at revision \(floor), and revision \(revision) was asked for; seed the standby anew",
+            "The history begins at revision \(floor), so revision \(revision) is no longer kept.",
             earliestRevision: floor)
     }
 }

@@ -32,7 +32,7 @@ package enum FeedProof {
         var before = Digest.zero
         if first > 1 {
             guard let known = try FeedReader.hash(after: first - 1, rows: rows) else {
-                return Page(next: first, wrong: first - 1, reason: "its row of the feed is gone")
+                return Page(next: first, wrong: first - 1, reason: "it is missing from the history")
             }
             before = known
         }
@@ -52,7 +52,7 @@ package enum FeedProof {
                     }
                     guard record.hash == before else {
                         page.wrong = revision
-                        page.reason = "its rows do not give its hash"
+                        page.reason = "its data does not match its checksum"
                         return false
                     }
                     bytes += entry.bytes.count

@@ -53,7 +53,9 @@ package struct Refusal: Error, Sendable, Hashable {
 
     /// A write that was done here before another site took over.
     static let outcomeOfOtherSite = Refusal(
-        .outcomeUnknown, "the write was done here before this site was fenced; whether the primary has it is not known")
+        .outcomeUnknown,
+        "The other site took over during the write. Read at the new primary to see whether it has the "
+            + "write.")
 
     static func compacted(_ requested: UInt64, earliest: UInt64) -> Refusal {
         Refusal(

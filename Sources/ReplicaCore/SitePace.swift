@@ -46,13 +46,16 @@ package struct SitePace: Sendable, Hashable {
     package var refusal: Refusal? {
         let rates = [bytesPerSecond] + windows.map(\.bytesPerSecond)
         guard rates.allSatisfy({ $0 != 0 }) else {
-            return Refusal(.invalidArgument, "a rate of 0 bytes a second; to stop the link, pause it")
+            return Refusal(
+                .invalidArgument, "The rate must be more than 0. To stop the link, type: holdfast site pause")
         }
         guard windows.count <= Limits.siteWindowsMax else {
-            return Refusal(.invalidArgument, "\(windows.count) windows of the day; at most \(Limits.siteWindowsMax)")
+            return Refusal(
+                .invalidArgument,
+                "A day can have at most \(Limits.siteWindowsMax) periods with a rate, not \(windows.count).")
         }
         guard windows.allSatisfy({ $0.from < SitePace.minutesOfADay && $0.below <= SitePace.minutesOfADay }) else {
-            return Refusal(.invalidArgument, "a window of the day lies outside of 00:00 to 24:00")
+            return Refusal(.invalidArgument, "A period must lie between 00:00 and 24:00.")
         }
         return nil
     }

@@ -46,9 +46,9 @@ extension SiteRecord {
             beginsOddEpochs = true
             begin(1, at: position)
         case .primary:
-            guard isWritable else { throw Refusal(.unavailable, "a switchover is under way; enroll when it is over") }
+            guard isWritable else { throw Refusal(.unavailable, "A switchover is running. Try again when it is over.") }
         case .standby, .fenced:
-            throw Refusal(.preconditionFailed, "only a primary enrolls another site, and this one is \(role)")
+            throw Refusal(.preconditionFailed, "This site is \(role.words). Make the token at the primary.")
         }
         enrolment = Enrolment(token: token, expires: expires)
     }
@@ -57,18 +57,25 @@ extension SiteRecord {
         _ token: Digest, _ peer: SitePeer, _ own: SiteID, _ time: UInt64
     ) throws(Refusal) {
         guard role == .primary, isWritable else {
-            throw refusalOfWrites ?? Refusal(.preconditionFailed, "this site enrolls nobody")
+            throw refusalOfWrites
+                ?? Refusal(
+                    .preconditionFailed,
+                    "That cluster expects no standby. Make a token with: holdfast site enroll --endpoint PRIMARY")
         }
         // A repeated request: the answer to the first one was lost.
         if enrolment == nil, self.peer == peer { return }
         guard let enrolment, enrolment.token == token else {
-            throw Refusal(.permissionDenied, "the token is not that of an enrolment, or was used; enroll again")
+            throw Refusal(
+                .permissionDenied,
+                "The token is wrong, or was used already. Make a new one: holdfast site enroll --endpoint "
+                    + "PRIMARY")
         }
         guard time <= enrolment.expires else {
-            throw Refusal(.permissionDenied, "the token has expired; enroll again")
+            throw Refusal(
+                .permissionDenied, "The token has expired. Make a new one: holdfast site enroll --endpoint PRIMARY")
         }
         guard peer.site != own, peer.site != .zero else {
-            throw Refusal(.invalidArgument, "a site cannot follow itself")
+            throw Refusal(.invalidArgument, "A site cannot follow itself. Name the other cluster with --primary.")
         }
         self.enrolment = nil
         self.peer = peer
@@ -80,9 +87,11 @@ extension SiteRecord {
     ) throws(Refusal) -> Consequence {
         if role == .standby, epoch == follow.epoch, peer?.site == follow.primary.site { return .nothing }
         guard role != .primary else {
-            throw Refusal(.preconditionFailed, "this site is a primary; it follows nobody while it is")
+            throw Refusal(.preconditionFailed, "This site is a primary, so it cannot follow another site.")
         }
-        guard follow.primary.site != own else { throw Refusal(.invalidArgument, "a site cannot follow itself") }
+        guard follow.primary.site != own else {
+            throw Refusal(.invalidArgument, "A site cannot follow itself. Name the other cluster with --primary.")
+        }
         // Keeps (1): a primary of an epoch that is over is none.
         guard follow.epoch > epoch, follow.epoch >= seen else {
             throw Refusal(.preconditionFailed, "epoch \(follow.epoch) is over: \(seen) was heard of")
@@ -96,17 +105,20 @@ extension SiteRecord {
             guard position == .start else {
                 throw Refusal(
                     .preconditionFailed,
-                    "this cluster has \(position.revision) revisions of its own; follow with a new one")
+                    "This cluster has data of its own (revision \(position.revision)). Use a new cluster "
+                        + "as the standby.")
             }
             beginsOddEpochs = !isOdd
         } else {
             guard follow.lineage == lineage else {
-                throw Refusal(.incompatible, "the primary's lineage is \(follow.lineage), and this site's \(lineage)")
+                throw Refusal(
+                    .incompatible, "The primary has cluster ID \(follow.lineage), but this site belongs to \(lineage).")
             }
             // Keeps (3).
             guard isOdd != beginsOddEpochs else {
                 throw Refusal(
-                    .preconditionFailed, "epoch \(follow.epoch) is one that this site alone can begin: a clone")
+                    .preconditionFailed,
+                    "The other site is a clone of this one: only this site can begin epoch \(follow.epoch).")
             }
         }
         role = .standby
@@ -124,11 +136,13 @@ extension SiteRecord {
 
     private mutating func freeze(_ id: Identifier, _ time: UInt64) throws(Refusal) {
         guard role == .primary, seen == epoch else {
-            throw Refusal(.preconditionFailed, "this site is no primary; switch over from the one that is")
+            throw Refusal(.preconditionFailed, "This site is not the primary. Run the switchover at the primary.")
         }
-        guard peer != nil else { throw Refusal(.preconditionFailed, "no other site was enrolled") }
+        guard peer != nil else { throw Refusal(.preconditionFailed, "This site has no standby yet.") }
         if let switchover {
-            guard switchover.id == id else { throw Refusal(.alreadyExists, "another switchover is under way") }
+            guard switchover.id == id else {
+                throw Refusal(.alreadyExists, "Another switchover is running. Wait until it ends.")
+            }
             return
         }
         switchover = Switchover(id: id, begun: time, grant: nil)
@@ -138,7 +152,7 @@ extension SiteRecord {
         guard let switchover, switchover.id == id else { return }
         // Keeps (2).
         guard role == .primary, switchover.grant == nil else {
-            throw Refusal(.preconditionFailed, "the role is granted already; there is no way back but 'site promote'")
+            throw Refusal(.preconditionFailed, "The standby has begun to take over. Let it finish.")
         }
         self.switchover = nil
     }
@@ -165,7 +179,7 @@ extension SiteRecord {
     ) throws(Refusal) -> Consequence {
         if role == .primary, epoch == grant.epoch { return .nothing }
         guard role == .standby, grant.site == own else {
-            throw Refusal(.preconditionFailed, "the grant is not for this site as it is")
+            throw Refusal(.preconditionFailed, "The primary handed over to another site, or at another time.")
         }
         guard grant.epoch > epoch, grant.epoch >= seen, (grant.epoch % 2 == 1) == beginsOddEpochs else {
             throw Refusal(.preconditionFailed, "epoch \(grant.epoch) is over: \(seen) was heard of")
@@ -173,7 +187,8 @@ extension SiteRecord {
         guard grant.position == position else {
             throw Refusal(
                 .preconditionFailed,
-                "the grant is for revision \(grant.position.revision), and this site is at \(position.revision)")
+                "The primary handed over at revision \(grant.position.revision), but this site is at "
+                    + "\(position.revision).")
         }
         return try beginPrimary(grant.epoch, at: position)
     }
@@ -182,10 +197,11 @@ extension SiteRecord {
         seen: UInt64, at position: SitePosition, to epoch: UInt64
     ) throws(Refusal) -> Consequence {
         guard role != .alone else {
-            throw Refusal(.preconditionFailed, "this cluster belongs to no pair of sites")
+            throw Refusal(.preconditionFailed, "This cluster has no second site.")
         }
         guard seen == self.seen else {
-            throw Refusal(.preconditionFailed, "epoch \(self.seen) was heard of meanwhile; look again")
+            throw Refusal(
+                .preconditionFailed, "The roles of the sites have just changed. Look again: holdfast site status")
         }
         let wasPrimary = role == .primary
         let consequence = try beginPrimary(epoch, at: position)
@@ -222,13 +238,13 @@ extension SiteRecord {
     }
 
     private mutating func pace(_ pace: SitePace) throws(Refusal) {
-        guard role != .alone else { throw Refusal(.preconditionFailed, "this cluster belongs to no pair of sites") }
+        guard role != .alone else { throw Refusal(.preconditionFailed, "This cluster has no second site.") }
         // The standby pulls, and it alone can let go.
         if pace.isPaused, role != .standby {
             // The other one of a fenced site may be the primary.
             let place = role == .primary ? peer.map { " at \($0.endpoints.joined(separator: ","))" } ?? "" : ""
             throw Refusal(
-                .preconditionFailed, "this site is \(role), and the standby is who pulls; pause the link there\(place)")
+                .preconditionFailed, "This site is \(role.words). Pause the link at the standby\(place).")
         }
         self.pace = pace
     }
@@ -239,7 +255,7 @@ extension SiteRecord {
     /// directly, of the primary's epoch.
     func refusal(of shipment: SiteShipment, at position: SitePosition) -> Refusal? {
         guard role == .standby else {
-            return Refusal(.preconditionFailed, "this site is \(role), and only a standby applies what is shipped")
+            return Refusal(.preconditionFailed, "This site is \(role.words), and only a standby copies changes.")
         }
         guard shipment.epoch == epoch, seen == epoch else {
             return Refusal(
@@ -256,7 +272,7 @@ extension SiteRecord {
     /// Why the newest revisions cannot be undone now, if so.
     func refusal(of rewind: SiteRewind, at position: SitePosition) -> Refusal? {
         guard role == .standby || role == .fenced else {
-            return Refusal(.preconditionFailed, "this site is \(role), and only a fenced site or a standby is rewound")
+            return Refusal(.preconditionFailed, "This site is \(role.words), so its writes cannot be undone.")
         }
         guard rewind.from == position, rewind.revision < position.revision else {
             return Refusal(

@@ -73,6 +73,16 @@ package struct SiteRecord: Sendable, Hashable {
         case standby = 2
         /// Was a primary or a standby: takes no writes and follows nobody yet.
         case fenced = 3
+
+        /// Completes "This site is".
+        package var words: String {
+            switch self {
+            case .alone: "not one of two sites"
+            case .primary: "the primary"
+            case .standby: "the standby"
+            case .fenced: "neither the primary nor the standby any more"
+            }
+        }
     }
 
     /// A planned change of the primary, at the site that gives its role away: begun by a freeze, decided by a grant.
@@ -182,11 +192,11 @@ package struct SiteRecord: Sendable, Hashable {
     package var refusalOfWrites: Refusal? {
         if isWritable { return nil }
         if role == .primary {
-            return Refusal(.unavailable, "this site is handing over to the other; the write was not done, try again")
+            return Refusal(.unavailable, "Nothing was written, because a switchover is running. Try again.")
         }
-        let place = peer.map { "; the primary is at \($0.endpoints.joined(separator: ","))" } ?? ""
-        let what = role == .standby ? "this site is a standby" : "this site is fenced at epoch \(seen)"
-        return Refusal(.fenced, "\(what) and takes no writes\(place)")
+        let place = peer.map { " Use the primary at \($0.endpoints.joined(separator: ","))." } ?? ""
+        let what = role == .standby ? "This site is a standby" : "This site is no longer the primary"
+        return Refusal(.fenced, "\(what) and takes no writes.\(place)")
     }
 
     mutating func begin(_ epoch: UInt64, at position: SitePosition) {

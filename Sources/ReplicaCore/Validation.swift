@@ -68,7 +68,9 @@ extension SiteCommand {
             // The command deletes all rows below the next number, so there must be a next number.
             return rewind < .max
                 ? nil
-                : Refusal(.invalidArgument, "no rewind has the number \(rewind); 'site orphans list' shows them")
+                : Refusal(
+                    .invalidArgument,
+                    "There is no group \(rewind) of orphans. List them with: holdfast site orphans list")
         case .seed(let head):
             return head.target.revision < Leaps.revisionMax
                 ? nil

@@ -31,7 +31,10 @@ import Testing
         #expect(codes(standby()) == [])
         #expect(
             ObjectionsDocument([], standby()).lines
-                == ["nothing stands against promoting this site", "the most that can be lost: 0.400 s"])
+                == [
+                    "Nothing speaks against promoting this site.",
+                    "A promotion now loses at most the writes of the last 400 ms.",
+                ])
     }
 
     @Test func `each thing that stands against a promotion is named`() {
@@ -128,26 +131,30 @@ import Testing
         #expect(found.isSound)
         #expect(
             SiteVerificationDocument.lines(found) == [
-                "both sites have the same history through revision 9",
-                "the rows of revisions 1 to 9 give the feed's hashes", "4 of 4 chunks were read and are whole",
+                "Both sites have the same history up to revision 9.",
+                "The data of revisions 1 to 9 is undamaged.", "Read 4 of 4 parts of models, and found no damage.",
             ])
         found.agreement = .unknown
         #expect(found.isSound, "nothing is known against it")
         found.agreement = .different
-        #expect(!found.isSound && SiteVerificationDocument.lines(found)[0].contains("DIFFER"))
+        #expect(!found.isSound && SiteVerificationDocument.lines(found)[0].hasPrefix("FAILED"))
         found.agreement = .equal
         found.wrongRevision = 3
-        #expect(!found.isSound && SiteVerificationDocument.lines(found)[1].contains("REVISION 3"))
+        #expect(!found.isSound && SiteVerificationDocument.lines(found)[1].contains("FAILED: Revision 3"))
         found.wrongRevision = nil
         found.badChunks = ["ab"]
         #expect(!found.isSound && SiteVerificationDocument.lines(found).last == "  ab")
     }
 
-    @Test func `a drill says what came of it in one line`() throws {
+    @Test func `a drill says what came of it`() throws {
         let passed = DrillDocument(try #require(standby().lastDrill))
-        #expect(passed.line == "drill of node 2 at revision 8 passed: first write after 1.5 s, 3 chunks verified")
+        #expect(
+            passed.lines == [
+                "The drill passed on node 2, at revision 8.",
+                "A copy of the node took a write after 1.5 s. It checked 3 parts of models.",
+            ])
         let failed = DrillDocument(
             SiteDrillResult(SiteDrill(begun: 0, milliseconds: 20, node: 2, revision: 8, failure: "no room", chunks: 0)))
-        #expect(failed.line == "drill of node 2 at revision 8 FAILED after 20 ms: no room")
+        #expect(failed.lines == ["The drill FAILED on node 2, at revision 8.", "no room"])
     }
 }

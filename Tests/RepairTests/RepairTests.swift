@@ -150,7 +150,7 @@ extension Trait where Self == WithCluster {
         let before = try copies.map { try Data(contentsOf: URL(fileURLWithPath: $0)) }
         let refused = try await Program.run(["serve", "--data", cluster.data(id)])
         #expect(refused.status == 1)
-        #expect(refused.error.contains("holdfast cluster replace \(id) "), "\(refused.error)")
+        #expect(refused.error.contains("--replace \(id)"), "\(refused.error)")
         #expect(try copies.map { try Data(contentsOf: URL(fileURLWithPath: $0)) } == before)
         for copy in copies { try FlippedBits.flip(copy, at: 20) }
         try await cluster.start(id)

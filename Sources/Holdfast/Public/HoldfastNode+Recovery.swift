@@ -67,7 +67,7 @@ extension HoldfastNode {
             let survivor = try recovery.survey()
             guard let endpoint = listen ?? (survivor.endpoint.isEmpty ? nil : survivor.endpoint) else {
                 throw HoldfastError(
-                    .invalidArgument, "the address of node \(survivor.node) is not known; give it with --listen")
+                    .invalidArgument, "The address of node \(survivor.node) is unknown. Give it with --listen.")
             }
             let made = try recovery.run(endpoint: endpoint)
             return RecoveredCluster(survivor: survivor, lineage: made.lineage.hex, bootstrapID: made.bootstrap.hex)

@@ -11,7 +11,7 @@ extension SiteStatus {
         }
         switch role {
         case .alone:
-            return objection("not-standby", "This cluster belongs to no pair of sites.", "holdfast site follow")
+            return objection("not-standby", "This cluster has no second site.")
         case .primary:
             return objection(
                 "not-standby",
@@ -25,7 +25,7 @@ extension SiteStatus {
                 missingVersions.isEmpty && obstacle.isEmpty ? "" : "Wait until this site has fetched what it lacks. "
             found += objection(
                 "primary-answers", "The other site answers. \(wait)Switch over at the other site, which loses nothing.",
-                "holdfast site switchover")
+                "holdfast site switchover\(atOtherSite)")
         }
         // The list of the cluster says nothing about the site if the leader did not answer in time.
         found += cluster.conditions.adding(conditions).filter {
@@ -39,6 +39,9 @@ extension SiteStatus {
         return found
     }
 
+    /// Sends a suggested command to the other site.
+    private var atOtherSite: String { " --endpoint \(peer.joined(separator: ","))" }
+
     /// What is wrong between the two sites.
     var conditions: [Condition] {
         var found: [Condition] = []
@@ -49,7 +52,9 @@ extension SiteStatus {
         case .none, .connected: break
         case .unreachable: add(.siteSilent, "The other site does not answer.", "holdfast site status")
         case .paused:
-            add(.sitePaused, "The link to the other site is paused. Resume it at the standby.", "holdfast site resume")
+            add(
+                .sitePaused, "The link to the other site is paused. Resume it at the standby.",
+                "holdfast site resume\(role == .standby ? "" : atOtherSite)")
         case .diverged:
             add(
                 .sitesDiverged,
@@ -58,7 +63,8 @@ extension SiteStatus {
         case .reseedRequired, .seeding:
             add(
                 .siteSeeding,
-                "The primary has deleted changes that this site lacks. This site stays at revision \(revision) until it is seeded."
+                "This site is being filled from the primary. It stays at revision \(revision) until that "
+                    + "is done."
             )
         }
         if isReplaced {
@@ -68,30 +74,30 @@ extension SiteStatus {
             )
         } else if role == .fenced {
             add(
-                .siteFenced, "This site takes no writes, because the other one took over in epoch \(epochSeen).",
+                .siteFenced, "This site takes no writes, because the other site took over.",
                 "holdfast site rejoin")
         } else if role == .standby, recoveryPointSeconds == nil, missingVersions.isEmpty {
             add(
                 .lossUnknown,
                 "Nobody knows how much a promotion would lose, because this leader has not caught up with the primary. "
-                    + "Only '--accept-loss unknown' promotes this site.", "holdfast site status")
+                    + "Only '--accept-loss unknown' promotes this site.")
         }
         if role == .primary, link == .connected, peerRole == .fenced {
             add(
                 .noStandby,
                 "The other site does not follow this one, so it gets no new writes. Rejoin at the other site.",
-                "holdfast site rejoin")
+                "holdfast site rejoin\(atOtherSite)")
         }
         if !obstacle.isEmpty {
             add(
-                .standbyStuck, "This site cannot take the primary's next revision: \(obstacle).", "holdfast site status"
+                .standbyStuck, "The standby cannot copy the next change. \(obstacle)", "holdfast site status"
             )
         }
         if !missingVersions.isEmpty {
             add(
                 .siteIncomplete,
-                "No quorum of this site reports that it has every chunk of \(missingVersions.joined(separator: ", ")). "
-                    + "If the other site is lost, these versions may be lost too.", "holdfast site status")
+                "This site may lack parts of \(missingVersions.joined(separator: ", ")). If the other site "
+                    + "is lost, these versions may be lost too.", "holdfast site status")
         }
         if let missingEntries, missingEntries > 0 {
             add(.standbyBehind, "The standby lacks \(missingEntries) of the primary's revisions.")
@@ -101,7 +107,7 @@ extension SiteStatus {
                 "The primary was last heard at revision \(peerRevision), and this site is at \(revision).")
         }
         if let lastDrill, !lastDrill.hasPassed {
-            add(.siteDrillFailed, "The last drill of a takeover failed: \(lastDrill.failure).", "holdfast site drill")
+            add(.siteDrillFailed, "The last drill failed. \(lastDrill.failure)", "holdfast site drill")
         }
         return found
     }

@@ -63,7 +63,7 @@ final class FeedCheck: Sendable {
         case .tied:
             guard !wasTied else { return }
             logger.critical(
-                "the members' histories differ and no quorum says which is right: find the wrong node and replace it",
+                "The nodes have different histories, and no majority agrees. Replace the wrong node.",
                 metadata: ["revision": "\(applied.revision)"])
         case .odd(let nodes, let right):
             await tell(nodes, applied, right)
@@ -73,7 +73,7 @@ final class FeedCheck: Sendable {
     private func tell(_ nodes: [NodeID], _ applied: AppliedState, _ right: Digest) async {
         for odd in nodes {
             logger.critical(
-                "a member's history differs from a quorum's",
+                "A member's history differs from a quorum's.",
                 metadata: ["node": "\(odd)", "revision": "\(applied.revision)", "quorum": "\(right)"])
             if odd == node {
                 await quarantine.enterDiffering(at: applied.revision, own: applied.feedHash, right: right)
@@ -86,7 +86,7 @@ final class FeedCheck: Sendable {
             } catch {
                 // The next check finds it again.
                 logger.error(
-                    "a member that differs could not be told", metadata: ["node": "\(odd)", "reason": "\(error)"])
+                    "A member that differs could not be told.", metadata: ["node": "\(odd)", "reason": "\(error)"])
             }
         }
     }
@@ -97,8 +97,8 @@ extension Quarantine {
     func enterDiffering(at revision: Revision, own: Digest, right: Digest) async {
         let found =
             own == .zero
-            ? "it lacks revision \(revision), which a quorum has with feed hash \(right)"
-            : "at revision \(revision) its feed hash is \(own), a quorum's \(right)"
+            ? "it lacks revision \(revision), which most nodes have with checksum \(right)"
+            : "its checksum at revision \(revision) is \(own), but most nodes have \(right)"
         let mark = RepairMark(.feed, found, milliseconds: WallClock.milliseconds)
         await LaneThread.run("hf-quarantine") { self.enter(mark) }
     }

@@ -24,7 +24,9 @@ struct IntegrityPeers: Sendable {
                         return answer.hash.map { (node, $0) }
                     } catch {
                         // This member is unreachable or behind. It does not count this time.
-                        logger.debug("no feed hash", metadata: ["node": "\(node)", "reason": "\(error.message)"])
+                        logger.debug(
+                            "A node did not send the checksum of its history.",
+                            metadata: ["node": "\(node)", "reason": "\(error.message)"])
                         return nil
                     }
                 }

@@ -84,7 +84,8 @@ final class IntegrityService: Sendable {
             } catch {
                 // If it is true, the other node will say it again.
                 logger.notice(
-                    "this node could not compare its history with the others", metadata: ["reason": "\(error.message)"])
+                    "This node could not compare its history with the others.", metadata: ["reason": "\(error.message)"]
+                )
             }
             isLooking.store(false, ordering: .releasing)
         }

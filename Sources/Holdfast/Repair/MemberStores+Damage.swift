@@ -45,7 +45,8 @@ extension MemberStores {
             return HoldfastError(.unavailable, error.message)
         }
         return HoldfastError(
-            .corrupted, "the rows of \(directory.layout.root) cannot be read: \(found)", details: [needsRows: "rows"])
+            .corrupted, "The database in \(directory.layout.root) cannot be read: \(found)",
+            details: [needsRows: "rows"])
     }
 
     /// Without term and vote a node cannot come back under its ID, whatever its peers have. Nothing is changed on disk.
@@ -58,14 +59,11 @@ extension MemberStores {
         let peer = first.map { record in
             applier.roster[record.node].flatMap { $0.endpoint.isEmpty ? nil : $0.endpoint } ?? record.endpoint
         }
-        let place = own.members.first { $0.node == own.node }?.endpoint ?? "HOST:PORT"
-        let id = applier.roster.nextID(beside: applier.members)
         return HoldfastError(
             .corrupted,
-            "both copies of term and vote in \(directory.layout.log) are damaged (\(detail)): node \(own.node) has forgotten its votes "
-                + "and may not come back under its ID; nothing was changed. Give it a new one: holdfast node format --data DIR --id \(id) "
-                + "--join \(peer ?? "HOST:PORT") --listen \(place), holdfast serve --data DIR, holdfast cluster replace \(own.node) "
-                + "\(id)=\(place) --endpoint \(peer ?? "HOST:PORT")")
+            "Node \(own.node) cannot start, because both copies of its term and vote in "
+                + "\(directory.layout.log) are damaged (\(detail)). Replace it with a new node in an empty "
+                + "directory: holdfast serve --data DIR --join \(peer ?? "HOST:PORT") --replace \(own.node)")
     }
 
     /// Opens the log. A damaged one is put aside, and another begun behind what the rows hold: the node then withholds its vote until
@@ -88,7 +86,7 @@ extension MemberStores {
         let head = try SnapshotHead(loading: rows)
         guard try hasPeers(directory, rows) else { throw damage }
         logger.critical(
-            "the log is damaged and put aside; another is begun behind the applied rows",
+            "The log is damaged and put aside. This node begins a new log.",
             metadata: [
                 "index": "\(index)", "found": "\(detail)", "applied": "\(head.state.index)",
                 "kept": "\(layout.quarantine)",
@@ -110,7 +108,7 @@ extension MemberStores {
     static func beginAnewIfDue(_ directory: DataDirectory, _ logger: Logger) throws {
         guard let mark = directory.repairMarks.first(where: { $0.cause == .renewal }) else { return }
         logger.critical(
-            "this node begins anew from what the others have", metadata: ["reason": "\(mark.detail)"])
+            "This node replaces its data with that of the other nodes.", metadata: ["reason": "\(mark.detail)"])
         // These marks come first. Otherwise, after a crash the remaining files could pass for sound ones.
         for cause in [RepairMark.Cause.log, .rows] {
             try directory.record(RepairMark(cause, mark.detail, milliseconds: WallClock.milliseconds))

@@ -64,7 +64,7 @@ final class NodeOrphans: Sendable {
     func contradicted(_ entry: EntryID, by leader: NodeID) {
         guard isDue else { return }
         logger.critical(
-            "the leader's log contradicts an entry that is committed here; this node now asks the others",
+            "The leader's log contradicts an entry that is committed here; this node now asks the others.",
             metadata: ["leader": "\(leader)", "index": "\(entry.index)", "term": "\(entry.term)"])
         Task {
             if case .parted = await judge() { return }
@@ -91,7 +91,7 @@ final class NodeOrphans: Sendable {
         let isContinued = await LaneThread.run("hf-compare") { (try? Self.continues(own, staged)) ?? true }
         if isContinued { return true }
         logger.critical(
-            "another node offers a state snapshot that lacks revisions of this node. This node now asks all members who is right",
+            "Another node offers a state snapshot that lacks revisions of this node. This node now asks all members who is right.",
             metadata: [
                 "revision": "\(own.revision)", "snapshot": "\(staged.manifest.head.state.revision)",
             ])
@@ -117,8 +117,8 @@ final class NodeOrphans: Sendable {
         }
         return HoldfastError(
             .unavailable,
-            "node \(node) cannot be rebuilt now: too few of the other members could say whether they have all of its writes. "
-                + "Start them, and type the command again")
+            "Node \(node) cannot be rebuilt now: too few of the other members confirm that they have all "
+                + "its writes. Start them, and try again.")
     }
 
     /// Notes whether a member that is to leave has committed writes that this leader lacks. It may have returned a moment ago, and not know
@@ -166,7 +166,8 @@ final class NodeOrphans: Sendable {
         }
         // Keeps (1).
         guard case .parted(let lacking) = ballot.verdict, let other = lacking.first else {
-            logger.notice("no quorum says that this node has another history", metadata: ["words": "\(ballot.verdict)"])
+            logger.notice(
+                "No quorum says that this node has another history.", metadata: ["words": "\(ballot.verdict)"])
             return ballot.verdict
         }
         let common = await lastCommon(with: other, own)
@@ -226,7 +227,7 @@ final class NodeOrphans: Sendable {
         case .failure(let failure) where failure.isAnswer: throw failure.error
         case .failure:
             throw HoldfastError(
-                .unavailable, "node \(asked.node) does not answer; start it, or ask it directly with --endpoint")
+                .unavailable, "Node \(asked.node) does not answer. Start it, or ask it directly with --endpoint.")
         }
     }
 
@@ -299,7 +300,7 @@ final class NodeOrphans: Sendable {
         }
         guard let orphans else {
             throw HoldfastError(
-                .corrupted, "nobody can read the writes of node \(node); keep a copy of its directory")
+                .corrupted, "The writes of node \(node) cannot be read. Keep a copy of its directory.")
         }
         return orphans
     }
@@ -309,10 +310,11 @@ final class NodeOrphans: Sendable {
     /// - Throws: `resourceExhausted` if that cannot be recorded. Then nothing changes.
     private func settle() async throws(HoldfastError) {
         guard mark != nil else {
-            throw HoldfastError(.notFound, "node \(node) has no writes that the others lack; leave it as it is")
+            throw HoldfastError(
+                .notFound, "Node \(node) has no writes that the others lack, so there is nothing to do.")
         }
         let renewal = RepairMark(
-            .renewal, "the writes that only it had were exported or given up",
+            .renewal, "the writes that only it had were exported or given up, so it must be stopped and started again",
             milliseconds: WallClock.milliseconds)
         let failure = await LaneThread.run("hf-quarantine") { [quarantine, directory, logger] () -> DirectoryError? in
             do throws(DirectoryError) {
@@ -325,15 +327,16 @@ final class NodeOrphans: Sendable {
             do throws(DirectoryError) {
                 try directory.clearRepairMarks([.history])
             } catch {
-                logger.error("the mark was not removed", metadata: ["error": "\(error.message)"])
+                logger.error(
+                    "This node could not record that its repair is over.", metadata: ["error": "\(error.message)"])
             }
             return nil
         }
         if let failure {
             throw HoldfastError(
                 .resourceExhausted,
-                "node \(node) cannot record that its writes are settled: \(failure.message). Nothing has changed; make room on its "
-                    + "disk, and type the command again")
+                "Nothing has changed, because node \(node) cannot write (\(failure.message)). Make room on "
+                    + "its disk, and try again.")
         }
         await onLoop { [recollection] _ in recollection.tellAll() }
     }
@@ -347,7 +350,8 @@ final class NodeOrphans: Sendable {
             return .success(try await peers.call(other, request, input, deadline: .now() + Self.patience))
         } catch {
             logger.debug(
-                "no word on orphans", metadata: ["node": "\(other)", "reason": "\(error.error.message)"])
+                "A node did not say whether it has orphans.",
+                metadata: ["node": "\(other)", "reason": "\(error.error.message)"])
             return .failure(error)
         }
     }
@@ -359,7 +363,7 @@ final class NodeOrphans: Sendable {
         do throws(RowError) {
             return try await LaneThread.run("hf-orphans") { [rows] () throws(RowError) in try body(rows) }
         } catch {
-            logger.error("the feed cannot be read", metadata: ["error": "\(error.message)"])
+            logger.error("The history cannot be read.", metadata: ["error": "\(error.message)"])
             return nil
         }
     }

@@ -64,7 +64,7 @@ final class Quarantine: Sendable {
             watches.resume()
         }
         chunks.quarantineChanged()
-        logger.notice("the quarantine has ended: the rows were rebuilt")
+        logger.notice("The quarantine has ended, because the database was rebuilt.")
     }
 
     /// As `leave`; a failure stops the node, which is quarantined again at its next start.
@@ -80,13 +80,13 @@ final class Quarantine: Sendable {
         let node = directory.identity.node
         let command = mark.cause.command(on: node)
         logger.critical(
-            "this node is quarantined: its rows are not to be relied on and are served to nobody",
+            "This node is quarantined: its data may be wrong, so it serves no clients.",
             metadata: ["cause": "\(mark.cause.rawValue)", "found": "\(mark.detail)", "command": "\(command)"])
         state.update { $0.quarantine = mark.detail }
         let error = HoldfastError(
             .unavailable,
-            "node \(node) is quarantined (\(mark.detail)) and serves nothing. Ask another node. To repair this one, "
-                + "type: \(command)", details: ["quarantined": String(node)])
+            "Node \(node) is quarantined (\(mark.detail)) and serves nothing. To repair it, type: "
+                + "\(command)", details: ["quarantined": String(node)])
         replica.loop.execute { [replica, watches] in
             replica.setQuarantine(error)
             watches.suspend(error)
@@ -106,7 +106,7 @@ extension RepairMark.Cause {
         switch self {
         case .feed, .rows, .log: "holdfast cluster rebuild \(node)"
         case .history: "holdfast cluster orphans export \(node) FILE"
-        case .renewal: "holdfast serve, once this process has ended: the node then begins anew"
+        case .renewal: "holdfast serve --data DIR"
         }
     }
 }

@@ -63,8 +63,8 @@ final class Rebuild: Sendable {
         if let ended, .now() - ended < Self.answersFor { return }
         throw HoldfastError(
             .preconditionFailed,
-            "node \(directory.identity.node) is not quarantined and serves its rows, so there is nothing to rebuild. "
-                + "'holdfast cluster status' shows which node is quarantined")
+            "Node \(directory.identity.node) is not quarantined, so there is nothing to rebuild. See the "
+                + "state of all nodes: holdfast cluster status")
     }
 
     /// Gives up what is under way.
@@ -76,7 +76,7 @@ final class Rebuild: Sendable {
             try await rebuild()
             result = .success(())
         } catch {
-            logger.error("this node was not rebuilt", metadata: ["reason": "\(error.message)"])
+            logger.error("This node was not rebuilt.", metadata: ["reason": "\(error.message)"])
             result = .failure(error)
         }
         state.withLock { state in
@@ -91,7 +91,7 @@ final class Rebuild: Sendable {
         guard case .index(let from) = try await replica.ask({ .lend($0) }) else {
             preconditionFailure("the engine lends its staging area with an index")
         }
-        logger.notice("rebuilding the rows from a peer", metadata: ["applied": "\(from)"])
+        logger.notice("This node copies its database from another node.", metadata: ["applied": "\(from)"])
         let result: Result<Void, HoldfastError>
         do throws(HoldfastError) {
             try await replaceRows(from: max(from, 1))
@@ -127,6 +127,6 @@ final class Rebuild: Sendable {
         }
         figures.rebuilds.increment()
         logger.notice(
-            "this node was rebuilt", metadata: ["index": "\(state.applied.index)", "before": "\(aside)"])
+            "This node was rebuilt.", metadata: ["index": "\(state.applied.index)", "before": "\(aside)"])
     }
 }

@@ -17,7 +17,7 @@ struct RebuiltRows: Sendable {
     /// Applies the log through `index` and puts the rows in force, durably. The apply thread alone calls this.
     func broughtTo(_ index: LogIndex) throws(HoldfastError) -> Applier {
         guard staged.index <= index else {
-            throw HoldfastError(.unavailable, "the fetched rows are ahead of what is applied here; try again")
+            throw HoldfastError(.unavailable, "The copied database is ahead of this node's log. Try again.")
         }
         do {
             var applier = try Applier(loading: staged.rows)
@@ -41,7 +41,7 @@ struct RebuiltRows: Sendable {
         } catch let error as RowError {
             throw HoldfastError(error)
         } catch {
-            throw HoldfastError(.unavailable, "the fetched rows could not be brought up to date: \(error)")
+            throw HoldfastError(.unavailable, "The copied database could not be brought up to date: \(error)")
         }
     }
 }

@@ -34,7 +34,7 @@ final class Recollection: @unchecked Sendable {
                 try directory.record(memory)
             } catch {
                 logger.debug(
-                    "the node could not record its memory of the members", metadata: ["error": "\(error.message)"])
+                    "The node could not record its memory of the members.", metadata: ["error": "\(error.message)"])
             }
         }
     }

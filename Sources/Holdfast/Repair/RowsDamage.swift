@@ -47,7 +47,7 @@ final class RowsDamage: Sendable {
                 state.withLock { $0 = State() }
                 return
             } catch {
-                logger.warning("the damaged rows are not rebuilt yet", metadata: ["reason": "\(error.message)"])
+                logger.warning("The damaged database is not rebuilt yet.", metadata: ["reason": "\(error.message)"])
                 await pause.wait()
             }
         }

@@ -49,8 +49,8 @@ struct RowsRepair {
         guard identity.members.count > 1 else {
             throw HoldfastError(
                 .corrupted,
-                "the rows of \(path) cannot be read and node \(identity.node) has no peers to fetch them from; "
-                    + "restore the directory from a snapshot file")
+                "The database in \(path) cannot be read, and node \(identity.node) has no other node to "
+                    + "copy it from. Restore a backup: holdfast snapshot restore FILE --data DIR")
         }
         let own = identity.members.first { $0.node == identity.node }.flatMap { Endpoint($0.endpoint) }
         let endpoint = own ?? Endpoint(host: "local", port: 0)
@@ -98,7 +98,7 @@ struct RowsRepair {
             }
         }
         logger.critical(
-            "the rows cannot be read: fetching them from the peers before this node starts",
+            "The database cannot be read. This node copies it from the others before it starts.",
             metadata: ["found": "\(directory.repairMarks.first { $0.cause == .rows }?.detail ?? "")"])
         try await LaneThread.run("hf-repair") { () throws(HoldfastError) in
             do throws(DirectoryError) {
@@ -121,7 +121,7 @@ struct RowsRepair {
                 throw HoldfastError(opening: error, at: path)
             }
         }
-        logger.notice("the rows were fetched anew", metadata: ["index": "\(staged.index)"])
+        logger.notice("The database was copied from another node.", metadata: ["index": "\(staged.index)"])
     }
 
     private func fetched(
@@ -134,7 +134,7 @@ struct RowsRepair {
             } catch {
                 if Task.isCancelled { throw HoldfastError(.unavailable, "the node was stopped while it was repaired") }
                 if error.code == .resourceExhausted { throw error }
-                logger.warning("no peer gives the rows yet", metadata: ["reason": "\(error.message)"])
+                logger.warning("No other node delivers the database yet.", metadata: ["reason": "\(error.message)"])
                 await pause.wait()
             }
         }

@@ -87,7 +87,7 @@ final class Scrub: Sendable {
             if missing > 0 || report.badChunks > 0 { try await waitForMissing() }
         } catch {
             failure = error.message
-            logger.error("a scrub was given up", metadata: ["reason": "\(error.message)"])
+            logger.error("This node could not finish the check of its data.", metadata: ["reason": "\(error.message)"])
         }
         let why = failure
         let report = state.withLock { report in
@@ -97,7 +97,7 @@ final class Scrub: Sendable {
             return report
         }
         logger.info(
-            "scrub ended",
+            "This node has checked all its data.",
             metadata: [
                 "chunks": "\(report.chunks)", "bytes": "\(report.bytes)", "bad-chunks": "\(report.badChunks)",
                 "missing-chunks": "\(report.missingChunks)", "lacking-chunks": "\(report.lackingChunks)",
@@ -122,7 +122,9 @@ final class Scrub: Sendable {
                     _ = try await chunks.verify(id)
                 } catch {
                     // Put aside and not to be had for now: it is fetched in the background.
-                    logger.warning("a bad chunk is not whole yet", metadata: ["chunk": "\(id)", "reason": "\(error)"])
+                    logger.warning(
+                        "A damaged part of a model is not repaired yet.",
+                        metadata: ["chunk": "\(id)", "reason": "\(error)"])
                 }
                 let isBad = keeper.counters.figures.quarantinedChunks > before
                 state.withLock { report in

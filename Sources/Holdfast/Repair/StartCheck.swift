@@ -40,7 +40,7 @@ struct StartCheck: Sendable {
             if await replica.loop.run({ recollection.hasHeardOthers }) { return }
             guard .now() < deadline else {
                 return logger.warning(
-                    "not every member that answers has told what it remembers of this node; it goes on without")
+                    "Some members did not say what they remember of this node. It starts anyway.")
             }
             // Cancellation ends the pause, and then the loop.
             try? await Task.sleep(nanoseconds: 10_000_000)
@@ -54,7 +54,7 @@ struct StartCheck: Sendable {
             // A leader that lacks what is committed here does not answer this.
             try await replica.barrier(deadline: deadline)
         } catch {
-            logger.debug("this node's history is not confirmed", metadata: ["reason": "\(error.message)"])
+            logger.debug("This node's history is not confirmed.", metadata: ["reason": "\(error.message)"])
             return false
         }
         let now = state.now

@@ -52,7 +52,7 @@ enum LinkChunk {
             if let expanded { return expanded }
         default: break
         }
-        throw HoldfastError(.corrupted, "what the other site sent is no chunk; its network or memory damages bytes")
+        throw HoldfastError(.corrupted, "Data from the other site arrived damaged. Check its network and memory.")
     }
 
     private static func looksCompressible(_ chunk: UnsafeRawBufferPointer) -> Bool {

@@ -5,23 +5,23 @@ extension SiteCommand {
     /// What the leader writes into its log once this command is applied. Nil for the everyday work of the link.
     var news: (level: Logger.Level, sentence: String)? {
         switch self {
-        case .enroll: (.notice, "an operator made a token for a new standby")
-        case .admit(_, let peer): (.notice, "the cluster at \(peer.addresses) was enrolled as the standby")
-        case .follow(let follow): (.notice, "this site is now the standby of \(follow.primary.addresses)")
-        case .meet(let peer): (.notice, "the other site is now at \(peer.addresses)")
-        case .freeze: (.notice, "an operator asked for a switchover; writes wait until it is over")
-        case .unfreeze: (.warning, "the switchover was given up; this site stays the primary and takes writes again")
-        case .grant: (.notice, "the standby has every write and may take over")
-        case .promote: (.notice, "this site took over in a switchover and is now the primary")
-        case .force: (.warning, "this site was promoted by force and is now the primary")
-        case .fence: (.warning, "this site has heard that another site took over")
+        case .enroll: (.notice, "An operator made a token for a new standby.")
+        case .admit(_, let peer): (.notice, "The cluster at \(peer.addresses) was enrolled as the standby.")
+        case .follow(let follow): (.notice, "This site is now the standby of \(follow.primary.addresses).")
+        case .meet(let peer): (.notice, "The other site is now at \(peer.addresses).")
+        case .freeze: (.notice, "An operator asked for a switchover; writes wait until it is over.")
+        case .unfreeze: (.warning, "The switchover was given up; this site stays the primary and takes writes again.")
+        case .grant: (.notice, "The standby has every write and may take over.")
+        case .promote: (.notice, "This site took over in a switchover and is now the primary.")
+        case .force: (.warning, "This site was promoted by force and is now the primary.")
+        case .fence: (.warning, "This site has heard that another site took over.")
         case .rewind(let rewind):
-            (.notice, "this site undoes its writes after revision \(rewind.revision) and keeps them as orphans")
-        case .dropOrphans(let rewind): (.notice, "an operator deleted orphans up to group \(rewind)")
+            (.notice, "This site undoes its writes after revision \(rewind.revision) and keeps them as orphans.")
+        case .dropOrphans(let rewind): (.notice, "An operator deleted orphans up to group \(rewind).")
         case .limit(let caps):
             (
                 .notice,
-                "an operator limited what is kept for the standby to \(caps.bytes) bytes and \(caps.milliseconds / 1_000) s"
+                "An operator limited what is kept for the standby to \(caps.bytes) bytes and \(caps.milliseconds / 1_000) s."
             )
         case .pace, .stage, .apply, .acknowledge, .tick, .drilled, .holdForSeed, .seed, .seedStep, .seedEnd, .seedClear:
             nil

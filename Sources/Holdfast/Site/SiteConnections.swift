@@ -34,11 +34,13 @@ final class SiteConnections: Sendable {
         var targets: [Endpoint] = []
         for text in endpoints {
             guard let endpoint = Endpoint(text), endpoint.port > 0 else {
-                throw HoldfastError(.invalidArgument, "'\(text)' is not an endpoint; write HOST:PORT")
+                throw HoldfastError(.invalidArgument, "'\(text)' is not an address. Write HOST:PORT.")
             }
             targets.append(endpoint)
         }
-        guard !targets.isEmpty else { throw HoldfastError(.invalidArgument, "no node of the other site is named") }
+        guard !targets.isEmpty else {
+            throw HoldfastError(.invalidArgument, "Name at least one node of the other site.")
+        }
         let make: Router.MakeTarget = { [loops, settings] endpoint, history in
             RemoteNode(
                 endpoint, loops: loops, settings: settings, check: { site == nil ? nil : history.refusal(of: $0) }

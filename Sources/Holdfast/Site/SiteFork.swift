@@ -38,7 +38,7 @@ struct SiteFork: Sendable {
             do throws(DirectoryError) {
                 try directory.removeFork(at: path)
             } catch {
-                throw HoldfastError(.unavailable, "what is left of a drill cannot be removed: \(error)")
+                throw HoldfastError(.unavailable, "The files of an old drill cannot be removed: \(error)")
             }
         }
     }
@@ -63,7 +63,8 @@ struct SiteFork: Sendable {
         do throws(HoldfastError) {
             try await sweep()
         } catch {
-            logger.error("a drill left its directory", metadata: ["path": "\(path)", "error": "\(error.message)"])
+            logger.error(
+                "A drill could not remove its directory.", metadata: ["path": "\(path)", "error": "\(error.message)"])
         }
         return result
     }
@@ -95,10 +96,12 @@ struct SiteFork: Sendable {
             let written = try await node.store.put("holdfast-drill", Array(lineage.hex.utf8))
             guard written.revision == state.revision + 1 else {
                 throw HoldfastError(
-                    .corrupted, "the fork's first write became revision \(written.revision) after \(state.revision)")
+                    .corrupted,
+                    "The copy gave its first write revision \(written.revision), after revision "
+                        + "\(state.revision).")
             }
             guard try await node.store.get("holdfast-drill")?.value == Array(lineage.hex.utf8) else {
-                throw HoldfastError(.corrupted, "the fork does not have what it acknowledged")
+                throw HoldfastError(.corrupted, "The copy lost a write that it had confirmed.")
             }
             await node.stop()
         } catch {
@@ -116,15 +119,15 @@ struct SiteFork: Sendable {
         let site = try await node.store.siteStatus()
         guard status.lineage == lineage.hex, site.role == .alone else {
             throw HoldfastError(
-                .corrupted, "the fork says that it is \(site.role.rawValue) of lineage \(status.lineage)")
+                .corrupted, "The copy is not a cluster of its own (role \(site.role.rawValue), ID \(status.lineage)).")
         }
         guard let own = status.nodes.first, own.revision == state.revision, own.feedHash == state.feedHash.hex else {
             throw HoldfastError(
-                .corrupted, "the fork stands at another revision or hash than the rows that it was made of")
+                .corrupted, "The copy has other data than the node that it was made from.")
         }
         let expected = try await hash(state.revision)
         guard state.revision == 0 || expected == state.feedHash else {
-            throw HoldfastError(.corrupted, "the feed's hash after revision \(state.revision) is another in the fork")
+            throw HoldfastError(.corrupted, "The copy has another history than the node at revision \(state.revision).")
         }
         guard let copy = node.chunks else { return }
         let verifier = SiteVerifier(chunks: copy)
@@ -132,7 +135,7 @@ struct SiteFork: Sendable {
         while next <= state.revision {
             let page = try await verifier.rows(next, through: state.revision)
             if let wrong = page.wrong {
-                throw HoldfastError(.corrupted, "revision \(wrong) does not hold: \(page.reason)")
+                throw HoldfastError(.corrupted, "Revision \(wrong) is damaged: \(page.reason).")
             }
             next = page.next
         }
@@ -151,7 +154,8 @@ struct SiteFork: Sendable {
             if let bad = page.bad.first {
                 throw HoldfastError(
                     .corrupted,
-                    "chunk \(bad) is missing here or has other bytes; 'cluster scrub' finds and replaces such")
+                    "A part of a model is missing or damaged (chunk \(bad.hex.prefix(12))). Repair it "
+                        + "with: holdfast cluster scrub")
             }
             checked += page.checked
             place = page.next

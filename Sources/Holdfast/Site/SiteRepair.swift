@@ -29,7 +29,7 @@ final class SiteRepair: Sendable {
             } catch {
                 pause = min(pause * 2, Self.pauseMax)
                 logger.warning(
-                    "chunks of published versions are missing, and the other site does not deliver them",
+                    "Parts of models are missing here, and the other site does not deliver them.",
                     metadata: ["error": "\(error.message)"])
             }
             try? await Task.sleep(nanoseconds: pause * 1_000_000_000)
@@ -54,7 +54,7 @@ final class SiteRepair: Sendable {
             let count = node.chunks.figures.siteChunks - before
             guard count > 0 else { continue }
             logger.notice(
-                "fetched chunks from the other site that no member here had",
+                "The other site delivered parts of models that no node here had.",
                 metadata: ["model": "\(version.name)@\(version.version)", "chunks": "\(count)"])
         }
     }

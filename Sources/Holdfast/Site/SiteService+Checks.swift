@@ -10,7 +10,9 @@ extension SiteService {
     private func lack() async throws(HoldfastError) -> String? {
         let asked = try await view()
         guard let peer = asked.record.peer else {
-            throw HoldfastError(.preconditionFailed, "this cluster belongs to no pair of sites")
+            throw HoldfastError(
+                .preconditionFailed,
+                "This cluster has no second site. To check its own data, type: holdfast cluster scrub")
         }
         let isStandby = asked.record.role == .standby
         let end = NIODeadline.now() + Self.levelTime
@@ -19,8 +21,8 @@ extension SiteService {
             isStandby || asked.record.role == .primary
         else {
             return
-                "this site is \(asked.record.role) in epoch \(asked.record.epoch), and the other one \(first.role) in epoch "
-                + "\(first.epoch): neither follows the other"
+                "Neither site follows the other. This site is \(asked.record.role.words) (epoch "
+                + "\(asked.record.epoch)), and the other is \(first.role.words) (epoch \(first.epoch))."
         }
         let wanted = isStandby ? first.position : asked.position
         var there = first
@@ -29,14 +31,15 @@ extension SiteService {
             let has = isStandby ? here.position.revision : there.position.revision
             if has >= wanted.revision { break }
             guard NIODeadline.now() < end, !Task.isCancelled else {
-                let why = here.seed == nil ? "" : ", and is still being seeded"
-                return "the standby is at revision \(has)\(why); the primary was at revision \(wanted.revision)"
+                let why = here.seed == nil ? "" : " The standby is still being filled."
+                return "The standby has only revision \(has); the primary was at revision "
+                    + "\(wanted.revision).\(why)"
             }
             await pause()
             if !isStandby { there = try await poll(peer, as: here) }
         }
         let missing = try await missingVersions()
-        return missing.isEmpty ? nil : "no quorum of this site says that it holds every chunk of \(Self.list(missing))"
+        return missing.isEmpty ? nil : "This site may lack parts of \(Self.list(missing))."
     }
 
     /// Reads this node's rows and chunks, and checks them.
@@ -46,7 +49,9 @@ extension SiteService {
     func compare() async throws(HoldfastError) -> SiteVerifier.Comparison {
         let view = try await view()
         guard let peer = view.record.peer else {
-            throw HoldfastError(.preconditionFailed, "this cluster belongs to no pair of sites")
+            throw HoldfastError(
+                .preconditionFailed,
+                "This cluster has no second site. To check its own data, type: holdfast cluster scrub")
         }
         var standing = try await verifier.standing()
         do throws(HoldfastError) {
@@ -67,7 +72,7 @@ extension SiteService {
             }
             standing.otherHash = hashes.first ?? .zero
             if standing.otherHash == .zero, standing.revision > 0 {
-                standing.silence = "the other site does not have revision \(standing.revision), or gave it up"
+                standing.silence = "The other site does not have revision \(standing.revision) in its history."
             }
         } catch {
             standing.silence = error.message
@@ -79,14 +84,14 @@ extension SiteService {
     func drill(chunks sample: UInt64) async throws(HoldfastError) -> SiteDrill {
         let record = node.state.site
         guard record.role == .standby else {
-            throw HoldfastError(.preconditionFailed, "this site is \(record.role); a drill tries out the standby")
+            throw HoldfastError(.preconditionFailed, "This site is \(record.role.words). Run the drill at a standby.")
         }
         guard
             isDrilling.withLock({ drilling in
                 defer { drilling = true }
                 return !drilling
             })
-        else { throw HoldfastError(.alreadyExists, "a drill is under way") }
+        else { throw HoldfastError(.alreadyExists, "Another drill is running. Wait until it ends.") }
         defer { isDrilling.withLock { $0 = false } }
         var result = SiteDrill(
             begun: WallClock.milliseconds, milliseconds: 0, node: node.commands.node,
@@ -96,7 +101,7 @@ extension SiteService {
             result.failure = try await lack() ?? ""
         } catch {
             result.failure =
-                "nobody knows what this site lacks, since the primary does not say how far it is: \(error.message)"
+                "The primary does not answer, so nobody knows what this site lacks: \(error.message)"
         }
         if result.failure.isEmpty, node.state.applied.revision == 0 {
             result.failure = "There is nothing to check here yet. Write a key or push a model at the primary first."
@@ -107,9 +112,9 @@ extension SiteService {
             }
         }
         if result.failure.isEmpty {
-            logger.notice("a drill passed", metadata: ["milliseconds": "\(result.milliseconds)"])
+            logger.notice("A drill passed.", metadata: ["milliseconds": "\(result.milliseconds)"])
         } else {
-            logger.error("a drill failed", metadata: ["error": "\(result.failure)"])
+            logger.error("A drill failed.", metadata: ["error": "\(result.failure)"])
         }
         try await propose(.drilled(result))
         return result

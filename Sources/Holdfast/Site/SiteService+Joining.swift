@@ -19,12 +19,15 @@ extension SiteService {
             try await node.barrier(patience: .seconds(5))
             return try await node.look(at: .start)
         }
-        guard let report = view.report else { throw HoldfastError(.unavailable, "the cluster has no lineage yet") }
+        guard let report = view.report else {
+            throw HoldfastError(.unavailable, "The cluster is still starting. Try again.")
+        }
         // A new cluster has nothing that the primary does not have, wherever its feed begins.
         guard relation != .diverged else {
             throw HoldfastError(
                 .incompatible,
-                "the beginning of the primary's history is damaged; run 'holdfast site verify' at the primary")
+                "The beginning of the primary's history is damaged. Check it with: holdfast cluster scrub "
+                    + "--endpoint PRIMARY")
         }
         return SiteWelcome(
             site: report.site, endpoints: node.endpoints, lineage: report.lineage, epoch: report.epoch,
@@ -38,10 +41,12 @@ extension SiteService {
     ) async throws(HoldfastError) {
         guard endpoints.count <= Limits.membersMax else {
             throw HoldfastError(
-                .invalidArgument, "name at most \(Limits.membersMax) nodes of the primary; one is enough")
+                .invalidArgument, "Name at most \(Limits.membersMax) nodes of the primary. One is enough.")
         }
         let view = try await view()
-        guard let own = view.site else { throw HoldfastError(.unavailable, "the cluster has no lineage yet") }
+        guard let own = view.site else {
+            throw HoldfastError(.unavailable, "The cluster is still starting. Try again.")
+        }
         if let peer = view.record.peer {
             // The two are a pair. Their nodes have other addresses than before, and an operator introduces them anew.
             _ = try await poll(SitePeer(site: peer.site, endpoints: endpoints), as: view)
@@ -49,8 +54,8 @@ extension SiteService {
             guard view.record.role == .alone, view.position == .start else {
                 throw HoldfastError(
                     .preconditionFailed,
-                    "this cluster is \(view.record.role) at revision \(view.state.revision); only a new cluster begins to "
-                        + "follow")
+                    "This cluster has been used already (revision \(view.state.revision)), and only a new "
+                        + "cluster can become a standby. Start one with empty directories.")
             }
         }
         let welcome: SiteWelcome
@@ -61,7 +66,8 @@ extension SiteService {
         } catch {
             // With `unavailable`, the caller would ask again until its time is over, and never hear the reason.
             guard error.code == .unavailable else { throw error }
-            throw HoldfastError(.preconditionFailed, "the primary does not answer; check its address: \(error.message)")
+            throw HoldfastError(
+                .preconditionFailed, "This cluster cannot reach the primary, so check --primary: \(error.message)")
         }
         // The commands below are refused if the welcome names too many addresses.
         let primary = SitePeer(site: welcome.site, endpoints: welcome.endpoints)

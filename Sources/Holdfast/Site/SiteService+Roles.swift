@@ -20,7 +20,7 @@ extension SiteService {
                 try requireStandby(before)
                 try await requireModels(before, deadline: deadline)
             } catch {
-                logger.warning("a switchover was asked for and refused", metadata: ["reason": "\(error.message)"])
+                logger.warning("A switchover was asked for and refused.", metadata: ["reason": "\(error.message)"])
                 throw error
             }
             id = Identifier(UInt64.random(in: 0...(.max)), UInt64.random(in: 1...(.max)))
@@ -39,38 +39,42 @@ extension SiteService {
                 // No code that a client repeats: each time would refuse writes anew.
                 throw HoldfastError(
                     .preconditionFailed,
-                    "the standby did not get to the last revision in time and the switchover was given up; this site is the "
-                        + "primary, and writes go on")
+                    "The switchover was given up, because the standby did not catch up in time. This site "
+                        + "still takes writes. See what the standby lacks: holdfast site status")
             }
             await pause()
         }
         throw HoldfastError(
-            .outcomeUnknown, "the switchover goes on by itself; 'site status' says how far it is")
+            .outcomeUnknown,
+            "The switchover is not over yet, and goes on by itself. See how far it is: holdfast site status")
     }
 
     /// What is known to make a switchover wait in vain is refused before any write is.
     private func requireStandby(_ record: SiteRecord) throws(HoldfastError) {
         guard record.role == .primary else {
             throw HoldfastError(
-                .preconditionFailed, "this site is \(record.role); switch over at the primary",
+                .preconditionFailed, "This site is \(record.role.words). Run the switchover at the primary.",
                 details: node.member.now.fenceDetails)
         }
         let known = leader.snapshot
+        let otherSite = record.peer?.endpoints.joined(separator: ",") ?? "STANDBY"
         if known.link == .paused {
             throw HoldfastError(
                 .preconditionFailed,
-                "the link is paused at the standby, which would not get to the last revision; run "
-                    + "'site resume' there first")
+                "No switchover can begin while the link is paused. Resume it first: holdfast site resume "
+                    + "--endpoint \(otherSite)")
         }
         // These two a client asks again until its deadline: a standby that has just come back is one a moment later.
         if known.link == .unreachable {
-            throw HoldfastError(.unavailable, "the standby does not answer; nothing was begun, and writes go on here")
+            throw HoldfastError(
+                .unavailable,
+                "No switchover can begin, because the standby does not answer. This site still takes writes.")
         }
         if known.report?.role == .fenced {
             throw HoldfastError(
                 .unavailable,
-                "the other site is fenced and follows nobody; run 'site rejoin' there first. Nothing was begun, and writes "
-                    + "go on here")
+                "No switchover can begin, because the other site does not follow this one. Type: holdfast "
+                    + "site rejoin --endpoint \(otherSite)")
         }
     }
 
@@ -87,9 +91,8 @@ extension SiteService {
             guard NIODeadline.now() < end, !Task.isCancelled else {
                 throw HoldfastError(
                     .preconditionFailed,
-                    "the standby may lack chunks of \(Self.list(missing)), and fetches them from this site. Nothing was begun, "
-                        + "and writes go on here. Run 'site switchover' again once 'site status' at the standby names no "
-                        + "missing versions")
+                    "No switchover can begin, because the standby may lack parts of \(Self.list(missing)). "
+                        + "Try again when it has fetched them.")
             }
             await pause()
         }

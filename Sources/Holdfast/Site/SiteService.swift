@@ -42,7 +42,9 @@ final class SiteService: Sendable {
         do throws(HoldfastError) {
             try await fork.sweep()
         } catch {
-            logger.error("a fork is in the way of drills", metadata: ["error": "\(error.message)"])
+            logger.error(
+                "The files of an old drill cannot be removed, so new drills will fail.",
+                metadata: ["error": "\(error.message)"])
         }
         async let repaired: Void = repair.run()
         await leader.run()
@@ -92,7 +94,7 @@ final class SiteService: Sendable {
         var pace = try await view().record.pace
         pace.isPaused = isPaused
         try await propose(.pace(pace))
-        logger.notice("an operator \(isPaused ? "paused" : "resumed") the link to the primary")
+        logger.notice("An operator \(isPaused ? "paused" : "resumed") the link to the primary.")
     }
 
     /// Sets the rates of the link. A paused link stays paused.
@@ -100,7 +102,7 @@ final class SiteService: Sendable {
         var pace = wanted
         pace.isPaused = try await view().record.pace.isPaused
         try await propose(.pace(pace))
-        logger.notice("an operator changed the speed limit of the link")
+        logger.notice("An operator changed the speed limit of the link.")
     }
 
     /// A client has seen an epoch elsewhere.

@@ -38,7 +38,7 @@ extension Replica {
     // MARK: Leader
 
     func makeCheckpoint(for node: NodeID, atLeast index: LogIndex) {
-        logger.info("a follower needs a state snapshot", metadata: ["node": "\(node)", "log-start": "\(index)"])
+        logger.info("A follower needs a state snapshot.", metadata: ["node": "\(node)", "log-start": "\(index)"])
         Task { [shelf, logger, inbox] in
             var snapshot: Snapshot?
             do throws(HoldfastError) {
@@ -49,7 +49,7 @@ extension Replica {
                     data: checkpoint.encoded)
             } catch {
                 logger.warning(
-                    "no checkpoint could be made for a follower",
+                    "No checkpoint could be made for a follower.",
                     metadata: ["node": "\(node)", "error": "\(error.message)"])
             }
             inbox.post { [snapshot] in $0.replica.take(.checkpoint(snapshot)) }
@@ -65,10 +65,10 @@ extension Replica {
             manifest = try SnapshotManifest.decode(message.snapshot?.data ?? [])
             try fetch.check(manifest)
         } catch {
-            logger.error("a state snapshot was refused", metadata: ["from": "\(message.from)", "error": "\(error)"])
+            logger.error("A state snapshot was refused.", metadata: ["from": "\(message.from)", "error": "\(error)"])
             return take(.fetchFailed(isBad: true))
         }
-        logger.notice("fetching a state snapshot", metadata: ["index": "\(manifest.head.state.index)"])
+        logger.notice("Fetching a state snapshot.", metadata: ["index": "\(manifest.head.state.index)"])
         incoming.task = Task { [fetch, inbox] in
             let result: Result<StagedRows, HoldfastError>
             do throws(HoldfastError) {
@@ -95,7 +95,7 @@ extension Replica {
             take(.fetched(rows.manifest.head))
         case .failure(let error):
             guard !isStopped else { return }
-            logger.warning("a state snapshot could not be fetched", metadata: ["error": "\(error.message)"])
+            logger.warning("A state snapshot could not be fetched.", metadata: ["error": "\(error.message)"])
             let isBad = error.code == .corrupted || error.code == .notFound || error.code == .incompatible
             loop.assumeIsolated().scheduleTask(in: incoming.pause.next()) { self.take(.fetchFailed(isBad: isBad)) }
         }

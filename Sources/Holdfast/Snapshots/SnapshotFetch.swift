@@ -74,7 +74,7 @@ struct SnapshotFetch: Sendable {
                 } catch {
                     guard error.code == .notFound || error.code == .unavailable else { throw error }
                     logger.notice(
-                        "a state snapshot can no longer be had where it was offered; asking for another",
+                        "A state snapshot can no longer be had where it was offered; asking for another.",
                         metadata: ["error": "\(error.message)"])
                 }
             case .atLeast(let index):
@@ -102,7 +102,7 @@ struct SnapshotFetch: Sendable {
             return true
         } catch {
             if error.code == .resourceExhausted || Task.isCancelled { throw error }
-            logger.info("an interrupted state snapshot is begun anew", metadata: ["error": "\(error.message)"])
+            logger.info("An interrupted state snapshot is begun anew.", metadata: ["error": "\(error.message)"])
             return false
         }
     }

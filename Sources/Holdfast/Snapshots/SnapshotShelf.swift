@@ -64,7 +64,7 @@ final class SnapshotShelf: Sendable {
             let found = try Checkpoint.all(below: directory).map { Kept(checkpoint: $0, usedAt: now) }
             state.withLock { $0.kept = found }
         } catch {
-            logger.warning("kept checkpoints cannot be read", metadata: ["error": "\(error)"])
+            logger.warning("Kept checkpoints cannot be read.", metadata: ["error": "\(error)"])
         }
         _ = trim()
     }
@@ -162,7 +162,7 @@ final class SnapshotShelf: Sendable {
         }
         counters.count { $0.made += 1 }
         logger.info(
-            "checkpoint made",
+            "This node made a snapshot of its database.",
             metadata: [
                 "index": "\(made.index)", "bytes": "\(made.manifest.bytes)", "files": "\(made.manifest.files.count)",
                 "milliseconds": "\((NIODeadline.now() - begun).nanoseconds / 1_000_000)",
@@ -274,7 +274,7 @@ final class SnapshotShelf: Sendable {
             do throws(SnapshotError) {
                 try checkpoint.remove()
             } catch {
-                logger.warning("a checkpoint cannot be removed", metadata: ["error": "\(error)"])
+                logger.warning("A checkpoint cannot be removed.", metadata: ["error": "\(error)"])
             }
         }
     }

@@ -12,7 +12,7 @@ package final class LinkPacer: Sendable {
     package func turn(of bytes: Int, at node: some Services) async throws(Refusal) {
         while true {
             let pace = node.state.site.pace
-            if pace.isPaused { throw Refusal(.unavailable, "the link is paused; 'site resume' goes on") }
+            if pace.isPaused { throw Refusal(.unavailable, "The link is paused. Go on with: holdfast site resume") }
             let clocks = node.clocks
             let wait = bucket.withLock {
                 $0.take(

@@ -60,7 +60,7 @@ final class SiteEarly<Node: SiteServices>: Sendable {
             do throws(Refusal) {
                 try await pass()
             } catch {
-                node.log(.debug, "chunks of open uploads", ["error": error.message])
+                node.log(.debug, "Running pushes could not be copied ahead.", ["error": error.message])
                 if error.code == .resourceExhausted {
                     held.withLock { $0.removeAll() }
                     pause = settings.earlyFullPause
@@ -88,7 +88,9 @@ final class SiteEarly<Node: SiteServices>: Sendable {
             } catch {
                 if error.code == .resourceExhausted { throw error }
                 // One that is named before it is there: the next look finds it.
-                node.log(.debug, "an open upload", ["upload": "\(upload.id)", "error": error.message])
+                node.log(
+                    .debug, "A running push could not be copied ahead.",
+                    ["upload": "\(upload.id)", "error": error.message])
             }
         }
     }

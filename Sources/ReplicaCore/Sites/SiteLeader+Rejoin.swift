@@ -25,7 +25,7 @@ extension SiteLeader {
                 }
             }
         }
-        throw Refusal(.outcomeUnknown, "the rewind is not over yet; ask again to go on")
+        throw Refusal(.outcomeUnknown, "The rejoin is not over yet. Go on with: holdfast site rejoin --timeout 600")
     }
 
     private func rejoinOnce() async throws(Refusal) -> Rejoined {
@@ -36,12 +36,15 @@ extension SiteLeader {
             guard snapshot.link == .diverged else { return .follows }
         }
         guard let peer = view.record.peer, let own = view.report else {
-            throw Refusal(.preconditionFailed, "this cluster belongs to no pair of sites")
+            throw Refusal(.preconditionFailed, "This cluster has no second site.")
         }
         guard view.record.role != .primary else {
             try await pollOnce()
             guard try await node.view().record.role != .primary else {
-                throw Refusal(.preconditionFailed, "this site is the primary, and no later epoch is known there")
+                throw Refusal(
+                    .preconditionFailed,
+                    "This site is the primary, and the other site has not taken over. Run the rejoin at the "
+                        + "old primary.")
             }
             return .goesOn
         }
@@ -51,9 +54,9 @@ extension SiteLeader {
             guard common >= view.state.feedFloor else {
                 throw Refusal(
                     .reseedRequired,
-                    "the sites parted at revision \(common), and the feed here begins at \(view.state.feedFloor): what only "
-                        + "this site has cannot be told apart any more; keep it by 'holdfast snapshot', and let a new "
-                        + "cluster follow")
+                    "This site cannot rejoin: the sites parted at revision \(common), and its history only "
+                        + "goes back to \(view.state.feedFloor). Set up a new standby, but first save this one: "
+                        + "holdfast snapshot save FILE --stale")
             }
             if let command = SiteLink.rewind(on: answer, at: view.record, own: own, common: common) {
                 try await node.propose(command)
@@ -64,8 +67,8 @@ extension SiteLeader {
         guard !answer.hasReplaced(own.site, view.record) else {
             throw Refusal(
                 .preconditionFailed,
-                "another cluster was enrolled in place of this site, which follows nobody any more. What only this site had is "
-                    + "kept: 'holdfast site orphans list' shows it. Export or replay it, then make new clusters of these nodes"
+                "Another cluster was enrolled in place of this site, so it cannot be the standby again. "
+                    + "The writes that only this site had are kept: holdfast site orphans list"
             )
         }
         let after = try await node.view()
@@ -80,12 +83,12 @@ extension SiteLeader {
         if low <= high, let common = try await common(low...high, peer) { return common }
         guard let common = answer.common(with: view.record), common.revision < low else {
             throw Refusal(
-                .reseedRequired, "nothing says any more where the sites parted; let a new cluster follow the primary")
+                .reseedRequired, "The history no longer shows where the two sites parted. Set up a new standby.")
         }
         let revision = common.revision
         let own = try await node.read { rows in try FeedReader.hash(after: revision, rows: rows) }
         if let own, let theirs = common.hash, own != theirs {
-            throw Refusal(.incompatible, "the sites are no copies of one another: their histories never met")
+            throw Refusal(.incompatible, "The two sites have no history in common. Set up a new standby.")
         }
         return revision
     }
@@ -97,7 +100,7 @@ extension SiteLeader {
             let probes = search.probes
             guard !probes.isEmpty else {
                 guard !search.isVoid else {
-                    throw Refusal(.unavailable, "a feed was compacted while the two were compared; ask again")
+                    throw Refusal(.unavailable, "Old history was deleted while the sites were compared. Try again.")
                 }
                 return search.found
             }

@@ -20,7 +20,7 @@ extension SiteLeader {
             case .end(let seed):
                 try await node.propose(.seedEnd(revision: seed.target.revision))
                 node.log(
-                    .notice, "this site was seeded",
+                    .notice, "This site is filled, and follows the primary.",
                     [
                         "revision": "\(seed.target.revision)", "rows": "\(seed.rows)", "bytes": "\(seed.bytes)",
                     ])
@@ -45,7 +45,7 @@ extension SiteLeader {
             .seed(
                 SeedHead(
                     epoch: view.record.epoch, from: view.position, target: target.position, feedRow: target.feedRow)))
-        node.log(.notice, "this site is being seeded", ["revision": "\(target.position.revision)"])
+        node.log(.notice, "This site is being filled from the primary.", ["revision": "\(target.position.revision)"])
     }
 
     private func fill(_ seed: SeedRecord, from peer: SitePeer) async throws(Refusal) {
@@ -56,7 +56,7 @@ extension SiteLeader {
                 hash: Node.Hash.self)
         }
         let offers = try await node.seedOffers(on: request, at: peer)
-        guard !offers.isEmpty else { throw Refusal(.unavailable, "the primary's node is behind; ask again") }
+        guard !offers.isEmpty else { throw Refusal(.unavailable, "The node that answers at the primary is behind.") }
         let spans = try await node.read { rows in
             try SeedReader.spans(for: offers, from: seed.next, through: revision, rows: rows)
         }

@@ -137,7 +137,8 @@ package final class SiteLeader<Node: SiteServices>: Sendable {
             return last != error.message
         }
         node.log(
-            isNew && error.code == .incompatible ? .warning : .debug, "the other site", ["error": error.message])
+            isNew && error.code == .incompatible ? .warning : .debug, "A request to the other site failed.",
+            ["error": error.message])
     }
 
     // MARK: What a status says
@@ -229,7 +230,7 @@ package final class SiteLeader<Node: SiteServices>: Sendable {
                     try await node.propose(command)
                 } catch {
                     // The site has changed meanwhile. The next answer will say more.
-                    node.log(.notice, "the standby's position was not recorded", ["reason": error.message])
+                    node.log(.notice, "The standby's position was not recorded.", ["reason": error.message])
                 }
             default: try await node.propose(command)
             }
@@ -260,7 +261,7 @@ package final class SiteLeader<Node: SiteServices>: Sendable {
         if isReplaced, view.record.role == .primary {
             node.log(
                 .error,
-                "another cluster was enrolled in place of this site, which takes no more writes; run 'holdfast site status'",
+                "This site takes no more writes, because another cluster was enrolled in its place.",
                 [:])
         }
     }
@@ -283,7 +284,7 @@ package final class SiteLeader<Node: SiteServices>: Sendable {
             if Task.isCancelled || !node.leads { throw error }
             let (now, patience) = (node.now, settings.obstaclePatience)
             if other.withLock({ $0.isHindered(by: error, now: now, patience: patience) }) {
-                node.log(.warning, "this standby cannot take the primary's next revision", ["error": error.message])
+                node.log(.warning, "This standby cannot copy the primary's next change.", ["error": error.message])
             }
             return nil
         }
@@ -299,10 +300,10 @@ package final class SiteLeader<Node: SiteServices>: Sendable {
         do throws(DecodeError) {
             pieces = try shipment.pieces(hash: Node.Hash.self, bytesMax: settings.shipmentBytesMax)
         } catch {
-            throw Refusal(.corrupted, "what the primary shipped cannot be read: \(error)")
+            throw Refusal(.corrupted, "The primary sent changes that cannot be read: \(error)")
         }
         guard pieces.last?.shipment.hash == shipment.hash else {
-            throw Refusal(.corrupted, "what the primary shipped is not what its chain hash covers")
+            throw Refusal(.corrupted, "The primary sent changes that do not match their checksum.")
         }
         for (piece, publishes) in pieces {
             try node.requireLeader()
@@ -335,7 +336,7 @@ package final class SiteLeader<Node: SiteServices>: Sendable {
                 do throws(Refusal) {
                     try await self.pollOnce(onlyHears: true)
                 } catch {
-                    self.node.log(.debug, "the other site", ["error": error.message])
+                    self.node.log(.debug, "A request to the other site failed.", ["error": error.message])
                 }
             }
         }
@@ -355,7 +356,7 @@ package final class SiteLeader<Node: SiteServices>: Sendable {
         while first < record.chunks {
             let ids = try await node.chunks(of: record.upload, number: record.uploadNumber, from: first, at: peer)
             guard !ids.isEmpty else {
-                throw Refusal(.unavailable, "the primary does not name all chunks of \(publish.name)")
+                throw Refusal(.unavailable, "The primary does not list all parts of \(publish.name).")
             }
             try await node.propose(
                 .stage(
@@ -395,7 +396,7 @@ package final class SiteLeader<Node: SiteServices>: Sendable {
         do throws(Refusal) {
             try await lookAfter()
         } catch {
-            node.log(.debug, "this site", ["error": error.message])
+            node.log(.debug, "The leader could not update the state of this site.", ["error": error.message])
         }
     }
 }

@@ -93,7 +93,7 @@ extension SiteServices {
     package func poll(
         _ peer: SitePeer, as view: SiteView, bytesMax: UInt64 = 0
     ) async throws(Refusal) -> SitePollAnswer {
-        guard let own = view.report else { throw Refusal(.unavailable, "the cluster has no lineage yet") }
+        guard let own = view.report else { throw Refusal(.unavailable, "The cluster is still starting. Try again.") }
         let poll = SitePoll(report: own, bytesMax: bytesMax, endpoints: endpoints)
         let answer = try await self.answer(to: poll, from: peer)
         let other = answer.answer.report
@@ -102,9 +102,9 @@ extension SiteServices {
         guard view.record.believes(other) || answer.answer.hasReplaced(own.site, view.record) else {
             throw Refusal(
                 .incompatible,
-                "the other site says that it is in epoch \(other.epoch) and has heard of epoch \(other.seen); this site has "
-                    + "heard of no epoch above \(view.record.seen). No site gets so far ahead: somebody has lied to the other "
-                    + "one; upgrade it, and see SiteFailover.md")
+                "The other site claims epochs \(other.epoch) and \(other.seen), but this site knows none "
+                    + "above \(view.record.seen). No site gets so far ahead, so the other one was given false "
+                    + "data. Set it up again as a new standby.")
         }
         return answer
     }
@@ -131,7 +131,7 @@ extension Refusal {
     package static var anotherCluster: Refusal {
         Refusal(
             .incompatible,
-            "nobody of the other site answers, but another cluster does at its addresses; if the site was recovered or restored, "
-                + "pair it anew")
+            "At the addresses of the other site, another cluster answers. If that site was recovered or "
+                + "restored, set up a new standby.")
     }
 }

@@ -18,7 +18,7 @@ package struct SiteSource<Node: SiteServices>: Sendable {
         try await node.barrier(patience: patience)
         let (view, relation) = try await node.look(at: poll.report.position)
         guard let own = view.report else {
-            throw Refusal(.unavailable, "the cluster has no lineage yet; ask again")
+            throw Refusal(.unavailable, "The cluster is still starting. Try again.")
         }
         try Self.admit(poll.report, to: view)
         let answer = try await node.read { rows in
@@ -36,7 +36,7 @@ package struct SiteSource<Node: SiteServices>: Sendable {
         guard asker.role == .standby, let peer = view.record.peer, peer.site != asker.site else { return }
         throw Refusal(
             .preconditionFailed,
-            "another cluster was enrolled in place of this one, which is no part of the pair any more")
+            "Another cluster was enrolled in place of this one.")
     }
 
     /// The chain hashes after some revisions; zero for one that the feed does not have. A member that lags would answer
@@ -91,9 +91,9 @@ package struct SiteSource<Node: SiteServices>: Sendable {
             guard node.now < end, await node.sleeps(settings.standbyPause) else {
                 throw Refusal(
                     .unavailable,
-                    "this site is in epoch \(record.epoch), and this client has seen epoch \(epoch): the other site may "
-                        + "have taken over. It did not confirm that in time; ask the other site. If that one is gone and this "
-                        + "site goes on, run 'holdfast site promote --force' here")
+                    "The other site may have taken over: this client has seen epoch \(epoch), and this "
+                        + "site is in epoch \(record.epoch). Use the other site. Only if it is gone for good, "
+                        + "type: holdfast site promote --force --accept-loss 0")
             }
         }
     }
@@ -106,14 +106,16 @@ extension SiteSource {
         try await node.barrier(patience: patience)
         let view = try await node.view()
         guard let peer = view.record.peer, peer.site == asker.site else {
-            throw Refusal(.preconditionFailed, "only the standby of this site can be seeded from it")
+            throw Refusal(.preconditionFailed, "This site fills only its own standby.")
         }
         // Where it stands the standby says itself: what is held for one that the feed still reaches is let go neither
         // by a word that comes late nor by a stranger's.
         let report = try await node.poll(peer, as: view).answer.report
         guard try await node.look(at: report.position).1 == .belowFloor else {
             throw Refusal(
-                .preconditionFailed, "the feed reaches back to revision \(report.position.revision); nothing is seeded")
+                .preconditionFailed,
+                "The standby need not be filled: the history reaches back to revision "
+                    + "\(report.position.revision).")
         }
         let held = try await node.propose(.holdForSeed(site: report.site, epoch: report.epoch), patience: patience)
         guard case .done(let revision) = held else {
@@ -121,7 +123,7 @@ extension SiteSource {
         }
         try await node.barrier(patience: patience)
         guard let target = try await node.read({ rows in try SeedTarget(at: revision, rows: rows) }) else {
-            throw Refusal(.unavailable, "revision \(revision) is no longer in the feed; ask again")
+            throw Refusal(.unavailable, "Revision \(revision) is no longer in the history. Try again.")
         }
         return target
     }
@@ -140,7 +142,8 @@ extension SiteSource {
         case .noLongerKept:
             throw Refusal(
                 .reseedRequired,
-                "history as of revision \(request.target.revision) is no longer kept: the caps of what is kept were passed"
+                "The primary reached its limits, and no longer keeps revision \(request.target.revision) "
+                    + "for the standby."
             )
         case .offers(let offers): return offers
         }

@@ -1,0 +1,55 @@
+import Processes
+import Testing
+
+extension EndToEndTests {
+    /// What an operator hears from a standby. Each site has one member.
+    @Suite struct Standbys {
+        @Test func `a standby speaks for itself, on the screen and in the log`() async throws {
+            var layout = Cluster.Layout()
+            layout.members = 1
+            layout.arguments = ["--log-level", "info"]
+            let primary = try await Cluster.start(layout)
+            let standby = try await Cluster.start(layout)
+            do {
+                let token = try #require(try await primary.run("site", "enroll").lines.first)
+                let follow = try await standby.run(
+                    "site", "follow", "--primary", primary.endpoints[0], "--token", token)
+                try #require(follow.status == 0, "\(follow.error)")
+                for verb in ["drill", "verify"] {
+                    let empty = try await standby.run("site", verb)
+                    #expect(empty.status == 1 && empty.text.contains("nothing to check"), "\(empty.text)")
+                }
+                try await expectNotes(primary, standby)
+                try await expectLogs(primary, standby)
+            } catch {
+                primary.abandon()
+                standby.abandon()
+                throw error
+            }
+            try await primary.stop()
+            try await standby.stop()
+        }
+
+        private func expectNotes(_ primary: Cluster, _ standby: Cluster) async throws {
+            let byPrimary = "Answered by the primary at \(primary.endpoints[0])"
+            let byStandby = "Answered by the standby at \(standby.endpoints[0])"
+            #expect(try await standby.run("key", "put", "a", "1").error.contains(byPrimary))
+            #expect(try await standby.run("model", "list").error.contains(byPrimary))
+            #expect(try await standby.run("model", "list", "--stale").error.contains(byStandby))
+            let read = try await standby.run("key", "get", "a", "--min-revision", "1")
+            #expect(read.text == "1" && read.error.contains(byStandby))
+            #expect(try await !primary.run("key", "get", "a", "--stale").error.contains("Answered"))
+            #expect(try await standby.run("key", "get", "b", "--json").failure.text("code") == "notFound")
+        }
+
+        private func expectLogs(_ primary: Cluster, _ standby: Cluster) async throws {
+            #expect(try await standby.run("site", "drill", "--timeout", "120").status == 0)
+            try await until("both logs say what was done") {
+                try primary.node(1).error().contains("was enrolled as the standby")
+                    && standby.node(1).error().contains("A drill passed")
+            }
+            let since = try standby.node(1).error().split(separator: "\n").drop { !$0.contains("A drill failed") }
+            #expect(!since.isEmpty && !since.contains { $0.contains("term=") }, "a drill is no election")
+        }
+    }
+}
