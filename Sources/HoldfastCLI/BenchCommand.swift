@@ -155,7 +155,7 @@ struct BenchCommand: AsyncParsableCommand {
             bytes: bytes, source: source, pulls: kind == .pull, directory: directory,
             name: "holdfast-bench-\(getpid())-\(Clock.nanoseconds())",
             timeoutMilliseconds: max(try global.timeoutMilliseconds(), 600_000))
-        let outcome = try await global.withStore { store in try await load.run(store) }
+        let outcome = try await global.withStore(creating: true) { store in try await load.run(store) }
         return Self.figures(outcome, limits)
     }
 

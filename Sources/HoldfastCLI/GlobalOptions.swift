@@ -77,9 +77,12 @@ extension GlobalOptions {
     }
 
     /// Opens the place, hands its store to `body`, and closes it again.
-    func withStore<Result>(_ body: (Store) async throws -> Result) async throws -> Result {
+    ///
+    /// - Parameter creating: makes a local store if there is none. Only verbs that add something do so.
+    func withStore<Result>(creating: Bool = false, _ body: (Store) async throws -> Result) async throws -> Result {
         let place = try place()
         var configuration = NodeConfiguration(place.kind)
+        configuration.createsStore = creating
         configuration.timeoutMilliseconds = try timeoutMilliseconds()
         let node = try await place.open(configuration, logger: try logger(default: .error))
         do {

@@ -40,7 +40,7 @@ struct KeyPut: AsyncParsableCommand {
     func run() async throws {
         var bytes = Array((value ?? "").utf8)
         if value == nil || value == "-" { bytes = try Input.standard(limit: Input.valueBytesMax, what: "the value") }
-        let written = try await global.withStore { store in
+        let written = try await global.withStore(creating: true) { store in
             let written = try await store.put(Key(key), bytes, ifRevision: ifRevision)
             return global.json ? await Self.whole(written, store) : written
         }

@@ -29,7 +29,7 @@ struct KeyTransaction: AsyncParsableCommand {
     func run() async throws {
         let text = try Input.file(file, limit: Self.fileBytesMax, what: "the transaction")
         let transaction = try TransactionFile(parsing: text).transaction
-        let result = try await global.withStore { store in try await store.transaction(transaction) }
+        let result = try await global.withStore(creating: true) { store in try await store.transaction(transaction) }
         if global.json {
             StandardOutput.json(TransactionDocument(result))
             return

@@ -42,7 +42,7 @@ struct ModelPush: AsyncParsableCommand {
         let progress = Progress("push \(name)", style: Progress.style(json: global.json, hasLines: true))
         let begun = BegunUpload(upload)
         let result = try await Interrupt.guarding {
-            try await global.withStore { store in
+            try await global.withStore(creating: true) { store in
                 do throws(HoldfastError) {
                     let result = try await store.push(
                         path, as: name, options: options, progress: { progress.update($0) },

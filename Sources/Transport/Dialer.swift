@@ -16,7 +16,14 @@ package enum Dialer {
         let bootstrap = ClientBootstrap(group: loop).connectTimeout(connectDeadline)
         let started = NIODeadline.now()
         let connected: EventLoopFuture<any Channel>
-        if let address = literal(endpoint) {
+        if endpoint.isSocket {
+            do {
+                let file = try SocketFile(endpoint.host)
+                connected = bootstrap.connect(to: try file.address).always { _ in withExtendedLifetime(file) {} }
+            } catch {
+                connected = loop.makeFailedFuture(error)
+            }
+        } else if let address = literal(endpoint) {
             connected = bootstrap.connect(to: address)
         } else {
             connected = bootstrap.connect(host: endpoint.host, port: endpoint.port)

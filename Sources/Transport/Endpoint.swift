@@ -7,6 +7,14 @@ package struct Endpoint: Sendable, Hashable, CustomStringConvertible {
     package var host: String
     /// Port, 0 to 65,535; 0 lets the system choose when listening.
     package var port: Int
+    /// Whether `host` is the path of a Unix socket. No text is ever read as such an endpoint.
+    private(set) var isSocket = false
+
+    /// A Unix socket of this machine.
+    package init(socket path: String) {
+        self.init(host: path, port: 0)
+        isSocket = true
+    }
 
     package init(host: String, port: Int) {
         self.host = host
@@ -28,7 +36,7 @@ package struct Endpoint: Sendable, Hashable, CustomStringConvertible {
         self.init(host: String(host), port: Int(port))
     }
 
-    package var description: String { host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)" }
+    package var description: String { isSocket ? host : host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)" }
 }
 
 extension SocketAddress {

@@ -103,6 +103,7 @@ final class FrameChannelHandler: ChannelDuplexHandler {
         // One buffer instead of four. For bulk a buffer takes 1 MiB, and for requests there may be thousands of
         // connections.
         if purpose != .consensus { try options.setOption(.maxMessagesPerRead, value: 1) }
+        if case .unixDomainSocket = context.localAddress { return }
         try options.setOption(.tcpOption(.tcp_nodelay), value: 1)
         try options.setOption(.socketOption(.so_keepalive), value: 1)
         for (option, value) in [

@@ -10,6 +10,7 @@ internal import Glibc
 internal import Logging
 package import NIOCore
 internal import NIOPosix
+internal import Synchronization
 
 /// What a node answers to a hello.
 package enum Admission: Sendable {
@@ -27,13 +28,23 @@ package typealias Admit = @Sendable (_ hello: Hello, _ remoteAddress: String) ->
 package final class Listener: Sendable {
     /// The bound address; its port is the one that the system chose if 0 was asked for.
     package let endpoint: Endpoint
-    private let channel: any Channel
+    private let channel: (any Channel)?
+    private let socket = Mutex<(channel: any Channel, path: String)?>(nil)
     private let core: ListenerCore
 
-    private init(endpoint: Endpoint, channel: any Channel, core: ListenerCore) {
+    private init(endpoint: Endpoint, channel: (any Channel)?, core: ListenerCore) {
         self.endpoint = endpoint
         self.channel = channel
         self.core = core
+    }
+
+    /// A listener without a port, for `listen(atSocket:)`.
+    package convenience init(
+        controlLoop: any EventLoop, bulkLoop: any EventLoop, settings: TransportSettings, admit: @escaping Admit
+    ) {
+        let core = ListenerCore(controlLoop: controlLoop, bulkLoop: bulkLoop, settings: settings, admit: admit)
+        core.start()
+        self.init(endpoint: Endpoint(host: "local", port: 0), channel: nil, core: core)
     }
 
     /// Listens on `endpoint` and serves consensus and request connections on `controlLoop`, bulk ones on `bulkLoop`.
@@ -54,14 +65,10 @@ package final class Listener: Sendable {
         }
         let core = ListenerCore(controlLoop: controlLoop, bulkLoop: bulkLoop, settings: settings, admit: admit)
         core.start()
-        let bootstrap = ServerBootstrap(group: controlLoop, childGroup: controlLoop)
-            .serverChannelOption(.backlog, value: TransportLimits.listenBacklog)
-            .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
-            .childChannelInitializer { channel in
-                channel.eventLoop.makeCompletedFuture { try core.accepted(channel) }
-            }
         do {
-            let channel = try await bootstrap.bind(to: address).get()
+            let channel = try await bootstrap(core).serverChannelOption(.socketOption(.so_reuseaddr), value: 1).bind(
+                to: address
+            ).get()
             let port = channel.localAddress?.port ?? endpoint.port
             return Listener(endpoint: Endpoint(host: endpoint.host, port: port), channel: channel, core: core)
         } catch let error as IOError where error.errnoCode == EADDRINUSE {
@@ -71,14 +78,38 @@ package final class Listener: Sendable {
         }
     }
 
+    /// Also listens on a Unix socket that only this user can reach. All connections share the same limits. The caller
+    /// makes sure that no other process listens at `path`.
+    package func listen(atSocket path: String) async throws(TransportError) {
+        do {
+            let channel = try await Self.bootstrap(core).withBoundSocket(try SocketFile(path).bind()).get()
+            socket.withLock { $0 = (channel, path) }
+        } catch {
+            throw .bindFailed(endpoint: path, message: "\(error)")
+        }
+    }
+
     /// Stops listening and closes every accepted connection.
     package func close() async {
-        do {
-            try await channel.close().get()
-        } catch {
-            // Already closed: that is what was asked for.
+        let socket = socket.withLock { $0.take() }
+        // If the file stays, the next listener replaces it.
+        if let socket { unlink(socket.path) }
+        for case let channel? in [channel, socket?.channel] {
+            do {
+                try await channel.close().get()
+            } catch {
+                // Already closed: that is what was asked for.
+            }
         }
         await core.closeAll()
+    }
+
+    private static func bootstrap(_ core: ListenerCore) -> ServerBootstrap {
+        ServerBootstrap(group: core.controlLoop, childGroup: core.controlLoop)
+            .serverChannelOption(.backlog, value: TransportLimits.listenBacklog)
+            .childChannelInitializer { channel in
+                channel.eventLoop.makeCompletedFuture { try core.accepted(channel) }
+            }
     }
 
     /// Looks the host up.

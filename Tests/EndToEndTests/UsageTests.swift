@@ -94,18 +94,26 @@ extension EndToEndTests {
             #expect(both.status == 69, "the endpoint comes first, and nobody listens there")
         }
 
-        @Test func aLockedDirectoryIsStatusOne() async throws {
-            let store = scratch.path + "/store"
-            let holder = try RunningProgram(["key", "watch", "k", "--local", store, "--from", "1"])
+        @Test func aDirectoryInUseIsReachedAlsoAfterItsHolderIsKilled() async throws {
+            let place = ["--local", scratch.path + "/store"]
+            #expect(try await Program.run(["key", "put", "k", "first"] + place).status == 0)
+            let holder = try RunningProgram(["key", "watch", "k", "--from", "1"] + place)
             defer { holder.signal(SIGKILL) }
-            try await until("the lock") { FileManager.default.fileExists(atPath: store + "/identity") }
-            var outcome = try await Program.run(["key", "put", "k", "v", "--local", store, "--json"])
-            try await until("the holder's lock") {
-                outcome = try await Program.run(["key", "put", "k", "v", "--local", store, "--json"])
-                return outcome.status != 0
-            }
+            _ = try await holder.line("of the first value") { $0.contains("first") }
+            let guest = try RunningProgram(["key", "watch", "k", "--from", "1"] + place)
+            defer { guest.signal(SIGKILL) }
+            #expect(try await Program.run(["key", "put", "k", "second"] + place).status == 0)
+            for watch in [holder, guest] { _ = try await watch.line("of the second value") { $0.contains("second") } }
+            holder.signal(SIGKILL)
+            #expect(try await Program.run(["key", "put", "k", "third"] + place).status == 0)
+            _ = try await guest.line("of the third value") { $0.contains("third") }
+        }
+
+        @Test func aVerbThatReadsMakesNoStore() async throws {
+            let outcome = try await Program.run(["model", "list", "--local", scratch.path + "/typo"])
             #expect(outcome.status == 1)
-            #expect(try outcome.failure.text("message")?.contains("in use") == true)
+            #expect(outcome.error.contains("There is no store at"))
+            #expect(!FileManager.default.fileExists(atPath: scratch.path + "/typo"))
         }
 
         @Test func oneOfSeveralMembersIsNoLocalStore() async throws {

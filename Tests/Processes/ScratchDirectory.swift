@@ -37,10 +37,8 @@ package final class ScratchDirectory: Sendable {
 package func tree(_ path: String) throws -> [String: [UInt8]] {
     var files: [String: [UInt8]] = [:]
     for name in try FileManager.default.subpathsOfDirectory(atPath: path) {
-        var isDirectory: ObjCBool = false
-        guard FileManager.default.fileExists(atPath: "\(path)/\(name)", isDirectory: &isDirectory),
-            !isDirectory.boolValue
-        else { continue }
+        let attributes = try FileManager.default.attributesOfItem(atPath: "\(path)/\(name)")
+        guard attributes[.type] as? FileAttributeType == .typeRegular else { continue }
         files[name] = try Array(Data(contentsOf: URL(fileURLWithPath: "\(path)/\(name)")))
     }
     return files

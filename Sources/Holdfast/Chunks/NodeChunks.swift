@@ -17,6 +17,7 @@ package final class NodeChunks: Sendable {
     private let announcer: Announcer
     let publisher: Publisher
     private let watch: CompletenessWatch
+    private let mayHaveFreed = Atomic(false)
     private let nest = TaskNest()
     private let background = Mutex<Task<Void, Never>?>(nil)
 
@@ -66,11 +67,20 @@ package final class NodeChunks: Sendable {
         await keeper.stop()
     }
 
+    /// Sweeps now, if something that was applied since the start may have freed chunks.
+    func sweepIfDue() async throws(HoldfastError) {
+        guard mayHaveFreed.exchange(false, ordering: .relaxed) else { return }
+        while try await sweeper.sweep().chunks == ChunkLimits.sweepMax {}
+    }
+
     // MARK: From the apply thread
 
     /// Hears of a group whose batch is written, before the group shows in `CommandPlane.appliedIndex`: so `completeness` never
     /// claims a publish that was not looked at. Never blocks.
     package func applied(_ output: ApplyOutput) {
+        if !output.models.isEmpty || output.compacted != nil || !output.uploads.isEmpty {
+            mayHaveFreed.store(true, ordering: .relaxed)
+        }
         if !output.models.isEmpty || output.compacted != nil || output.rewound != nil { watch.modelsChanged() }
     }
 
@@ -272,9 +282,6 @@ extension NodeChunks: ChunkSource {
 
     /// The path of the chunk's raw file, if it is here. One look at a directory on the calling thread.
     package func localFile(of id: ChunkID) -> String? {
-        // The layout is the store's (`ChunkStore`): two digits of the name, then the others.
-        let name = id.hex
-        guard (try? keeper.store.contains(id)) == true else { return nil }
-        return "\(keeper.store.path)/\(name.prefix(2))/\(name.dropFirst(2))"
+        ChunkStore.file(of: id, in: keeper.store.path)
     }
 }

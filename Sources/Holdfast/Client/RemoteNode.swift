@@ -118,6 +118,11 @@ final class RemoteNode: RequestTarget {
         }
     }
 
+    /// Connects now, instead of with the first request.
+    func connect(deadline: NIODeadline) async throws(CallFailure) {
+        _ = try await channel(.request, deadline: deadline)
+    }
+
     /// Closes the connections; calls under way, those that wait for a connection among them, and later ones fail.
     func close() {
         for line in lines.values {

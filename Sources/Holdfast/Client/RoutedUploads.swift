@@ -1,5 +1,6 @@
 internal import NIOCore
 internal import ReplicaCore
+internal import Storage
 
 /// The upload plane over the router: commands to the leader, chunk bytes to the node that answers.
 struct RoutedUploads: UploadPlane {
@@ -116,14 +117,8 @@ struct RoutedUploads: UploadPlane {
 struct RoutedChunks: ChunkSource {
     let router: Router
     let timeout: TimeAmount
-    /// Weak, so that a model that outlives its node keeps no directory locked.
-    weak let local: NodeChunks?
-
-    init(router: Router, timeout: TimeAmount, local: NodeChunks?) {
-        self.router = router
-        self.timeout = timeout
-        self.local = local
-    }
+    /// The data directory, if it is on this machine. Another process may have it open.
+    let directory: DataLayout?
 
     func readChunk(_ id: ChunkID) async throws(HoldfastError) -> ByteBuffer {
         var body = ByteBuffer()
@@ -131,7 +126,7 @@ struct RoutedChunks: ChunkSource {
         return try await router.send(.getChunk, body, to: .any, deadline: .now() + timeout, attempt: .seconds(30))
     }
 
-    func localFile(of id: ChunkID) -> String? { local?.localFile(of: id) }
+    func localFile(of id: ChunkID) -> String? { directory.flatMap { ChunkStore.file(of: id, in: $0.chunks) } }
 
     /// Goes to the node that the read went to, unless that one failed meanwhile.
     func doubt(_ id: ChunkID) async {

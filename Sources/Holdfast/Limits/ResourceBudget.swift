@@ -14,18 +14,9 @@ internal import Transport
 ///
 /// A quarter of the accepted connections, at most 96, is only for members. An eighth, at most 256, is for connections
 /// that have not yet said hello. The rest is for clients.
-///
-/// A local node has no connections and sends no chunks: 64 + 24 + 32 + 64 = 184 at least.
 package struct ResourceBudget: Sendable, Equatable {
-    /// Who the budget is for.
-    package enum Kind: Sendable {
-        case member
-        case local
-    }
-
     package static let ownFiles = 64
     package static let chunkFiles = 24 + 4 * 48
-    package static let localChunkFiles = 24
     package static let snapshotFiles = 32
     package static let peerFiles = 3 * 16
     package static let tablesMin = 64
@@ -42,7 +33,7 @@ package struct ResourceBudget: Sendable, Equatable {
 
     /// Table files that the rows store holds open.
     package let tables: Int
-    /// Connections that the listener accepts; 0 for a local node.
+    /// Connections that the listener accepts.
     package let connections: Int
     /// How many of these connections only members can have, and how many may be without a hello.
     package let memberConnections: Int
@@ -54,17 +45,9 @@ package struct ResourceBudget: Sendable, Equatable {
     package let chunkMappings: Int
 
     /// Shares out what the system allows. Throws `resourceExhausted` with what to set where that is too little.
-    package init(_ kind: Kind, files: Int, mappings: Int) throws(HoldfastError) {
-        let fixed: Int
-        let least: Int
-        switch kind {
-        case .member:
-            fixed = Self.ownFiles + Self.chunkFiles + Self.snapshotFiles + Self.peerFiles
-            least = fixed + Self.tablesMin + Self.connectionsMin
-        case .local:
-            fixed = Self.ownFiles + Self.localChunkFiles + Self.snapshotFiles
-            least = fixed + Self.tablesMin
-        }
+    package init(files: Int, mappings: Int) throws(HoldfastError) {
+        let fixed = Self.ownFiles + Self.chunkFiles + Self.snapshotFiles + Self.peerFiles
+        let least = fixed + Self.tablesMin + Self.connectionsMin
         guard files >= least else {
             throw HoldfastError(
                 .resourceExhausted,
@@ -82,7 +65,7 @@ package struct ResourceBudget: Sendable, Equatable {
         let rest = files - fixed
         let tables = min(max(rest / 4, Self.tablesMin), Self.tablesMax)
         self.tables = tables
-        connections = kind == .member ? min(rest - tables, Self.connectionsMax) : 0
+        connections = min(rest - tables, Self.connectionsMax)
         memberConnections = min(connections / 4, TransportLimits.memberConnectionsMax)
         handshakes = min(connections / 8, TransportLimits.handshakesMax)
         bulkConnections = min(connections / 4, TransportLimits.bulkConnectionsMax)
@@ -93,9 +76,7 @@ package struct ResourceBudget: Sendable, Equatable {
     /// For each connection it adds what the budget does not count: buffers of the socket, and sums that are too small
     /// to be reported. The allocator keeps up to two thirds as much again: 200 clients that read nothing took 572 MiB.
     package var connectionBytes: Int {
-        connections == 0
-            ? 0
-            : (TransportLimits.clientBytesMax + TransportLimits.memberBytesMax) * 5 / 3
-                + connections * TransportLimits.connectionBytesMax
+        (TransportLimits.clientBytesMax + TransportLimits.memberBytesMax) * 5 / 3
+            + connections * TransportLimits.connectionBytesMax
     }
 }

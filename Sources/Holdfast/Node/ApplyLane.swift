@@ -16,6 +16,7 @@ final class ApplyLane: Sendable {
         case rebuild(RebuiltRows)
         /// A sweep goes on while nothing is committed.
         case sweep
+        case wholeSweep
     }
 
     private let lane: Lane<Work>
@@ -38,6 +39,7 @@ final class ApplyLane: Sendable {
                     group = []
                     worker.rebuild(rebuilt)
                 case .sweep: worker.sweepStep()
+                case .wholeSweep: while worker.isSweeping { worker.sweepStep() }
                 }
             }
             worker.apply(group)
@@ -54,6 +56,9 @@ final class ApplyLane: Sendable {
 
     /// Queues rows that were fetched anew, to take the place of those here; see `RebuiltRows`.
     func rebuild(_ rows: RebuiltRows) { lane.submit(.rebuild(rows)) }
+
+    /// Queues the rest of the sweep of the rows, so that `stop` waits for it.
+    func finishSweep() { lane.submit(.wholeSweep) }
 
     /// Applies what is queued, as far as a full disk takes it, and ends the thread.
     func stop() {

@@ -1,5 +1,6 @@
 internal import NIOCore
 internal import Synchronization
+internal import Transport
 
 /// Where the parts of a member report to it. It is made first, so that every part may have it from the beginning.
 ///
@@ -20,6 +21,11 @@ final class Inbox: Sendable {
 
     /// The member, for whoever reports on a thread of its own; nil once it is gone.
     var member: Member? { opened.withLock { $0.member } }
+
+    /// The member's answer to a hello.
+    func admit(_ hello: Hello, _ remote: String) -> Admission {
+        member?.admit(hello, remote) ?? .refuse(.unavailable, "The node is starting. Try again in a moment.")
+    }
 
     /// Reports something on the control loop. Dropped when the member is gone.
     func post(_ report: @escaping @Sendable (Member) -> Void) {

@@ -3,6 +3,16 @@ internal import Storage
 
 // The end of a member: leadership first, then whoever waits, then the connections, then the stores.
 extension Member {
+    /// Frees the space that a running node frees now and then. A local node may never live long enough for that.
+    func tidyUp() async {
+        replica.applyLane.finishSweep()
+        do throws(HoldfastError) {
+            try await chunks.sweepIfDue()
+        } catch {
+            logger.error("The space of deleted models could not be freed.", metadata: ["error": "\(error)"])
+        }
+    }
+
     /// Hands leadership over, answers what can be answered, and closes everything.
     func stop() async {
         // Only a leader knows what the others hold. So the node tells and records this before it hands leadership over.
@@ -37,7 +47,7 @@ extension Member {
             replica.stop()
             replica.replies.flush()
         }
-        await listener?.close()
+        await listener.close()
         await replica.loop.run { [peers] in
             // Lets go of the connections that were answered last.
             replica.replies.flush()

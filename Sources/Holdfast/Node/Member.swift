@@ -26,7 +26,7 @@ final class Member: Sendable {
     /// Whether the node was told to join by itself. Then nobody needs to add it.
     private let joinsByItself: Bool
     let fault: Fault
-    let listener: Listener?
+    let listener: Listener
     private let rules: AdmissionRules
     private let secrets: PeerSecrets
     private let tickMilliseconds: Int
@@ -120,9 +120,9 @@ final class Member: Sendable {
         }
     }
 
-    /// Makes all parts; nothing but the apply and read threads runs before `start`. `listener` is nil for a local node.
+    /// Makes all parts; nothing but the apply and read threads runs before `start`.
     init(
-        stores: MemberStores, inbox: Inbox, configuration: NodeConfiguration, loops: ClientLoops, listener: Listener?,
+        stores: MemberStores, inbox: Inbox, configuration: NodeConfiguration, loops: ClientLoops, listener: Listener,
         address: Endpoint?, registry: MetricsRegistry, factory: any MetricsFactory, settings: TransportSettings,
         logger: Logger
     ) {
@@ -133,7 +133,7 @@ final class Member: Sendable {
         joinsByItself = !configuration.join.isEmpty
         tickMilliseconds = configuration.heartbeatMilliseconds
         let identity = stores.directory.identity
-        let endpoint = address ?? listener?.endpoint ?? Endpoint(host: "local", port: 0)
+        let endpoint = address ?? listener.endpoint
         let figures = NodeFigures(factory: factory)
         let fault = Fault(inbox: inbox)
         self.fault = fault
@@ -360,7 +360,25 @@ final class Member: Sendable {
     }
 
     /// Returns when a leader is known and everything that was committed is applied here: a local node then leads itself.
-    func settle() async throws(HoldfastError) { try await replica.barrier(deadline: .now() + .seconds(10)) }
+    func settle() async throws(HoldfastError) {
+        let deadline = NIODeadline.now() + .seconds(10)
+        while true {
+            do throws(HoldfastError) {
+                return try await replica.barrier(deadline: .now() + .seconds(1))
+            } catch {
+                let path = stores.directory.layout.root
+                if stores.log.isWaitingForSpace || space.rowsAreWaiting, !space.isReserveHeld {
+                    throw HoldfastError(.resourceExhausted, "The disk of \(path) is full. Free a few megabytes on it.")
+                }
+                if let refusal = await replica.loop.run({ [replica] in replica.refusalOfWork }) { throw refusal }
+                guard .now() < deadline else {
+                    throw HoldfastError(
+                        .unavailable, "The store at \(path) was not ready after 10 seconds. Check its disk.",
+                        details: ["reason": error.message])
+                }
+            }
+        }
+    }
 
     /// Looks at this node's disk and, on the leader, asks the other voters about theirs (on the control loop).
     private func checkSpace() {
@@ -392,7 +410,17 @@ final class Member: Sendable {
     var identity: PeerIdentity { rules.identity(endpoint: endpoint) }
 
     /// From now on others may connect.
-    func open() { running.withLock { $0.isOpen = true } }
+    func open() async {
+        running.withLock { $0.isOpen = true }
+        do throws(TransportError) {
+            try await listener.listen(atSocket: stores.directory.layout.socket)
+        } catch {
+            // Some file systems have no sockets. The store works all the same.
+            logger.warning(
+                "Other processes cannot use this directory with --local, because its socket could not be made.",
+                metadata: ["error": "\(error)"])
+        }
+    }
 
     /// This node's word on a hello (on the control loop).
     func admit(_ hello: Hello, _ remote: String) -> Admission {

@@ -17,6 +17,9 @@ struct MemberStores: Sendable {
     let memory: MemberMemory
     let start: RaftStart
 
+    /// The detail of an error that says that the directory is locked: the process ID, or empty if it is unknown.
+    static let lockHolder = "process"
+
     /// Opens everything; blocks on the disk, so not on a thread of the cooperative pool.
     static func open(
         at path: String, configuration: NodeConfiguration, budget: ResourceBudget, logger: Logger,
@@ -76,7 +79,9 @@ struct MemberStores: Sendable {
         _ recovers: Bool
     ) throws -> MemberStores {
         let known = Int(configuration.featureVersionKnown)
-        let directory = try DataDirectory.open(at: path, formatVersionMax: known, recovers: recovers)
+        let asServer = if case .member = configuration.kind { !recovers } else { false }
+        let directory = try DataDirectory.open(
+            at: path, formatVersionMax: known, recovers: recovers, asServer: asServer)
         let rowOptions = RowStoreOptions(configuration, budget, reserveBytes: directory.reserveBytes)
         if !recovers { try beginAnewIfDue(directory, logger) }
         let rows = try openRows(directory, rowOptions, logger)
@@ -192,8 +197,14 @@ extension HoldfastError {
             self = error
         case let error as DirectoryError:
             self.init(error.cause.code, error.message)
+            if case .locked(let holder) = error.cause {
+                details[MemberStores.lockHolder] = holder.map { "\($0)" } ?? ""
+            }
         case let error as RowStoreError:
-            self.init(error.cause == .corruption ? .corrupted : .unavailable, error.message)
+            let code: Code = error.cause == .noSpace ? .resourceExhausted : .unavailable
+            self.init(error.cause == .corruption ? .corrupted : code, error.message)
+            // A process that ends may let go of the directory a moment before it lets go of the rows.
+            if error.cause == .locked { details[MemberStores.lockHolder] = "" }
         case let error as RowError:
             self.init(error)
         case let error as LogError:

@@ -20,7 +20,7 @@ struct Recovery {
     init(_ path: String, _ configuration: NodeConfiguration, logger: Logger) throws(HoldfastError) {
         self.path = path
         self.logger = logger
-        let budget = try ResourceBudget(.local, files: ProcessLimits.raiseFiles(), mappings: ProcessLimits.mappings)
+        let budget = try ResourceBudget(files: ProcessLimits.raiseFiles(), mappings: ProcessLimits.mappings)
         stores = try MemberStores.open(
             at: path, configuration: configuration, budget: budget, logger: logger, recovers: true)
     }

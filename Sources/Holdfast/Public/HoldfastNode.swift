@@ -29,6 +29,7 @@ public final class HoldfastNode: Sendable {
         var router: Router
         var group: MultiThreadedEventLoopGroup
         var fault: Member.Fault
+        var shared: SharedDirectory?
     }
 
     private let configuration: NodeConfiguration
@@ -51,6 +52,16 @@ public final class HoldfastNode: Sendable {
         factory = metrics.map { MultiplexMetricsHandler(factories: [registry, $0]) } ?? registry
     }
 
+    /// The node that has the directory open while the local node `outer` is the host.
+    private init(hosting outer: HoldfastNode, isFirst: Bool) {
+        var configuration = outer.configuration
+        if !isFirst { configuration.createsStore = false }
+        self.configuration = configuration
+        logger = outer.logger
+        registry = outer.registry
+        factory = outer.factory
+    }
+
     // MARK: What a running node is
 
     /// Keys and models. Traps before `start` has returned.
@@ -59,7 +70,7 @@ public final class HoldfastNode: Sendable {
     /// The address that a member listens on, `HOST:PORT`; nil for other kinds.
     public var endpoint: String? {
         guard case .member = configuration.kind else { return nil }
-        return running.member?.listener?.endpoint.description
+        return running.member?.listener.endpoint.description
     }
 
     /// The address for more nodes to join at, while this node is the only voter of a cluster that it made itself.
@@ -70,12 +81,14 @@ public final class HoldfastNode: Sendable {
     }
 
     /// The node's ID; nil for a client.
-    public var id: UInt64? { running.member?.stores.directory.identity.node }
+    public var id: UInt64? { running.member?.stores.directory.identity.node ?? running.shared?.id }
 
+    /// The member, if this process has a directory open.
+    var member: Member? { running.member ?? running.shared?.member }
     /// The chunks of a member or a local node.
-    var chunks: NodeChunks? { running.member?.chunks }
+    var chunks: NodeChunks? { member?.chunks }
     /// Consensus and apply of a member or a local node.
-    var replica: Replica? { running.member?.replica }
+    var replica: Replica? { member?.replica }
 
     private var running: Running {
         phase.withLock { phase in
@@ -100,7 +113,7 @@ public final class HoldfastNode: Sendable {
         guard isIdle else { throw HoldfastError(.invalidArgument, "a node is started once") }
         switch configuration.kind {
         case .client(let endpoints): try startClient(endpoints)
-        case .local(let directory): try await startMember(directory, isLocal: true)
+        case .local(let directory): try await startLocal(directory)
         case .member(let directory): try await startMember(directory, isLocal: false)
         }
     }
@@ -126,6 +139,7 @@ public final class HoldfastNode: Sendable {
         guard let taken else { return nil }
         if let member = taken.member { await member.stop() }
         taken.router.close()
+        await taken.shared?.stop()
         taken.fault.end()
         do {
             try await taken.group.shutdownGracefully()
@@ -224,7 +238,7 @@ public final class HoldfastNode: Sendable {
         }
         let router = Router(targets, learns: true, logger: logger, makeTarget: make)
         let source = RoutedChunks(
-            router: router, timeout: .milliseconds(Int64(configuration.timeoutMilliseconds)), local: nil)
+            router: router, timeout: .milliseconds(Int64(configuration.timeoutMilliseconds)), directory: nil)
         began(
             Running(
                 store: Store(
@@ -232,10 +246,38 @@ public final class HoldfastNode: Sendable {
                 member: nil, router: router, group: group, fault: Member.Fault(inbox: nil)))
     }
 
+    private func startLocal(_ directory: String) async throws(HoldfastError) {
+        let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
+        let loops = ClientLoops(request: group.next(), bulk: group.next())
+        let shared = SharedDirectory(directory, loops: loops, logger: logger) { isFirst throws(HoldfastError) in
+            let host = HoldfastNode(hosting: self, isFirst: isFirst)
+            try await host.startMember(directory, isLocal: true)
+            return host
+        }
+        let timeout = TimeAmount.milliseconds(Int64(configuration.timeoutMilliseconds))
+        do throws(HoldfastError) {
+            try await shared.start(deadline: .now() + timeout)
+        } catch {
+            // The first error is the one to report.
+            _ = try? await group.shutdownGracefully()
+            throw error
+        }
+        // If the host is a follower in a cluster, it names the leader.
+        let settings = TransportSettings(logger: logger)
+        let router = Router([shared], learns: false, logger: logger) { endpoint, history in
+            RemoteNode(endpoint, loops: loops, settings: settings, check: { history.refusal(of: $0) }) {
+                Hello(purpose: $0, identity: PeerIdentity(role: .client, featureVersion: FeatureVersion.known))
+            }
+        }
+        let source = RoutedChunks(router: router, timeout: timeout, directory: DataLayout(directory))
+        let store = Store(router: router, chunkSource: source, timeoutMilliseconds: configuration.timeoutMilliseconds)
+        began(Running(store: store, member: nil, router: router, group: group, fault: shared.fault, shared: shared))
+    }
+
     private func startMember(_ directory: String, isLocal: Bool) async throws(HoldfastError) {
         // Before anything is opened: a limit that is too low is a refusal, not a failure in the middle of the work.
         let budget = try ResourceBudget(
-            isLocal ? .local : .member, files: ProcessLimits.raiseFiles(), mappings: ProcessLimits.mappings)
+            files: ProcessLimits.raiseFiles(), mappings: ProcessLimits.mappings)
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 2)
         let loops = ClientLoops(request: group.next(), bulk: group.next())
         var settings = TransportSettings(logger: logger)
@@ -285,8 +327,11 @@ public final class HoldfastNode: Sendable {
         var made: Member?
         do throws(HoldfastError) {
             if !isLocal, !isNew { door = try await doorway.open(for: stores) }
+            let listener =
+                door?.listener
+                ?? Listener(controlLoop: loops.request, bulkLoop: loops.bulk, settings: settings, admit: inbox.admit)
             let member = Member(
-                stores: stores, inbox: inbox, configuration: configuration, loops: loops, listener: door?.listener,
+                stores: stores, inbox: inbox, configuration: configuration, loops: loops, listener: listener,
                 address: door?.address,
                 registry: registry,
                 factory: factory, settings: settings, logger: logger)
@@ -294,10 +339,10 @@ public final class HoldfastNode: Sendable {
             try await member.start()
             if let door { try await member.takePlace(at: door, doorway, configuration, isNew: isNew) }
             if isLocal { try await member.settle() }
-            member.open()
+            await member.open()
             let source = RoutedChunks(
                 router: member.router, timeout: .milliseconds(Int64(configuration.timeoutMilliseconds)),
-                local: member.chunks)
+                directory: stores.directory.layout)
             return Running(
                 store: Store(
                     router: member.router, chunkSource: source,
@@ -338,11 +383,27 @@ public final class HoldfastNode: Sendable {
         let configuration = self.configuration
         let logger = self.logger
         return try await LaneThread.run("hf-open") { () throws(HoldfastError) in
-            if isLocal { try Self.formatIfAbsent(directory) }
+            if isLocal { try Self.requireStore(directory, creating: configuration.createsStore) }
             let stores = try MemberStores.open(
                 at: directory, configuration: configuration, budget: budget, logger: logger)
             if isLocal { try Self.checkAlone(stores, directory) }
             return stores
+        }
+    }
+
+    /// Makes a missing store, or says that it is missing. Waits if another process is just making it.
+    private static func requireStore(_ directory: String, creating: Bool) throws(HoldfastError) {
+        do {
+            try DataDirectory.inTurn(at: directory, creating: creating) {
+                if creating { return try formatIfAbsent(directory) }
+                guard DataDirectory.isAbsentOrEmpty(directory) else { return }
+                throw HoldfastError(
+                    .notFound,
+                    "There is no store at \(directory). Check the path, or make a store with a first model: "
+                        + "holdfast model push NAME PATH")
+            }
+        } catch {
+            throw HoldfastError(opening: error, at: directory)
         }
     }
 

@@ -5,7 +5,8 @@ internal import Storage
 public struct NodeConfiguration: Sendable {
     /// What part a node plays.
     public enum Kind: Sendable, Hashable {
-        /// One process with a directory of its own and no peers: the embedded default. Creates the directory if it is absent.
+        /// A store in a directory, without a cluster: the embedded default. If another process has the directory open,
+        /// this node asks that process, and takes over when it ends.
         case local(directory: String)
         /// A member of a cluster, on a formatted directory. For an empty one, see `foundsCluster` and `join`.
         case member(directory: String)
@@ -18,6 +19,8 @@ public struct NodeConfiguration: Sendable {
 
     /// What part the node plays.
     public var kind: Kind
+    /// Whether a local node makes a store if there is none. If not, `start` throws `notFound`.
+    public var createsStore = true
     /// Where a member listens, `HOST:PORT`; port 0 lets the system choose. Nil takes the member's own address from its directory.
     public var listen: String?
     /// Whether a member with an empty directory, and nothing in `join`, starts a new cluster. It refuses if another cluster

@@ -67,6 +67,13 @@ package final class ChunkStore: Sendable {
         }
     }
 
+    /// The file of a chunk in the store at `path`, for a reader that need not have the store open. A chunk has its
+    /// name only when all its bytes are written. Nil if there is no such file.
+    package static func file(of id: ChunkID, in path: String) -> String? {
+        let file = "\(path)/\(id.hex.prefix(2))/\(id.hex.dropFirst(2))"
+        return (try? FileTree.size(file)) == nil ? nil : file
+    }
+
     /// Whether a chunk is here, durably. Its bytes are not read: see `verify`.
     package func contains(_ id: ChunkID) throws(ChunkError) -> Bool { try durableSize(id) != nil }
 

@@ -30,6 +30,9 @@ package struct FormatRequest: Sendable {
 }
 
 extension DataDirectory {
+    /// What an empty store takes. With less room, formatting does not begin, so that it leaves nothing half made.
+    private static let emptyBytes: UInt64 = 6 << 20
+
     /// Makes a data directory where there is none or an empty one. The identity is written last, so that a directory is
     /// formatted or recognised as half-made.
     ///
@@ -76,8 +79,11 @@ extension DataDirectory {
         _ layout: DataLayout, _ identity: NodeIdentity, _ version: Int, _ reserveBytes: Int?,
         prepare: (DataLayout, NodeIdentity) throws(DirectoryError) -> Void
     ) throws(DirectoryError) -> NodeIdentity {
-        do {
+        do throws(FileError) {
             try FileTree.makeDirectories(layout.root)
+            guard try FileTree.space(of: layout.root).free >= emptyBytes else {
+                throw FileError(action: "write", path: layout.root, number: ENOSPC)
+            }
             // Exclusive: of two that format one directory, one is refused.
             try OpenFile(layout.formatting, O_WRONLY | O_CREAT | O_EXCL).sync()
             try FileTree.syncDirectory(layout.root)
@@ -86,7 +92,7 @@ extension DataDirectory {
                 try FileTree.syncDirectory(directory)
             }
             try ChunkStore.makeTree(at: layout.chunks)
-            try OpenFile(layout.lock, O_RDWR | O_CREAT).sync()
+            for path in [layout.lock, layout.claim] { try OpenFile(path, O_RDWR | O_CREAT).sync() }
             try FileTree.replace(layout.peers, with: PeerPins.text([:]).bytes)
             try SpaceReserve(path: layout.reserve, bytes: DataDirectory.reserveBytes(reserveBytes, on: layout.root))
                 .restore()

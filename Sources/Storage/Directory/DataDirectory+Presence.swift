@@ -1,4 +1,45 @@
+internal import CHoldfast
+internal import Glibc
+
 extension DataDirectory {
+    /// Whether a server has the directory, or waits for it.
+    package static func isClaimedByServer(_ layout: DataLayout) -> Bool {
+        do throws(FileError) {
+            return OpenLock.isClaimed(try OpenFile(layout.claim, O_RDONLY))
+        } catch {
+            return false  // A server makes the file before it claims the directory.
+        }
+    }
+
+    /// Whether the directory's files belong to another user than the one of this process.
+    package static func belongsToAnotherUser(_ layout: DataLayout) -> Bool {
+        var status = stat()
+        return stat(layout.identity, &status) == 0 && status.st_uid != geteuid()
+    }
+
+    /// Whether no formatting of the directory has ended.
+    package static func lacksIdentity(_ layout: DataLayout) -> Bool { access(layout.identity, F_OK) != 0 }
+
+    /// Runs `body` while no other process does so for this directory. So of several processes that find no store, one
+    /// formats it and the others wait. Blocks.
+    ///
+    /// - Parameter creating: makes the directory if it is absent.
+    package static func inTurn(at path: String, creating: Bool, _ body: () throws -> Void) throws {
+        guard lacksIdentity(DataLayout(path)), creating || FileTree.isDirectory(path) else {
+            return try body()
+        }
+        do {
+            try FileTree.makeDirectories(path)
+            let directory = try OpenFile(path, O_RDONLY | O_DIRECTORY)
+            // Some file systems cannot lock a directory. Formatting itself then refuses the second process.
+            _ = try? OpenLock.lock(directory)
+            defer { chf_unlock(directory.descriptor) }
+            try body()
+        } catch let error as FileError {
+            throw DirectoryError(error, doing: "open the store")
+        }
+    }
+
     /// Whether a directory may be formatted at `path`: there is none, or an empty one.
     package static func isAbsentOrEmpty(_ path: String) -> Bool {
         do throws(FileError) {

@@ -36,17 +36,18 @@ package final class DataDirectory: Sendable {
     ///     is allocated if there is room.
     ///   - formatVersionMax: the newest format version that the caller takes.
     ///   - recovers: also opens a directory whose recovery was interrupted.
+    ///   - asServer: waits until a local node that has the directory has made way.
     /// - Throws: `notFormatted`, `halfFormatted`, `notEmpty`, `foreign`, `locked`, `version`, `corrupted`,
     ///   `inputOutput`, each with a sentence that says what to do.
     package static func open(
         at path: String, reserveBytes: Int? = nil,
-        formatVersionMax: Int = NodeIdentity.formatVersions.upperBound, recovers: Bool = false
+        formatVersionMax: Int = NodeIdentity.formatVersions.upperBound, recovers: Bool = false, asServer: Bool = false
     ) throws(DirectoryError) -> DataDirectory {
         let layout = DataLayout(path)
         try DataDirectory.requireFormatted(layout)
         let versions = NodeIdentity.formatVersions.lowerBound...formatVersionMax
         _ = try readIdentity(layout, versions)  // Before the lock, which would touch what is not ours. Keeps (3).
-        let lock = try OpenLock(layout.lock)
+        let lock = try OpenLock(layout, asServer: asServer)
         try refuseRemoved(layout)
         if !recovers { try refuseRecovering(layout) }
         // Again: whoever held the lock may have sealed it meanwhile.
@@ -271,45 +272,5 @@ extension DataDirectory {
             .notEmpty,
             "\(layout.root) is not a Holdfast data directory (it holds \(names[0]) and no identity); "
                 + "give the path of a formatted one; nothing was changed")
-    }
-}
-
-/// The lock file of a data directory, locked.
-final class OpenLock: Sendable {
-    let closing = Closing()
-    private let file: OpenFile
-
-    init(_ path: String) throws(DirectoryError) {
-        let isHeldElsewhere: Bool
-        let holder: Int32?
-        do throws(FileError) {
-            file = try OpenFile(path, O_RDWR | O_CREAT)
-            let number = chf_lock_exclusive(file.descriptor)
-            isHeldElsewhere = number == EWOULDBLOCK
-            guard number == 0 || isHeldElsewhere else { throw FileError(action: "lock", path: path, number: number) }
-            holder = isHeldElsewhere ? try OpenLock.holder(file) : nil
-        } catch {
-            throw DirectoryError(error, doing: "lock the data directory")
-        }
-        if isHeldElsewhere { throw OpenLock.refusal(holder, path) }
-        // Only a hint for whoever finds it locked: neither synced, nor removed, nor worth failing on a full disk.
-        _ = ftruncate(file.descriptor, 0)
-        _ = try? file.write(Array("\(getpid())\n".utf8), at: 0)
-    }
-
-    deinit {
-        // Here, since the file is closed only after this.
-        chf_unlock(file.descriptor)
-        closing.done()
-    }
-
-    private static func holder(_ file: borrowing OpenFile) throws(FileError) -> Int32? {
-        Int32(String(decoding: try file.read(count: 16).prefix { $0 != UInt8(ascii: "\n") }, as: UTF8.self))
-    }
-
-    private static func refusal(_ holder: Int32?, _ path: String) -> DirectoryError {
-        let name = holder.map { "process \($0)" } ?? "another process"
-        return DirectoryError(
-            .locked(holder), "the data directory \(FileTree.parent(of: path)) is in use by \(name); stop it first")
     }
 }

@@ -17,6 +17,10 @@ package struct DataLayout: Sendable, Equatable {
     /// Present while a recovery runs.
     package var recovering: String { root + "/recovering" }
     package var lock: String { root + "/lock" }
+    /// Locked by a server that has the directory or waits for it.
+    var claim: String { root + "/claim" }
+    /// Where the process that has the directory answers others.
+    package var socket: String { root + "/socket" }
     package var reserve: String { root + "/reserve" }
     package var log: String { root + "/log" }
     /// The rows as formatting made them; `RowsPlace` says where they are now.

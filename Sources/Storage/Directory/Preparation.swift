@@ -20,7 +20,7 @@ package final class Preparation: Sendable {
 
     private static let kind = "preparing"
     /// The files that a preparation makes before the formatting begins.
-    static let names = ["lock", "preparing", "preparing.new"]
+    static let names = ["lock", "claim", "preparing", "preparing.new"]
 
     package let note: Note
     private let isResumed: Bool
@@ -57,7 +57,7 @@ package final class Preparation: Sendable {
         } catch {
             throw DirectoryError(error, doing: "format \(layout.root)")
         }
-        lock = Mutex(try OpenLock(layout.lock))
+        lock = Mutex(try OpenLock(layout, asServer: true))
         guard Self.isDue(at: path) else {
             throw DirectoryError(.alreadyFormatted, "Another process has just formatted \(path). Start the node again.")
         }
@@ -94,6 +94,7 @@ package final class Preparation: Sendable {
         do throws(FileError) {
             try FileTree.remove(layout.preparing)
             try FileTree.remove(layout.lock)
+            try FileTree.remove(layout.claim)
         } catch {
             throw DirectoryError(error, doing: "empty \(layout.root)")
         }

@@ -199,7 +199,7 @@ extension ClusterTests {
                 try await admin.removeMember(2)
                 // What a crash leaves at the moment of the answer; nothing was written since.
                 let image = cluster.base.scratch("image")
-                try FileManager.default.copyItem(atPath: cluster.base.directory(1), toPath: image)
+                try copyDataDirectory(cluster.base.directory(1), to: image)
                 try await cluster.stop(2)
                 try await cluster.stop(1)
                 var configuration = NodeConfiguration(.member(directory: image))
@@ -381,7 +381,7 @@ extension ClusterTests {
                 let own = try #require(status.nodes.first { $0.id == 3 })
                 // This is what a crash of all nodes leaves: the rows were never flushed.
                 let image = cluster.base.scratch("image")
-                try FileManager.default.copyItem(atPath: cluster.base.directory(3), toPath: image)
+                try copyDataDirectory(cluster.base.directory(3), to: image)
                 for _ in 1...2 {
                     let survivor = try await HoldfastNode.survey(directory: image, logger: quiet)
                     #expect(survivor.others == [1, 2] && survivor.revision == own.revision)

@@ -101,7 +101,7 @@ extension ClusterTests {
         /// A cluster that is made of a copy of the node serves the writes that only the node has.
         private func expectRecovered(from cluster: TestCluster, _ holder: UInt64) async throws {
             let copy = cluster.scratch("recovered")
-            try FileManager.default.copyItem(atPath: cluster.directory(holder), toPath: copy)
+            try copyDataDirectory(cluster.directory(holder), to: copy)
             _ = try await HoldfastNode.recover(directory: copy, logger: quiet)
             let node = try HoldfastNode(NodeConfiguration(.member(directory: copy)), logger: quiet)
             try await node.start()

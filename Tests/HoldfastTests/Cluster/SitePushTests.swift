@@ -86,7 +86,7 @@ extension ClusterTests.SiteTests {
             let target = ForgetfulTarget(node) { try await here.switchOverSite() }
             let router = Router([target], learns: true, logger: quiet, history: history, makeTarget: make)
             let store = Store(
-                router: router, chunkSource: RoutedChunks(router: router, timeout: .seconds(20), local: nil),
+                router: router, chunkSource: RoutedChunks(router: router, timeout: .seconds(20), directory: nil),
                 timeoutMilliseconds: 20_000)
             let result = try await store.push(directory, as: "m")
             #expect(try await there.siteStatus().role == .primary)

@@ -106,7 +106,7 @@ extension ClusterTests {
                     for _ in 0..<100 {
                         // Another thread may remove a file meanwhile: then it is taken anew.
                         try? FileManager.default.removeItem(atPath: copy)
-                        guard (try? FileManager.default.copyItem(atPath: directory, toPath: copy)) != nil else {
+                        guard (try? copyDataDirectory(directory, to: copy)) != nil else {
                             continue
                         }
                         return copies.withLock { $0[step] = copy }

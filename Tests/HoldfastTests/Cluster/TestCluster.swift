@@ -269,3 +269,11 @@ extension Store {
         try await put(key, Array(text.utf8), ifRevision: ifRevision)
     }
 }
+
+/// Copies the directory of a node that may be running. Foundation cannot copy its socket.
+func copyDataDirectory(_ directory: String, to copy: String) throws {
+    try FileManager.default.createDirectory(atPath: copy, withIntermediateDirectories: false)
+    for name in try FileManager.default.contentsOfDirectory(atPath: directory) where name != "socket" {
+        try FileManager.default.copyItem(atPath: "\(directory)/\(name)", toPath: "\(copy)/\(name)")
+    }
+}

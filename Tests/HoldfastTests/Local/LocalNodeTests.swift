@@ -53,13 +53,11 @@ extension ClusterTests {
             #expect(tensor.withBytes { $0.count } == 400_000)
         }
 
-        @Test func aSecondOpeningIsRefusedAndTheFirstGoesOn() async throws {
+        @Test func aNodeStartsOnceAndOutlivesItsGuests() async throws {
             let scratch = try Scratch()
             let node = try await open(scratch("store"))
             try await node.store.put("k", "v")
-            let second = await refusal { _ = try await open(scratch("store")) }
-            #expect(second?.code == .unavailable)
-            #expect(second?.message.contains("in use") == true)
+            await (try await open(scratch("store"))).stop()
             #expect(try await node.store.text("k") == "v")
             let twice = await refusal { try await node.start() }
             #expect(twice?.code == .invalidArgument)

@@ -23,7 +23,7 @@ import Testing
             {
                 try await Task.sleep(nanoseconds: 5_000_000)
             }
-            try FileManager.default.copyItem(atPath: "\(scratch)/live", toPath: crashed)
+            try copyDataDirectory("\(scratch)/live", to: crashed)
             let node = try HoldfastNode(NodeConfiguration(.local(directory: crashed)), logger: logger)
             try await node.start()
             let store = node.store

@@ -8,7 +8,7 @@ import Testing
 
     @Test func `what is shared out is never more than there is`() throws {
         for files in [512, 513, 600, 1_000, 1_024, 4_096, 5_000, 65_536, 1 << 20] {
-            let budget = try ResourceBudget(.member, files: files, mappings: Self.mappings)
+            let budget = try ResourceBudget(files: files, mappings: Self.mappings)
             let fixed =
                 ResourceBudget.ownFiles + ResourceBudget.chunkFiles + ResourceBudget.snapshotFiles
                 + ResourceBudget.peerFiles
@@ -18,21 +18,20 @@ import Testing
             #expect(budget.connections <= ResourceBudget.connectionsMax)
             #expect(budget.bulkConnections > 0 && budget.bulkConnections <= budget.connections / 2)
         }
-        let most = try ResourceBudget(.member, files: 1 << 20, mappings: Self.mappings)
+        let most = try ResourceBudget(files: 1 << 20, mappings: Self.mappings)
         #expect(most.tables == 512 && most.connections == 4_096 && most.bulkConnections == 48)
-        let usual = try ResourceBudget(.member, files: 1_024, mappings: Self.mappings)
+        let usual = try ResourceBudget(files: 1_024, mappings: Self.mappings)
         #expect(usual.tables == 166 && usual.connections == 498)
-        #expect(try ResourceBudget(.local, files: 184, mappings: Self.mappings).connections == 0)
     }
 
     @Test func `a limit that is too low is refused with what to set`() {
-        let cases: [(ResourceBudget.Kind, Int, Int, String)] = [
-            (.member, 511, Self.mappings, "LimitNOFILE=65536"), (.local, 183, Self.mappings, "ulimit -n 65536"),
-            (.member, 1_024, 8_191, "vm.max_map_count"),
+        let cases: [(Int, Int, String)] = [
+            (511, Self.mappings, "LimitNOFILE=65536"), (183, Self.mappings, "ulimit -n 65536"),
+            (1_024, 8_191, "vm.max_map_count"),
         ]
-        for (kind, files, mappings, advice) in cases {
+        for (files, mappings, advice) in cases {
             let error = #expect(throws: HoldfastError.self) {
-                try ResourceBudget(kind, files: files, mappings: mappings)
+                try ResourceBudget(files: files, mappings: mappings)
             }
             #expect(error?.code == .resourceExhausted)
             #expect(error?.message.contains(advice) == true)
