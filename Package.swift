@@ -36,7 +36,9 @@ let package = Package(
 
         // Shells.
         .target(name: "Storage", dependencies: ["RaftCore", "ReplicaCore", "CHoldfast", "CRocksDB", "CRocksDBShim"]),
-        .target(name: "Transport", dependencies: ["CHoldfast", logging] + nio),
+        .target(
+            name: "Transport",
+            dependencies: ["CHoldfast", logging, .product(name: "NIOHTTP1", package: "swift-nio")] + nio),
         .target(
             name: "Holdfast",
             dependencies: ["RaftCore", "ReplicaCore", "Storage", "Transport", "CHoldfast", logging, metrics] + nio),

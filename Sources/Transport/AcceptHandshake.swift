@@ -72,6 +72,7 @@ final class AcceptHandshake: HandshakeStage {
     func ended(_ reason: CloseReason) {
         guard !isOver else { return }
         finish()
+        if case .shutdown = reason { return }
         core.settings.meter.addHandshakeFailed()
         core.settings.logger.debug("handshake not completed", metadata: ["reason": "\(reason)"])
     }

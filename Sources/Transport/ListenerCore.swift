@@ -66,6 +66,7 @@ final class ListenerCore: @unchecked Sendable {
             settings.meter.addRefused()
             close(silent, .local("it sent no hello, and others wait"))
         }
+        if let pages = settings.pages { try channel.pipeline.syncOperations.addHandler(PageDetector(pages)) }
         try channel.pipeline.syncOperations.addHandler(
             FrameChannelHandler(AcceptHandshake(core: self, id: id), meter: settings.meter, logger: settings.logger))
     }

@@ -94,7 +94,10 @@ public final class MetricsRegistry: MetricsFactory, Sendable {
         var text = ""
         var previous = ""
         for entry in lines {
-            if entry.name != previous { text += "# TYPE \(entry.name) \(entry.type)\n" }
+            if entry.name != previous {
+                if let help = MetricHelp.text(for: entry.name) { text += "# HELP \(entry.name) \(help)\n" }
+                text += "# TYPE \(entry.name) \(entry.type)\n"
+            }
             previous = entry.name
             for line in entry.lines { text += line + "\n" }
         }

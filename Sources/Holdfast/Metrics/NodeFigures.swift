@@ -22,8 +22,10 @@ final class NodeFigures: Sendable {
     private let factory: any MetricsFactory
 
     /// Counters made by `factory`.
-    init(factory: any MetricsFactory) {
+    init(factory: any MetricsFactory, cluster: String, node: UInt64) {
         self.factory = factory
+        let labels = [("cluster", cluster), ("node", "\(node)"), ("version", HoldfastVersion.number)]
+        Gauge(label: "holdfast_node_info", dimensions: labels, factory: factory).record(1)
         func counter(_ name: String) -> Counter { Counter(label: "holdfast_\(name)_total", factory: factory) }
         proposals = counter("proposals")
         readRounds = counter("read_rounds")

@@ -134,7 +134,7 @@ final class Member: Sendable {
         tickMilliseconds = configuration.heartbeatMilliseconds
         let identity = stores.directory.identity
         let endpoint = address ?? listener.endpoint
-        let figures = NodeFigures(factory: factory)
+        let figures = NodeFigures(factory: factory, cluster: identity.cluster, node: identity.node)
         let fault = Fault(inbox: inbox)
         self.fault = fault
         let state = MemberState(

@@ -312,6 +312,8 @@ public final class HoldfastNode: Sendable {
         _ loops: ClientLoops, _ settings: TransportSettings, _ held: borrowing Mutex<HeldStores?>
     ) async throws(HoldfastError) -> Running {
         let inbox = Inbox(loop: loops.request)
+        var settings = settings
+        settings.pages = { try await inbox.page(at: $0) }
         let doorway = Doorway(configuration: configuration, loops: loops, settings: settings, inbox: inbox)
         let first = FirstStart(directory: directory, configuration: configuration, doorway: doorway, logger: logger)
         var door = isLocal ? nil : try await first.run()

@@ -171,6 +171,7 @@ extension ClusterTests {
                     for line in text.split(separator: "\n") where !line.hasPrefix("#") {
                         let name = line.prefix { $0 != " " && $0 != "{" }
                         found.insert(String(name))
+                        #expect(MetricHelp.text(for: String(name)) != nil, "\(name) has no help line")
                         #expect(line.split(separator: " ").last.flatMap { Double($0) } != nil, "\(line)")
                     }
                     #expect(found.sorted() == names)

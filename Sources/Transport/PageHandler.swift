@@ -1,0 +1,72 @@
+internal import NIOCore
+internal import NIOHTTP1
+
+/// Gives the text at an HTTP path, or nil if there is none.
+package typealias Pages = @Sendable (_ path: String) async throws -> String?
+
+/// Stands before the handler of frames, and looks at the first byte. If that begins a `GET`, the connection speaks HTTP.
+///
+/// Such a connection never says hello. So the deadline and the limit for handshakes hold for it.
+final class PageDetector: ChannelInboundHandler, RemovableChannelHandler {
+    typealias InboundIn = ByteBuffer
+
+    private let pages: Pages
+
+    init(_ pages: @escaping Pages) { self.pages = pages }
+
+    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+        let pipeline = context.pipeline.syncOperations
+        do {
+            if unwrapInboundIn(data).readableBytesView.first == UInt8(ascii: "G") {
+                let decoder = ByteToMessageHandler(HTTPRequestDecoder())
+                try pipeline.addHandlers([HTTPResponseEncoder(), decoder, PageHandler(pages)], position: .after(self))
+            }
+            context.fireChannelRead(data)
+            pipeline.removeHandler(context: context, promise: nil)
+        } catch {
+            context.fireErrorCaught(error)
+        }
+    }
+}
+
+/// Answers one HTTP request, and closes the connection.
+private final class PageHandler: ChannelInboundHandler {
+    typealias InboundIn = HTTPServerRequestPart
+    typealias OutboundOut = HTTPServerResponsePart
+
+    private var pages: Pages?
+
+    init(_ pages: @escaping Pages) { self.pages = pages }
+
+    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+        switch unwrapInboundIn(data) {
+        case .head(let request):
+            guard let pages = pages.take() else { return context.close(promise: nil) }
+            let path = String(request.uri.prefix { $0 != "?" })
+            context.eventLoop.makeFutureWithTask { try await pages(path) }.assumeIsolated().whenComplete {
+                switch $0 {
+                case .success(let page?): self.answer(.ok, page, context)
+                case .success(nil): self.answer(.notFound, "There is no such page. Try /metrics.\n", context)
+                case .failure(let error): self.answer(.serviceUnavailable, "\(error)\n", context)
+                }
+            }
+        case .body: context.close(promise: nil)
+        case .end: break
+        }
+    }
+
+    private func answer(_ status: HTTPResponseStatus, _ text: String, _ context: ChannelHandlerContext) {
+        let body = ByteBuffer(string: text)
+        let headers: HTTPHeaders = [
+            "Content-Type": "text/plain; version=0.0.4; charset=utf-8", "Content-Length": "\(body.readableBytes)",
+            "Connection": "close",
+        ]
+        let head = HTTPResponseHead(version: .http1_1, status: status, headers: headers)
+        context.write(wrapOutboundOut(.head(head)), promise: nil)
+        context.write(wrapOutboundOut(.body(.byteBuffer(body))), promise: nil)
+        context.writeAndFlush(wrapOutboundOut(.end(nil))).assumeIsolated().whenComplete { _ in
+            // With this reason, the end does not count as a failed handshake.
+            context.fireErrorCaught(CloseReason.shutdown)
+        }
+    }
+}
