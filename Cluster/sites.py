@@ -12,6 +12,8 @@ import time
 
 repository = pathlib.Path(__file__).resolve().parent.parent
 began = time.monotonic()
+# Commands wait for nodes that start, and for slow links.
+os.environ.setdefault("HOLDFAST_TIMEOUT", "30")
 
 
 def say(text):

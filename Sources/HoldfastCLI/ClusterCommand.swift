@@ -42,18 +42,19 @@ extension ClusterCondition: ExpressibleByArgument {}
 struct StatusVerb: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "status",
-        abstract: "Show the members and how far each is.",
+        abstract: "Show how the nodes are, and what is wrong.",
         discussion: """
-            Exit status 0 with a leader, else 69; what is known is printed both ways. With --wait it returns when all
-            configured members are ready (they answer and there is a leader) or complete (they hold every published byte as
-            well), or with 69 at the timeout.
+            The exit status is 0 if the cluster has a leader, and 69 if not. The status is printed in both cases.
+
+            --wait ready waits until all nodes answer and one of them leads. --wait complete also waits until every \
+            node holds all models. If the timeout passes first, the exit status is 69.
 
             Example:
               holdfast cluster status
               holdfast cluster status --wait complete --timeout 60
             """)
 
-    @Option(help: ArgumentHelp("Wait for this state of all members.", valueName: "ready|complete"))
+    @Option(help: ArgumentHelp("Wait until all nodes are in this state.", valueName: "ready|complete"))
     var wait: ClusterCondition?
     @OptionGroup(title: "Global options")
     var global: GlobalOptions
@@ -71,7 +72,11 @@ struct StatusVerb: AsyncParsableCommand {
                 throw error
             }
             show(status)
-            if status.leader == nil { throw ExitCode(ExitStatus.unavailable) }
+            guard status.leader == nil else { return }
+            throw HoldfastError(
+                .unavailable,
+                status.lackOfQuorum
+                    ?? "The nodes have no leader yet. Wait for one: holdfast cluster status --wait ready")
         }
     }
 
@@ -79,12 +84,15 @@ struct StatusVerb: AsyncParsableCommand {
     private func waiting(for condition: ClusterCondition, at deadline: ContinuousClock.Instant) async throws {
         var last: ClusterStatus?
         var lastError: HoldfastError?
+        let began = ContinuousClock.now
+        let line = global.json ? nil : WaitingLine(for: "all nodes to be \(condition.rawValue)")
         while true {
             let left = deadline - ContinuousClock.now
             guard left > .zero else { break }
             do {
                 // A node that is still starting refuses connections: a fresh one each time, each with a short deadline.
                 var options = global
+                options.json = true  // This loop shows the waiting, not each of its questions.
                 options.timeout = min(2, max(0.05, left.inSeconds))
                 let status = try await options.withStore { store in try await store.status() }
                 if condition.holds(in: status) {
@@ -96,16 +104,17 @@ struct StatusVerb: AsyncParsableCommand {
                 guard ExitStatus.of(error.code) == ExitStatus.unavailable else { throw error }
                 lastError = error
             }
+            line?.update(seconds: Int((ContinuousClock.now - began).inSeconds), reason: last?.lackOfQuorum)
             try await Task.sleep(for: min(.milliseconds(100), max(deadline - ContinuousClock.now, .zero)))
         }
         if let last {
             show(last)
             throw HoldfastError(
                 .unavailable,
-                "the members are not \(condition.rawValue) yet and the timeout passed; see the status above")
+                last.lackOfQuorum ?? "Not all nodes became \(condition.rawValue) in time. Give a longer --timeout.")
         }
         showNothingKnown()
-        throw lastError ?? HoldfastError(.unavailable, "no node answered before the timeout")
+        throw lastError ?? HoldfastError(.unavailable, "No node answered in time.")
     }
 
     /// The document of a cluster of which no node answered: scripts get one document in every case.
@@ -124,42 +133,57 @@ struct StatusVerb: AsyncParsableCommand {
         StandardOutput.line(
             "cluster \(status.cluster)  leader \(leader)  term \(status.term)  revision \(status.revision)")
         let features = status.featureVersion == 0 ? "not known" : "\(status.featureVersion)"
-        StandardOutput.line("lineage \(lineage)  features \(features)")
+        if global.wide { StandardOutput.line("cluster ID \(lineage)  features \(features)") }
         StandardOutput.line("")
-        for line in StatusTable.lines(status) + StatusTable.conditions(status) { StandardOutput.line(line) }
+        StatusTable.table(status).print()
+        for line in StatusTable.conditions(status, after: CommandLine.arguments) { StandardOutput.line(line) }
     }
 }
 
 /// The members as a table.
 enum StatusTable {
     /// The header and one line for each member.
-    static func lines(_ status: ClusterStatus) -> [String] {
-        var table = Table([
-            ("NODE", .right), ("ENDPOINT", .left), ("ROLE", .left), ("COMMIT", .right), ("APPLIED", .right),
-            ("REVISION", .right), ("FEATURES", .right), ("COMPLETE", .left), ("FREE", .left),
-        ])
+    static func table(_ status: ClusterStatus) -> Table {
+        var table = Table(
+            [
+                ("NODE", .right), ("ENDPOINT", .left), ("ROLE", .left), ("COMMIT", .right), ("APPLIED", .right),
+                ("REVISION", .right), ("FEATURES", .right), ("COMPLETE", .left), ("FREE", .left),
+            ], wideOnly: ["COMMIT", "APPLIED", "FEATURES"])
         for node in status.nodes {
             let isAway = node.role == .unreachable
             // A node that is behind does not know yet what it lacks.
             let missing = node.missingBytes == 0 ? "behind" : "lacks \(Units.bytes(node.missingBytes))"
             var complete = isAway ? "-" : node.complete ? "yes" : missing
+            // Without a leader, a node cannot know what the others have published.
+            if status.leader == nil, node.complete { complete = "unknown" }
             if node.quarantined { complete += ", quarantined" }
             var free = node.full ? "full, \(Units.bytes(node.freeBytes))" : Units.bytes(node.freeBytes)
             if isAway { free = "-" }
             table.add([
                 "\(node.id)", node.endpoint, node.role.rawValue, "\(node.commit)", "\(node.applied)",
-                "\(node.revision)", isAway || node.featureVersion == 0 ? "-" : "\(node.featureVersion)", complete, free,
+                isAway ? "-" : "\(node.revision)", isAway || node.featureVersion == 0 ? "-" : "\(node.featureVersion)",
+                complete, free,
             ])
         }
-        return table.lines
+        return table
     }
 
     /// What is wrong, and what to type next; nothing if all is well.
-    static func conditions(_ status: ClusterStatus) -> [String] {
-        status.conditions.flatMap { condition in
-            let time = Units.time(milliseconds: condition.since)
-            let text = "\(condition.severity.rawValue): \(condition.text) [\(condition.id), since \(time)]"
-            return ["", Visible.line(text)] + (condition.command.map { ["  " + Visible.line($0)] } ?? [])
+    static func conditions(_ status: ClusterStatus, after arguments: [String] = []) -> [String] {
+        // The verb's error says that the quorum is lost. These only follow from that, and their advice needs a quorum.
+        let implied = status.lackOfQuorum == nil ? [] : ["no-quorum", "no-leader", "node-silent", "incomplete"]
+        return status.conditions.filter { !implied.contains($0.id) }.flatMap { condition in
+            var text = "\(condition.severity.rawValue): \(condition.text)"
+            if Screen.isWide { text += " [\(condition.id), since \(Units.time(milliseconds: condition.since))]" }
+            let lines = Screen.wrapped(Visible.line(text), columns: Screen.usualColumns).split(separator: "\n").map(
+                String.init)
+            let command = condition.command.map { ["  " + Visible.line(Failure.suggestion($0, after: arguments))] }
+            return [""] + lines + (command ?? [])
         }
     }
+}
+
+extension ClusterStatus {
+    /// The sentence that says which nodes to start; nil if enough of them answer.
+    fileprivate var lackOfQuorum: String? { conditions.first { $0.id == "no-quorum" }?.text }
 }

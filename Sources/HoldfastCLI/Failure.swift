@@ -10,7 +10,9 @@ struct Failure: Error, Equatable {
     /// A failure with the status that its code means, or another where the verb knows better.
     init(_ error: HoldfastError, status: Int32? = nil) {
         self.error = error
-        self.status = status ?? ExitStatus.of(error.code)
+        // Neither another try nor other rights in the cluster help against a file that cannot be used.
+        let isOfFile = error.details["file"] != nil && [.unavailable, .permissionDenied].contains(error.code)
+        self.status = status ?? (isOfFile ? ExitStatus.failed : ExitStatus.of(error.code))
     }
 
     /// The failure that `error` is, or nil where the argument parser must print it (usage and help).
@@ -34,13 +36,35 @@ struct Failure: Error, Equatable {
         Failure(HoldfastError(.unavailable, message), status: ExitStatus.failed)
     }
 
-    /// The message on one line, then each detail on a line of its own.
-    var text: String {
-        var lines = "holdfast: \(Visible.line(error.message)) [\(error.code.rawValue)]"
-        for (name, value) in error.details.sorted(by: { $0.key < $1.key }) {
-            lines += "\n  \(Visible.line(name)): \(Visible.line(value))"
+    /// The message for people, with the command that it suggests on a line of its own. `--wide` adds code and details.
+    ///
+    /// - Parameter arguments: the command line that failed.
+    func text(after arguments: [String] = []) -> String {
+        var lines = [error.message]
+        if let start = error.message.ranges(of: ": holdfast ").last?.lowerBound {
+            // A site that takes no writes suggests commands for the other one.
+            let command = String(error.message[start...].dropFirst(2))
+            lines = [
+                String(error.message[...start]),
+                Self.suggestion(command, after: error.code == .fenced ? [] : arguments),
+            ]
         }
-        return lines
+        if arguments.prefix(while: { $0 != "--" }).contains("--wide") {
+            lines += ["code: \(error.code.rawValue)"] + error.details.map { "\($0): \($1)" }.sorted()
+        }
+        return "holdfast: " + lines.map(Visible.line).joined(separator: "\n  ")
+    }
+
+    /// `command` with the cluster or directory that `arguments` name, if it needs one and names none.
+    static func suggestion(_ command: String, after arguments: [String]) -> String {
+        let words = command.split(separator: " ").dropFirst().map(String.init)
+        // Other verbs need no store, or may be meant for the other site.
+        let verbs = ["key", "model", "tensor", "cluster", "snapshot save", "site status", "site verify"]
+        guard verbs.contains(where: { command.hasPrefix("holdfast " + $0) }),
+            GlobalOptions.placeWords(in: words).isEmpty,
+            !words.contains(where: ["--help", "--data", "--"].contains)
+        else { return command }
+        return ([command] + GlobalOptions.placeWords(in: arguments).map(Shell.word)).joined(separator: " ")
     }
 
     /// The object that `--json` promises on standard error.

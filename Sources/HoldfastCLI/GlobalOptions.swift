@@ -3,33 +3,33 @@ internal import Foundation
 internal import Holdfast
 internal import Logging
 
-/// The options that every verb takes, before or after it.
+/// The options that every verb takes, before or after it. `Help` explains them once, and not under each verb.
 struct GlobalOptions: ParsableArguments {
-    @Option(
-        help: ArgumentHelp(
-            "A node of the cluster; repeat it to name more. Else HOLDFAST_ENDPOINT (comma list).",
-            valueName: "host:port"))
+    /// The options below that take a value, and all of them.
+    static let namesWithValue = ["--endpoint", "--local", "--timeout", "--log-level"]
+    static let names = namesWithValue + ["--json", "--wide"]
+
+    @Option(help: .hidden)
     var endpoint: [String] = []
 
-    @Option(help: ArgumentHelp("Work on a directory, without a daemon. Else HOLDFAST_LOCAL.", valueName: "dir"))
+    @Option(help: .hidden)
     var local: String?
 
-    @Flag(help: "Print JSON: one document, or one line per event.")
+    @Flag(help: .hidden)
     var json = false
 
     /// Tables read it as `Screen.isWide`.
-    @Flag(help: "Show all columns of a table, and shorten nothing.")
+    @Flag(help: .hidden)
     var wide = false
 
-    @Option(help: ArgumentHelp("How long one request may take (default 30; HOLDFAST_TIMEOUT).", valueName: "seconds"))
+    @Option(help: .hidden)
     var timeout: Double?
 
     @Option(
-        help: ArgumentHelp(
-            "trace, debug, info, notice, warning, error or critical (HOLDFAST_LOG_LEVEL).", valueName: "level"),
+        help: .hidden,
         transform: { text in
             guard let level = Logger.Level(rawValue: text) else {
-                throw ValidationError("'\(text)' is no log level")
+                throw ValidationError("Use trace, debug, info, notice, warning, error or critical.")
             }
             return level
         })
@@ -49,12 +49,12 @@ extension GlobalOptions {
         var seconds = timeout ?? 30
         if timeout == nil, let text = environment["HOLDFAST_TIMEOUT"], !text.isEmpty {
             guard let number = Double(text) else {
-                throw .usage("HOLDFAST_TIMEOUT is '\(text)'; set it to a number of seconds")
+                throw .usage("HOLDFAST_TIMEOUT is '\(text)'. Set it to a number of seconds.")
             }
             seconds = number
         }
         guard seconds > 0, seconds <= 1e9 else {
-            throw .usage("a timeout of \(seconds) s cannot be kept; give more than 0 seconds")
+            throw .usage("The timeout must be more than 0 seconds, and at most 30 years.")
         }
         return max(1, Int(seconds * 1000))
     }
@@ -67,13 +67,33 @@ extension GlobalOptions {
         if logLevel == nil, let text = environment["HOLDFAST_LOG_LEVEL"], !text.isEmpty {
             guard let named = Logger.Level(rawValue: text) else {
                 throw .usage(
-                    "HOLDFAST_LOG_LEVEL is '\(text)'; use trace, debug, info, notice, warning, error or critical")
+                    "HOLDFAST_LOG_LEVEL is '\(text)'. Use trace, debug, info, notice, warning, error or critical.")
             }
             chosen = named
         }
         var logger = Logger(label: "holdfast") { VisibleLog(label: $0) }
         logger.logLevel = chosen
         return logger
+    }
+
+    /// Runs `body`, and shows why it waits. Whoever names a timeout wants to wait for a cluster that is down.
+    private func observing<Result>(_ store: Store, _ body: (Store) async throws -> Result) async throws -> Result {
+        let failsFast = timeout == nil && ProcessInfo.processInfo.environment["HOLDFAST_TIMEOUT", default: ""].isEmpty
+        let line = json ? nil : WaitingLine()
+        return try await withThrowingDiscardingTaskGroup { group in
+            defer { group.cancelAll() }
+            group.addTask { await store.observeWaiting(failsFast: failsFast) { line?.update($0) } }
+            return try await body(store)
+        }
+    }
+
+    /// The words of a command line that name a cluster or a directory.
+    static func placeWords(in arguments: [String]) -> [String] {
+        let words = Array(arguments.prefix { $0 != "--" })
+        let names = ["--endpoint", "--local"]
+        return zip([""] + words, words).filter { before, word in
+            names.contains(before) || names.contains(String(word.prefix { $0 != "=" }))
+        }.map(\.1)
     }
 
     /// Opens the place, hands its store to `body`, and closes it again.
@@ -86,7 +106,7 @@ extension GlobalOptions {
         configuration.timeoutMilliseconds = try timeoutMilliseconds()
         let node = try await place.open(configuration, logger: try logger(default: .error))
         do {
-            let result = try await body(node.store)
+            let result = try await observing(node.store, body)
             await SiteNote.take(from: node.store)
             await node.stop()
             return result

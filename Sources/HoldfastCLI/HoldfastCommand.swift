@@ -4,18 +4,11 @@ internal import ArgumentParser
 struct HoldfastCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "holdfast",
-        abstract: "A replicated store for keys and for the weights of models.",
-        discussion: """
-            Say where to work with --endpoint HOST:PORT (a running cluster) or --local DIR (a directory, no daemon);
-            HOLDFAST_ENDPOINT and HOLDFAST_LOCAL stand in for them.
-
-            Example:
-              holdfast --endpoint 127.0.0.1:7001 model pull all-minilm ./model
-              holdfast key put greeting hello --local ./data
-            """,
+        abstract: "Holdfast is a replicated store for AI models and for keys.",
         subcommands: [
-            NodeCommand.self, ServeCommand.self, KeyCommand.self, ModelCommand.self, TensorCommand.self,
-            ClusterCommand.self, SiteCommand.self, SnapshotCommand.self, BenchCommand.self, VersionCommand.self,
+            ModelCommand.self, TensorCommand.self, KeyCommand.self, ServeCommand.self,
+            ClusterCommand.self, NodeCommand.self, SiteCommand.self, SnapshotCommand.self, BenchCommand.self,
+            CompletionCommand.self, VersionCommand.self,
         ]
     )
 
@@ -27,6 +20,7 @@ struct HoldfastCommand: AsyncParsableCommand {
     static func perform(_ arguments: [String]) async -> Int32 {
         let arguments = asksForVersion(arguments) ? ["version"] + arguments.dropFirst() : arguments
         do {
+            if let failure = Misspelling.unknownVerb(in: arguments) { throw failure }
             var command = try parseAsRoot(arguments)
             try await Screen.$isWide.withValue(arguments.prefix { $0 != "--" }.contains("--wide")) {
                 if var asynchronous = command as? any AsyncParsableCommand {
@@ -36,11 +30,11 @@ struct HoldfastCommand: AsyncParsableCommand {
                 }
             }
             if let fault = StandardOutput.fault {
-                throw Failure.file("some of the output could not be written to standard output: \(fault)")
+                throw Failure.file("Some of the output could not be written to standard output: \(fault).")
             }
             return ExitStatus.ok
         } catch {
-            return report(error, json: arguments.prefix { $0 != "--" }.contains("--json"))
+            return report(error, after: arguments)
         }
     }
 
@@ -48,24 +42,27 @@ struct HoldfastCommand: AsyncParsableCommand {
     static func asksForVersion(_ arguments: [String]) -> Bool { ["--version", "-v"].contains(arguments.first) }
 
     /// Prints `error` where it belongs and returns the exit status that it means.
-    private static func report(_ error: any Error, json: Bool) -> Int32 {
+    private static func report(_ error: any Error, after arguments: [String]) -> Int32 {
         if let failure = Failure(reporting: error) {
-            if json { StandardError.write(failure.json + "\n") } else { StandardError.text(failure.text) }
+            if arguments.prefix(while: { $0 != "--" }).contains("--json") {
+                StandardError.write(failure.json + "\n")
+            } else {
+                StandardError.text(failure.text(after: arguments))
+            }
             return failure.status
         }
         let code = exitCode(for: error)
-        let message = fullMessage(for: error)
-        if code == .success {
-            StandardOutput.text(message)
-        } else if message.isEmpty {
-            // The verb has said what it had to say; the status is its answer.
-            return code.rawValue
-        } else if json {
-            StandardError.write(Failure.usage(Self.message(for: error)).json + "\n")
-        } else {
-            StandardError.text(message)
+        let message = message(for: error)
+        // The verb has said what it had to say; the status is its answer.
+        guard !message.isEmpty else { return code.rawValue }
+        switch code {
+        case .success:
+            let verb = VerbPath.find(in: arguments.filter { !["help", "--help", "-h"].contains($0) }).verb
+            StandardOutput.text(message.hasPrefix("OVERVIEW:") ? Help.text(of: verb) : message)
+            return ExitStatus.ok
+        case .validationFailure: return report(Misspelling.wrongArguments(message, in: arguments), after: arguments)
+        default: return report(Failure.file(message), after: arguments)
         }
-        return code.rawValue
     }
 }
 

@@ -11,7 +11,7 @@ enum Place: Equatable {
     /// Flags before environment; `--endpoint` and `--local` exclude each other.
     init(endpoints flags: [String], local: String?, environment: [String: String]) throws(Failure) {
         if !flags.isEmpty, local != nil {
-            throw .usage("--endpoint and --local exclude each other; give one of them")
+            throw .usage("Give either --endpoint or --local, not both.")
         }
         if !flags.isEmpty {
             self = .endpoints(try Self.list(flags))
@@ -23,7 +23,8 @@ enum Place: Equatable {
             self = .local(directory)
         } else {
             throw .usage(
-                "no place to work on; give --endpoint HOST:PORT or --local DIR, or set HOLDFAST_ENDPOINT or HOLDFAST_LOCAL"
+                "Which store? Name a cluster with --endpoint HOST:PORT or a directory with --local DIR, "
+                    + "or set HOLDFAST_ENDPOINT or HOLDFAST_LOCAL."
             )
         }
     }
@@ -49,7 +50,7 @@ enum Place: Equatable {
     }
 
     private static func directory(_ path: String) throws(Failure) -> String {
-        guard !path.isEmpty else { throw .usage("--local needs the path of a directory") }
+        guard !path.isEmpty else { throw .usage("--local needs the path of a directory.") }
         return path
     }
 

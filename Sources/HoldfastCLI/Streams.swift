@@ -37,6 +37,7 @@ enum StandardOutput {
     /// Writes exactly these bytes. If the reader has closed the pipe, the rest is dropped silently. Any other failure
     /// is a `fault`.
     static func raw(_ buffer: UnsafeRawBufferPointer) {
+        StandardError.eraseNotice()
         guard !hasNoReader, !Descriptor.writeAll(STDOUT_FILENO, buffer) else { return }
         // If the program was started without standard output, nobody wants the output.
         if errno != EPIPE, errno != EBADF { error.store(errno, ordering: .relaxed) }
@@ -69,8 +70,31 @@ enum StandardError {
         set { gaveUpWaiting.store(!newValue, ordering: .relaxed) }
     }
 
+    /// Makes a terminal empty the line of its cursor.
+    static let lineEraser = "\r\u{1B}[K"
+    private static let showsNotice = Atomic<Bool>(false)
+    private static let isInsideLine = Atomic<Bool>(false)
+
+    /// Shows `text` on a terminal until anything else is written. A progress bar or a question on that line stays instead.
+    static func notice(_ text: String) {
+        guard !isInsideLine.load(ordering: .relaxed) else { return }
+        send(lineEraser + text.prefix(columns - 1))
+        showsNotice.store(true, ordering: .relaxed)
+    }
+
+    /// Takes a notice away, if one is shown.
+    static func eraseNotice() {
+        if showsNotice.exchange(false, ordering: .relaxed) { send(lineEraser) }
+    }
+
     /// Writes `text` as it is.
     static func write(_ text: String) {
+        eraseNotice()
+        isInsideLine.store(text.last?.isNewline == false, ordering: .relaxed)
+        send(text)
+    }
+
+    private static func send(_ text: String) {
         var rest = Array(text.utf8)[...]
         while !rest.isEmpty {
             var ready = pollfd(fd: STDERR_FILENO, events: Int16(POLLOUT), revents: 0)

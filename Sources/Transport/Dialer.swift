@@ -179,7 +179,14 @@ extension TransportError {
         if refused, !causes.isEmpty {
             self = .connectionRefused(endpoint: "\(endpoint)")
         } else {
-            self = .unreachable(endpoint: "\(endpoint)", message: "\(error)")
+            self = .unreachable(
+                endpoint: "\(endpoint)", message: causes.first.map(Self.reason) ?? "the host name is unknown")
         }
+    }
+
+    /// The system's own words for a failure of a socket, without the names of functions and types.
+    static func reason(_ error: any Error) -> String {
+        if case ChannelError.connectTimeout = error { return "the host does not answer" }
+        return (error as? IOError).map { String(cString: strerror($0.errnoCode)).lowercased() } ?? "\(error)"
     }
 }

@@ -74,7 +74,7 @@ package final class Listener: Sendable {
         } catch let error as IOError where error.errnoCode == EADDRINUSE {
             throw .addressInUse(endpoint: "\(endpoint)")
         } catch {
-            throw .bindFailed(endpoint: "\(endpoint)", message: "\(error)")
+            throw .bindFailed(endpoint: "\(endpoint)", message: TransportError.reason(error))
         }
     }
 
@@ -120,7 +120,7 @@ package final class Listener: Sendable {
                 try SocketAddress.makeAddressResolvingHost(endpoint.host, port: endpoint.port)
             }
         } catch {
-            throw .bindFailed(endpoint: "\(endpoint)", message: "unknown host (\(error))")
+            throw .bindFailed(endpoint: "\(endpoint)", message: "the host name is unknown")
         }
     }
 }

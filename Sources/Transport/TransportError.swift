@@ -35,6 +35,18 @@ package enum TransportError: Error, Sendable, Hashable {
 }
 
 extension TransportError: CustomStringConvertible {
+    /// What a client tells its user about the node at `address`. It names the address once.
+    package func sentence(about address: String) -> String {
+        switch self {
+        case .connectionRefused: "Nobody listens at \(address)."
+        case .unreachable(_, let message): "\(address) cannot be reached: \(message)."
+        case .handshakeFailed: "The program at \(address) does not answer as a Holdfast node does."
+        case .deadlineExceeded: "The node at \(address) did not answer in time."
+        case .connectionLost(let reason), .notSent(let reason): "The connection to \(address) was lost (\(reason))."
+        default: "\(address): \(self)"
+        }
+    }
+
     package var description: String {
         switch self {
         case .connectionRefused(let endpoint):
@@ -52,9 +64,9 @@ extension TransportError: CustomStringConvertible {
         case .notSent(let message):
             "not sent: \(message)"
         case .overloaded:
-            "too much is waiting to be sent; try again later"
+            "Too much is waiting to be sent. Try again later."
         case .tooLarge(let bytes, let limit):
-            "a frame of \(bytes) bytes is over the limit of \(limit)"
+            "The request has \(bytes) bytes, and the limit is \(limit)."
         case .addressInUse(let endpoint):
             "\(endpoint) is in use by another process. Choose another port with --listen HOST:PORT."
         case .bindFailed(let endpoint, let message):

@@ -86,7 +86,7 @@ import Testing
         let conditions = try #require(document["conditions"] as? [[String: any Sendable]])
         #expect(conditions.first?.keys.sorted() == ["command", "id", "node", "severity", "since", "text"])
         #expect(
-            StatusTable.conditions(status) == [
+            Screen.$isWide.withValue(true) { StatusTable.conditions(status) } == [
                 "", "critical: It is full. [disk-full, since 2026-01-31 08:15:00Z]", "  holdfast model list",
             ])
         let nodes = try #require(document["nodes"] as? [[String: any Sendable]])

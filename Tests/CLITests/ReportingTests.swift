@@ -34,9 +34,24 @@ func object(_ text: String) throws -> [String: any Sendable] {
         #expect(!failure.json.contains("\n"))
     }
 
-    @Test func anErrorForPeopleNamesTheCodeAndTheDetails() {
+    @Test func `an error for people names code and details only with --wide`() {
         let failure = Failure(HoldfastError(.fenced, "this site is a standby", details: ["primary": "a:1"]))
-        #expect(failure.text == "holdfast: this site is a standby [fenced]\n  primary: a:1")
+        #expect(failure.text() == "holdfast: this site is a standby")
+        #expect(failure.text(after: ["--wide"]) == "holdfast: this site is a standby\n  code: fenced\n  primary: a:1")
+    }
+
+    @Test func `a suggested command names the store of the command that failed`() {
+        let typed = ["--local", "my store", "key", "put", "--", "--endpoint", "x"]
+        #expect(
+            Failure.usage("No. See: holdfast key list").text(after: typed)
+                == "holdfast: No. See:\n  holdfast key list --local 'my store'")
+        for command in ["holdfast site enroll", "holdfast key list --endpoint=h:1", "holdfast key --help"] {
+            #expect(Failure.suggestion(command, after: typed) == command)
+        }
+    }
+
+    @Test func `a file that cannot be used is status 1, whatever the system calls it`() {
+        for number in [EROFS, EACCES, EIO, ENOSPC] { #expect(Failure(fileError("write", "f", number)).status == 1) }
     }
 
     @Test func aTableIsAligned() {
@@ -78,7 +93,9 @@ func object(_ text: String) throws -> [String: any Sendable] {
         #expect(table.lines == ["FILE         SIZE", #"a\x1b[1A\nb   1 B"#])
         let failure = Failure(
             HoldfastError(.notFound, "no 'a\u{1B}c\nholdfast: all is well'", details: ["k\n": "\u{7}"]))
-        #expect(failure.text == #"holdfast: no 'a\x1bc\nholdfast: all is well' [notFound]"# + "\n" + #"  k\n: \x07"#)
+        #expect(
+            failure.text(after: ["--wide"]) == #"holdfast: no 'a\x1bc\nholdfast: all is well'"# + "\n  code: notFound\n"
+                + #"  k\n: \x07"#)
     }
 
     @Test func `JSON says the same without what a terminal would act upon`() throws {

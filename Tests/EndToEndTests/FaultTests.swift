@@ -97,13 +97,26 @@ extension EndToEndTests {
                 #expect(refused.status == 69)
                 #expect(["unavailable", "deadlineExceeded"].contains(try refused.failure.text("code")))
             }
+            // Without a timeout, the answer comes long before the usual 30 seconds.
+            let hasty = cluster.environment().merging(["HOLDFAST_TIMEOUT": ""]) { $1 }
+            let others = cluster.others(alone)
+            for line in [["key", "put", "quorum", "w"], ["model", "list"], ["cluster", "status"]] {
+                let refused = try await Program.run(line, environment: hasty, seconds: 25)
+                #expect(refused.status == 69)
+                #expect(refused.error.hasSuffix("so there is no quorum. Start node \(others[0]) or \(others[1]).\n"))
+            }
             #expect(try await cluster.run("key", "get", "quorum", "--stale", at: [alone]).text == "v")
             // Nobody can take the leadership over; it ends in order all the same.
             try cluster.node(alone).signal(SIGTERM)
             #expect(try await cluster.node(alone).outcome(seconds: 10).status == 0)
+            let patient = try cluster.begin("key", "get", "quorum", "--timeout", "120")
+            defer { patient.signal(SIGKILL) }
+            let down = try await Program.run(["key", "get", "quorum"], environment: hasty, seconds: 25)
+            #expect(down.status == 69)
+            #expect(cluster.endpoints.allSatisfy { down.error.ranges(of: $0).count == 1 }, "\(down.error)")
             for id in 1...3 { try await cluster.start(id) }
             try await cluster.wait("complete")
-            #expect(try await cluster.run("key", "get", "quorum").text == "v")
+            #expect(try await patient.outcome().text == "v")
         }
 
         @Test func aWriteWithoutAnAnswerIsStatusSeventyFive() async throws {

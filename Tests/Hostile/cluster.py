@@ -10,6 +10,8 @@ from kinds import envelope
 from node import SOON, Broken, Node, free_ports, until
 from wire import CLIENT, REQUEST, Closed, Connection, Reader, Refused, Silence, text, u8, u32, v
 
+# A node under attack may be slow. The attacks have their own limits for that.
+os.environ.setdefault("HOLDFAST_TIMEOUT", "30")
 # The most memory that one node may use, including the attack. An idle node of a debug build uses 60 MiB, and one under
 # attack used 519. Nobody knows yet what uses that much.
 MEMORY_MIB = 768

@@ -65,6 +65,8 @@ package final class RunningProgram: Sendable {
         process.executableURL = URL(fileURLWithPath: program)
         process.arguments = arguments
         var variables = ProcessInfo.processInfo.environment.filter { !$0.key.hasPrefix("HOLDFAST_") }
+        // A test machine can stand still for seconds. Tests of quick failures set this to "".
+        variables["HOLDFAST_TIMEOUT"] = "30"
         variables.merge(environment) { $1 }
         process.environment = variables
         try directory.write("in", input)

@@ -90,8 +90,7 @@ struct Attempts {
         var error = summary
         if isWrite, mayHaveHappened { return outcome(after: error) }
         switch error.code {
-        case .notLeader: error = error.unavailable("no leader answered in time: \(error.message)")
-        case .outcomeUnknown: error = error.unavailable(error.message)
+        case .notLeader, .outcomeUnknown: error = error.unavailable(error.message)
         case .deadlineExceeded where isWrite: error = error.unavailable(error.message)
         default: break
         }
@@ -103,17 +102,17 @@ struct Attempts {
         guard isWrite, mayHaveHappened else { return error }
         return HoldfastError(
             .outcomeUnknown,
-            "the write was sent and no answer came; it may have been applied, read it back before repeating it "
-                + "(\(error.message))", details: error.details)
+            "The write got no answer and may have been applied, so check before you repeat it. \(error.message)",
+            details: error.details)
     }
 
     /// The whole of it.
     var summary: HoldfastError {
         guard var error = last?.error else {
-            return HoldfastError(.deadlineExceeded, "the deadline passed before a node answered")
+            return HoldfastError(.deadlineExceeded, "No node answered in time.")
         }
         if last?.isAnswer == true, !silent.isEmpty {
-            error.message += "; no answer from \(silent.sorted().joined(separator: ", "))"
+            error.message = "No node answers at \(silent.sorted().joined(separator: ", ")). \(error.message)"
         }
         return error
     }

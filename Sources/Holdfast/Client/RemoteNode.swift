@@ -11,6 +11,8 @@ struct CallFailure: Error {
     var mayHaveHappened: Bool
     /// The node said so itself.
     var isAnswer = false
+    /// A node is there, but it did not accept the connection.
+    var isRefusedHello = false
 }
 
 /// Who answers requests: a node across the network, or the one in this process.
@@ -233,7 +235,7 @@ final class RemoteNode: RequestTarget {
     ) -> Result<WatchFrame, HoldfastError> {
         switch result {
         case .failure(let error):
-            return .failure(HoldfastError(.unavailable, "watch at \(name) ended: \(error)"))
+            return .failure(HoldfastError(.unavailable, "The watch has ended. \(error.sentence(about: name))"))
         case .success(let answer):
             guard answer.header.kind == FrameKind.event.rawValue else {
                 return .failure(ErrorCodec.decode(answer.payload))
@@ -259,9 +261,11 @@ final class RemoteNode: RequestTarget {
         case .deadlineExceeded: code = .deadlineExceeded
         default: code = .unavailable
         }
-        return CallFailure(
-            error: HoldfastError(code, "\(endpoint): \(error)", details: ["endpoint": name]),
+        var failure = CallFailure(
+            error: HoldfastError(code, error.sentence(about: name), details: ["endpoint": name]),
             mayHaveHappened: error.mayHaveHappened)
+        if case .refused = error { failure.isRefusedHello = true }
+        return failure
     }
 }
 

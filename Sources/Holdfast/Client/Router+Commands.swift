@@ -54,11 +54,11 @@ extension Router {
     }
 
     private func propose(
-        _ envelope: Envelope, deadline: NIODeadline, in history: ClientHistory
+        _ envelope: Envelope, deadline: NIODeadline, in history: ClientHistory, isWrite: Bool = true
     ) async throws(HoldfastError) -> Outcome {
         try Self.outcome(
             in: try await send(
-                .command, ByteBuffer(bytes: envelope.encoded()), to: .leader, deadline: deadline, isWrite: true,
+                .command, ByteBuffer(bytes: envelope.encoded()), to: .leader, deadline: deadline, isWrite: isWrite,
                 in: history))
     }
 
@@ -108,13 +108,14 @@ extension Router {
         var result: Result<ClientSession, HoldfastError>
         do throws(HoldfastError) {
             _ = try await propose(
-                Envelope(session: session.id, time: 0, command: .openSession), deadline: deadline, in: history)
+                Envelope(session: session.id, time: 0, command: .openSession), deadline: deadline, in: history,
+                isWrite: false)
             result = .success(session)
         } catch {
             // Nothing of the caller's was sent: opening a session that nobody uses changes nothing.
-            let code = error.code == .outcomeUnknown ? .unavailable : error.code
-            result = .failure(
-                HoldfastError(code, "no session could be opened: \(error.message)", details: error.details))
+            let code = error.code == .deadlineExceeded ? .unavailable : error.code
+            let message = code == .unavailable ? "Nothing was written. \(error.message)" : error.message
+            result = .failure(HoldfastError(code, message, details: error.details))
         }
         let made = result
         let waiting = state.withLock { state -> [SessionContinuation] in

@@ -12,7 +12,7 @@ extension Router {
     /// Chooses the next target. Throws if the router is closed, or if the client now uses another history.
     func pick(_ route: Route, in history: ClientHistory) throws(HoldfastError) -> any RequestTarget {
         try state.withLock { (state) throws(HoldfastError) in
-            guard !state.targets.isEmpty else { throw Self.closed }
+            guard !state.targets.isEmpty else { throw state.closure }
             guard state.history === history else {
                 throw .otherHistory(state.history.lineage, before: history.lineage)
             }
@@ -115,7 +115,7 @@ extension Router {
     /// no changes. Each look also tells this client the members' addresses.
     func whileCurrent(_ node: any RequestTarget) async {
         var pause = Self.firstLearningPause
-        while await sleeps(pause) {
+        while await Self.sleeps(pause) {
             pause = Self.learningPause
             // Many watches of a client may follow the same node.
             let isKnown = state.withLock { state in
@@ -134,7 +134,7 @@ extension Router {
     var learns: Bool { state.withLock { $0.nextLearning != nil } }
 
     /// Sleeps; false if the task was cancelled.
-    private func sleeps(_ time: TimeAmount) async -> Bool {
+    static func sleeps(_ time: TimeAmount) async -> Bool {
         do {
             try await Task.sleep(nanoseconds: UInt64(time.nanoseconds))
             return true
@@ -161,5 +161,5 @@ extension Router {
         }
     }
 
-    static var closed: HoldfastError { HoldfastError(.unavailable, "the node was stopped") }
+    static var closed: HoldfastError { HoldfastError(.unavailable, "The node was stopped.") }
 }

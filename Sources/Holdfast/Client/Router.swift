@@ -47,6 +47,10 @@ final class Router: Sendable {
         var staleReader: String?
         /// When each target last showed that it hears of all changes.
         var current: [String: NIODeadline] = [:]
+        /// Why requests wait, as long as somebody observes them and has found a reason.
+        var outage: Outage?
+        /// What requests fail with once the router is closed.
+        var closure = Router.closed
         var session: ClientSession?
         var sessionOpening: [CheckedContinuation<Result<ClientSession, HoldfastError>, Never>]?
     }
@@ -61,6 +65,9 @@ final class Router: Sendable {
 
     let state: Mutex<State>
     let logger: Logger
+    /// All requests, and those that only a quorum can answer.
+    let requests = Tally()
+    let quorumRequests = Tally()
 
     /// A router over `targets`, asked in this order; `makeTarget` reaches nodes that hints name.
     ///
@@ -86,10 +93,11 @@ final class Router: Sendable {
             makeTarget: makeTarget)
     }
 
-    /// Closes every connection and lets the targets go; what is asked later fails with `unavailable`.
-    func close() {
+    /// Closes every connection and lets the targets go; what is asked later fails with `error`.
+    func close(because error: HoldfastError = Router.closed) {
         let targets = state.withLock { state in
             defer {
+                state.closure = error
                 state.targets = []
                 state.makeTarget = nil
             }
@@ -110,14 +118,19 @@ final class Router: Sendable {
     ///   - history: what the request belongs to, if it is a part of something longer; nil for what the client talks to now.
     ///   - needsNewest: whether only the latest primary may answer; nil if the kind of the frame says so.
     ///   - isOfPrimary: whether the request reads keys or models, of which a standby may have older ones.
+    ///   - needsQuorum: whether only a quorum can answer it, although it needs neither the leader nor the latest primary.
     func send(
         _ kind: FrameKind, _ body: ByteBuffer, to route: Route, deadline: NIODeadline, isWrite: Bool = false,
         attempt: TimeAmount = .milliseconds(attemptMilliseconds), in history: ClientHistory? = nil,
-        needsNewest: Bool? = nil, isOfPrimary: Bool = false
+        needsNewest: Bool? = nil, isOfPrimary: Bool = false, needsQuorum: Bool = false
     ) async throws(HoldfastError) -> ByteBuffer {
-        try await ask(route, isWrite: isWrite, deadline: deadline, in: history ?? self.history) {
+        let needsNewest = needsNewest ?? Self.needsNewest(kind, body)
+        let needsQuorum = needsQuorum || needsNewest || route == .leader
+        return try await ask(
+            route, isWrite: isWrite, needsQuorum: needsQuorum, deadline: deadline, in: history ?? self.history
+        ) {
             target throws(CallFailure) in
-            if needsNewest ?? Self.needsNewest(kind, body) {
+            if needsNewest {
                 try await self.tellEpoch(target, deadline: deadline)
             } else if isOfPrimary || kind == .range {
                 self.state.withLock { $0.staleReader = target.name }
@@ -133,16 +146,23 @@ final class Router: Sendable {
         _ request: WatchRequest, deadline: NIODeadline, in history: ClientHistory,
         take: @escaping @Sendable (Result<WatchFrame, HoldfastError>) -> Void
     ) async throws(HoldfastError) -> (node: any RequestTarget, stop: @Sendable () -> Void) {
-        try await ask(.any, isWrite: false, deadline: deadline, in: history) { target throws(CallFailure) in
+        try await ask(.any, isWrite: false, needsQuorum: false, deadline: deadline, in: history) {
+            target throws(CallFailure) in
             (target, try await target.watch(request, deadline: deadline, take: take))
         }
     }
 
     /// Asks one node after the other until one answers, `Attempts` gives up, or the deadline passes.
     private func ask<Answer: Sendable>(
-        _ route: Route, isWrite: Bool, deadline: NIODeadline, in history: ClientHistory,
+        _ route: Route, isWrite: Bool, needsQuorum: Bool, deadline: NIODeadline, in history: ClientHistory,
         _ call: (any RequestTarget) async throws(CallFailure) -> Answer
     ) async throws(HoldfastError) -> Answer {
+        requests.begun.add(1, ordering: .relaxed)
+        if needsQuorum { quorumRequests.begun.add(1, ordering: .relaxed) }
+        defer {
+            if needsQuorum { quorumRequests.ended.add(1, ordering: .relaxed) }
+            requests.ended.add(1, ordering: .relaxed)
+        }
         var attempts = Attempts(isWrite: isWrite)
         while true {
             let target: any RequestTarget
@@ -164,7 +184,9 @@ final class Router: Sendable {
             }
             let isOver = await !pause(attempts.nextPause(), until: deadline)
             if leave(history, after: attempts, isOver: isOver) { continue }
-            if isOver { throw attempts.outcome }
+            guard isOver else { continue }
+            let reason = state.withLock { $0.outage }?.error(needsQuorum: needsQuorum)
+            throw reason.map(attempts.outcome(after:)) ?? attempts.outcome
         }
     }
 

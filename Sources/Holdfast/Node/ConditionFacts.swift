@@ -7,6 +7,7 @@ struct ConditionFacts: Sendable {
         case diskFull = "disk-full"
         case quorumDiskFull = "quorum-disk-full"
         case historiesDiffer = "histories-differ"
+        case noQuorum = "no-quorum"
         case noLeader = "no-leader"
         case quarantined
         case noVote = "no-vote"
@@ -34,7 +35,7 @@ struct ConditionFacts: Sendable {
         var severity: Condition.Severity {
             switch self {
             case .diskFull, .historiesDiffer, .noLeader, .quarantined, .siteFenced, .sitesDiverged, .standbyStuck,
-                .quorumDiskFull, .addressClaimed, .oldDisk, .siteReplaced:
+                .quorumDiskFull, .addressClaimed, .oldDisk, .noQuorum, .siteReplaced:
                 .critical
             case .noVote, .nodeSilent, .siteDrillFailed, .siteSilent, .siteIncomplete, .noStandby, .lossUnknown:
                 .warning
@@ -90,7 +91,7 @@ struct ConditionFacts: Sendable {
             found.append(Condition(kind, node: node, text, command))
         }
         if !knowsLeader {
-            add(.noLeader, node: node, "Node \(node) knows no leader, and accepts no writes. A quorum must run.")
+            add(.noLeader, node: node, "Node \(node) knows no leader, so it accepts no writes.")
         }
         if let quarantine {
             add(.quarantined, node: node, "Node \(node) serves nothing: \(quarantine.reason).", quarantine.command)

@@ -196,7 +196,7 @@ extension HoldfastError {
         case let error as HoldfastError:
             self = error
         case let error as DirectoryError:
-            self.init(error.cause.code, error.message)
+            self.init(error.cause.code, error.message, details: ["file": path])
             if case .locked(let holder) = error.cause {
                 details[MemberStores.lockHolder] = holder.map { "\($0)" } ?? ""
             }

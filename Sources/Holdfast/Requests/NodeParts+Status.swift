@@ -73,7 +73,14 @@ extension NodeParts {
             leader: now.leadership.leader == noNode ? nil : now.leadership.leader,
             revision: nodes.map(\.revision).max() ?? 0, nodes: nodes)
         status.featureVersion = reports.map(\.featureVersion).max() ?? 0
-        let found = reports.flatMap(\.conditions).adding(nodes.compactMap(\.condition), now: WallClock.milliseconds)
+        // A leader that is still in office after this wait hears from a quorum, however slowly the others report.
+        let answering = nodes.filter { $0.role != .unreachable }.map(\.id)
+        let lack =
+            answering.contains(state.now.leadership.leader)
+            ? nil : Condition.noQuorum(of: now.members, answering: answering)
+        if lack != nil { status.leader = nil }
+        let seen = (lack.map { [$0] } ?? []) + nodes.compactMap(\.condition)
+        let found = reports.flatMap(\.conditions).adding(seen, now: WallClock.milliseconds)
         status.conditions = Condition.Severity.allCases.flatMap { severity in found.filter { $0.severity == severity } }
         return status
     }

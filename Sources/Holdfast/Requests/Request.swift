@@ -131,7 +131,8 @@ extension Router {
             .call, try request.body(input, consistency), to: request.route, deadline: deadline,
             isWrite: request.isWrite,
             attempt: attempt, in: history, needsNewest: request.isOfPrimary && consistency == .linearizable,
-            isOfPrimary: request.isOfPrimary)
+            isOfPrimary: request.isOfPrimary,
+            needsQuorum: request.name == ClusterRequests.members.name && consistency == .linearizable)
         return try request.answer(in: answer)
     }
 

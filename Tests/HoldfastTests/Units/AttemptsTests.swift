@@ -17,9 +17,9 @@ import Testing
         _ = attempts.failed(failure(.deadlineExceeded, "no answer in time", isAnswer: false), at: "c")
         _ = attempts.failed(failure(.unavailable, "nobody listens at a", isAnswer: false), at: "a")
         #expect(attempts.summary.code == .notLeader)
-        #expect(attempts.summary.message == "node 2 knows no leader; no answer from a, c")
+        #expect(attempts.summary.message == "No node answers at a, c. node 2 knows no leader")
         _ = attempts.failed(failure(.notLeader, "node 1 knows no leader", isAnswer: true), at: "a")
-        #expect(attempts.summary.message == "node 1 knows no leader; no answer from c")
+        #expect(attempts.summary.message == "No node answers at c. node 1 knows no leader")
     }
 
     @Test(arguments: HoldfastError.Code.allCases)

@@ -1,0 +1,84 @@
+internal import NIOCore
+internal import Synchronization
+internal import Transport
+
+// Finds out why requests wait, and ends them early if the caller wants that. See decision 56.
+extension Router {
+    /// Counts the requests of one kind.
+    struct Tally: ~Copyable, Sendable {
+        let begun = Atomic(0)
+        let ended = Atomic(0)
+
+        var endedCount: Int { ended.load(ordering: .relaxed) }
+        var isWaiting: Bool { begun.load(ordering: .relaxed) > endedCount }
+    }
+
+    /// Time is counted in ticks that really ran, so a busy or suspended machine gets more of it.
+    private static let tick = TimeAmount.milliseconds(50)
+    /// Most requests are answered within 0.2 s. Only slower ones cost the nodes any further questions.
+    private static let ticksBeforeLooking = 4
+    /// An ordinary election is over after 0.8 s, and nobody needs to hear of it.
+    private static let ticksBeforeReporting = 16
+    /// After 1.5 s a node has waited its whole second for the others, and there is time left to end within two.
+    private static let ticksBeforeGivingUp = 30
+
+    /// See `Store.observeWaiting`.
+    func observeWaiting(failsFast: Bool, report: @Sendable (Delay?) -> Void) async {
+        var ticks = 0
+        var ended = requests.endedCount
+        while await Self.sleeps(Self.tick) {
+            ticks = requests.isWaiting && requests.endedCount == ended ? ticks + 1 : 0
+            ended = requests.endedCount
+            guard ticks >= Self.ticksBeforeLooking else { continue }
+            await explainWait(after: ended, failsFast: failsFast, report: report)
+            report(nil)
+        }
+    }
+
+    /// Looks at all nodes until more than `ended` requests have ended, or until it gives up.
+    private func explainWait(after ended: Int, failsFast: Bool, report: @Sendable (Delay?) -> Void) async {
+        let findings = Mutex<[String: Outage.Finding]>.Box([:])
+        let began = NIODeadline.now() - Self.tick * Self.ticksBeforeLooking
+        await withDiscardingTaskGroup { group in
+            defer { group.cancelAll() }
+            var ticks = Self.ticksBeforeLooking
+            repeat {
+                for node in newLookouts(beside: findings.mutex.withLock { Set($0.keys) }) {
+                    // An address that a node has just named has had no time to answer.
+                    let first: Outage.Finding =
+                        ticks == Self.ticksBeforeLooking ? .silent("No node answers at \(node.name).") : .alive
+                    findings.mutex.withLock { $0[node.name] = first }
+                    group.addTask {
+                        await Outage.look(at: node) { found in findings.mutex.withLock { $0[node.name] = found } }
+                    }
+                }
+                ticks += 1
+                guard ticks > Self.ticksBeforeReporting else { continue }
+                let outage = Outage(findings.mutex.withLock { $0 })
+                state.withLock { $0.outage = outage }
+                let isSure = ticks > Self.ticksBeforeGivingUp
+                let error = isSure ? outage?.error(needsQuorum: quorumRequests.isWaiting) : nil
+                if failsFast, let outage, let error, !hasBegunWork(before: outage) { return close(because: error) }
+                report(Delay(milliseconds: Int((.now() - began).nanoseconds / 1_000_000), reason: error?.message))
+            } while await Self.sleeps(Self.tick) && requests.endedCount == ended
+        }
+        state.withLock { $0.outage = nil }
+    }
+
+    /// Whether the cluster has served this client with what it lacks now. Such work is worth the whole timeout.
+    private func hasBegunWork(before outage: Outage) -> Bool {
+        switch outage {
+        case .unreachable: requests.endedCount > 0
+        case .noQuorum: quorumRequests.endedCount > 0
+        }
+    }
+
+    /// Further connections to a client's nodes. No request waits behind them, and they decide nothing about its history.
+    private func newLookouts(beside known: Set<String>) -> [any RequestTarget] {
+        state.withLock { state in
+            guard state.nextLearning != nil, let makeTarget = state.makeTarget else { return [] }
+            return state.targets.compactMap { $0 as? RemoteNode }.filter { !known.contains($0.name) }
+                .map { makeTarget($0.endpoint, ClientHistory()) }
+        }
+    }
+}
