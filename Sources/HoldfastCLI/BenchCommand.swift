@@ -21,21 +21,21 @@ enum BenchKind: String, CaseIterable, ExpressibleByArgument {
 struct BenchCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "bench",
-        abstract: "Measure a cluster beside the limits of this machine.",
+        abstract: "Measure how fast a store is.",
         discussion: """
-            First this machine's fdatasync latency, loopback round trip, sequential write rate and SHA-256 rate are measured,
-            in TMPDIR; each figure then comes with its ratio to the limit that it meets. A put cannot be faster than one
-            fdatasync and one round trip, a get than one round trip, a push than the disk, a pull than SHA-256.
-            'fill' writes --rows new keys below holdfast-bench/ and leaves them there; the others remove their keys.
+            First it measures this machine: the disk in TMPDIR, the network and SHA-256. Then it measures the store, \
+            and compares each figure with what the machine allows.
+
+            'fill' leaves its keys below holdfast-bench/. The others remove their keys.
 
             Example:
               holdfast bench put --clients 128 --seconds 10 --endpoint 127.0.0.1:7001
               holdfast bench push --bytes 1073741824 --json
             """)
 
-    @Argument(help: "put, get, fill, push or pull.")
+    @Argument(help: "What to measure.")
     var kind: BenchKind
-    @Option(help: ArgumentHelp("Clients that each wait for one request (put, get, fill).", valueName: "n"))
+    @Option(help: ArgumentHelp("How many requests run at a time (put, get, fill).", valueName: "n"))
     var clients = 1
     @Option(help: ArgumentHelp("Connections that the clients share (put, get, fill).", valueName: "n"))
     var connections = 1
@@ -47,30 +47,31 @@ struct BenchCommand: AsyncParsableCommand {
     var rows = 100_000
     @Option(help: ArgumentHelp("The size of the model (push, pull).", valueName: "n"))
     var bytes = 256 << 20
-    @Option(help: ArgumentHelp("Push this model instead of fresh bytes (push, pull).", valueName: "path"))
+    @Option(help: ArgumentHelp("Use this model instead of random bytes (push, pull).", valueName: "path"))
     var source: String?
-    @Option(help: ArgumentHelp("Requests a second of all clients together (put, get).", valueName: "n"))
+    @Option(help: ArgumentHelp("Send N requests a second in total (put, get).", valueName: "n"))
     var rate: Double?
-    @Flag(help: "Count requests that fail for a while instead of ending (put, get).")
+    @Flag(help: "Count failed requests and go on (put, get).")
     var keepGoing = false
     @OptionGroup(title: "Global options")
     var global: GlobalOptions
 
     func validate() throws {
         guard clients >= 1, connections >= 1, bytes >= 1, rows >= 1, seconds > 0, seconds <= 86_400 else {
-            throw ValidationError("--clients, --connections, --bytes, --rows and --seconds are more than 0")
+            throw ValidationError(
+                "--clients, --connections, --bytes, --rows and --seconds must be more than 0. A run can last one day.")
         }
         guard rate.map({ $0 > 0 && $0 <= 1e6 }) ?? true else {
-            throw ValidationError("--rate is more than 0, and at most 1000000")
+            throw ValidationError("--rate must be more than 0, and at most 1000000.")
         }
         guard (0...Input.valueBytesMax).contains(valueBytes) else {
-            throw ValidationError("--value-bytes is 0 to \(Input.valueBytesMax)")
+            throw ValidationError("--value-bytes must be from 0 to \(Input.valueBytesMax).")
         }
     }
 
     func run() async throws {
-        // Asked first, so that nobody waits a second for "no place to work on".
-        _ = try global.place()
+        // A wrong address or a lost quorum is reported before the machine is measured.
+        if case .endpoints = try global.place() { _ = try await global.withStore { try await $0.members() } }
         var report = FigureReport(json: global.json)
         let directory = ProcessInfo.processInfo.environment["TMPDIR"].flatMap { $0.isEmpty ? nil : $0 } ?? "/tmp"
         let limits = try MachineLimits.measure(in: directory)

@@ -21,7 +21,8 @@ struct Completion {
         static func all(of verb: VerbPath) throws -> [Parameter] {
             struct Command: Decodable { var arguments: [Parameter]? }
             struct Description: Decodable { var command: Command }
-            return try JSONDecoder().decode(Description.self, from: Data(verb.command._dumpHelp().utf8)).command.arguments ?? []
+            return try JSONDecoder().decode(Description.self, from: Data(verb.command._dumpHelp().utf8)).command
+                .arguments ?? []
         }
     }
 
@@ -65,7 +66,9 @@ struct Completion {
         if GlobalOptions.namesWithValue.contains(typed.last ?? "") { return [] }
         let (verb, end) = VerbPath.find(in: typed)
         let parameters = verb.isGroup ? [] : try Parameter.all(of: verb)
-        if begun.hasPrefix("-") { return parameters.filter(\.shouldDisplay).compactMap(\.option) + GlobalOptions.names + ["--help"] }
+        if begun.hasPrefix("-") {
+            return parameters.filter(\.shouldDisplay).compactMap(\.option) + GlobalOptions.names + ["--help"]
+        }
         if verb.isGroup { return end == typed.count ? verb.children.map(\.name) : [] }
         var arguments: [String] = []
         var version: String?
@@ -75,7 +78,8 @@ struct Completion {
             if option == nil, !word.hasPrefix("-") { arguments.append(word) }
             option = parameters.first { $0.kind == "option" && $0.option == word }
         }
-        guard let wanted = option ?? parameters.filter({ $0.kind == "positional" }).dropFirst(arguments.count).first else { return [] }
+        guard let wanted = option ?? parameters.filter({ $0.kind == "positional" }).dropFirst(arguments.count).first
+        else { return [] }
         if let values = wanted.allValues, !values.isEmpty { return values }
         let name = wanted.valueName ?? ""
         switch verb.words.first {
@@ -105,7 +109,9 @@ struct Completion {
     private static func isPath(_ name: String) -> Bool { ["path", "file", "dir", "directory"].contains(name) }
 
     private func versions(of model: String) async throws -> [String] {
-        try await ask { try await $0.models(named: model, consistency: .stale).flatMap { [$0.version, "latest"] + $0.aliases } }
+        try await ask {
+            try await $0.models(named: model, consistency: .stale).flatMap { [$0.version, "latest"] + $0.aliases }
+        }
     }
 
     /// Asks the store that the line or the environment names. The shell has not replaced `~` and `$NAME` yet.

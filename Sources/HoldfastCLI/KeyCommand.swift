@@ -20,24 +20,31 @@ struct KeyPut: AsyncParsableCommand {
         commandName: "put",
         abstract: "Write a key.",
         discussion: """
-            Without VALUE, or with -, the value is read from standard input, byte for byte (at most 512 KiB).
+            A value may have up to 512 KiB. It can also come from standard input. If it begins with a hyphen, put -- before it.
 
             Example:
               holdfast key put config/mode fast
               holdfast key put config/blob - < settings.bin
-              holdfast key put lock me --if-revision 0        (only if the key is absent)
+              holdfast key put lock me --if-revision 0
+              holdfast key put offset -- -5
             """)
 
     @Argument(help: "The key.")
     var key: String
     @Argument(help: "The value, or - for standard input.")
     var value: String?
-    @Option(help: ArgumentHelp("Write only if the key's revision is N; 0 means absent.", valueName: "n"))
+    @Option(
+        help: ArgumentHelp("Write only if the key is at revision N. With 0, only if it does not exist.", valueName: "n")
+    )
     var ifRevision: UInt64?
     @OptionGroup(title: "Global options")
     var global: GlobalOptions
 
     func run() async throws {
+        guard value != nil || isatty(STDIN_FILENO) == 0 else {
+            throw Failure.usage(
+                "The value is missing. Write it after the key: holdfast key put \(Shell.word(key)) VALUE")
+        }
         var bytes = Array((value ?? "").utf8)
         if value == nil || value == "-" { bytes = try Input.standard(limit: Input.valueBytesMax, what: "the value") }
         let written = try await global.withStore(creating: true) { store in
@@ -68,7 +75,7 @@ struct KeyGet: AsyncParsableCommand {
         commandName: "get",
         abstract: "Read a key.",
         discussion: """
-            Writes the exact bytes into a file or a pipe. On a terminal it adds a newline, and shows control characters
+            Writes the exact bytes into a file or a pipe. On a terminal it adds a newline, and shows control characters \
             as text, such as \\x1b for an escape. The exit status is 3 if the key does not exist.
 
             Example:
@@ -78,7 +85,7 @@ struct KeyGet: AsyncParsableCommand {
 
     @Argument(help: "The key.")
     var key: String
-    @Option(help: ArgumentHelp("Read as of this revision.", valueName: "n"))
+    @Option(help: ArgumentHelp("Read the value that the key had at revision N.", valueName: "n"))
     var revision: UInt64?
     @OptionGroup
     var read: ReadOptions
@@ -94,7 +101,7 @@ struct KeyGet: AsyncParsableCommand {
             StandardOutput.json(KeyDocument(found))
         } else if StandardOutput.isTerminal {
             let text = Visible.text(found.value)
-            StandardOutput.text(text.hasSuffix("\n") ? String(text.dropLast()) : text)
+            StandardOutput.bytes(Array((text.hasSuffix("\n") ? text : text + "\n").utf8))
         } else {
             StandardOutput.bytes(found.value)
         }
@@ -107,7 +114,7 @@ struct KeyDelete: AsyncParsableCommand {
         commandName: "delete",
         abstract: "Remove a key.",
         discussion: """
-            Exit status 3 where the key does not exist.
+            The exit status is 3 if the key does not exist.
 
             Example:
               holdfast key delete config/mode --if-revision 41
@@ -143,13 +150,13 @@ struct KeyListVerb: AsyncParsableCommand {
               holdfast key list config/ --limit 20
             """)
 
-    @Argument(help: "The first bytes of the keys; nothing lists them all.")
+    @Argument(help: "List only the keys that begin with this text.")
     var prefix = ""
-    @Option(help: ArgumentHelp("At most so many keys; 0 is no limit.", valueName: "n"))
+    @Option(help: ArgumentHelp("List at most N keys. 0 means all.", valueName: "n"))
     var limit = 0
-    @Option(help: ArgumentHelp("List as of this revision.", valueName: "n"))
+    @Option(help: ArgumentHelp("List the keys as they were at revision N.", valueName: "n"))
     var revision: UInt64?
-    @Flag(help: "Highest key first.")
+    @Flag(help: "List the keys in reverse order.")
     var descending = false
     @OptionGroup
     var read: ReadOptions
@@ -157,7 +164,7 @@ struct KeyListVerb: AsyncParsableCommand {
     var global: GlobalOptions
 
     func validate() throws {
-        guard limit >= 0 else { throw ValidationError("--limit is 0 (no limit) or more, not \(limit)") }
+        guard limit >= 0 else { throw ValidationError("--limit must be 0 or more, not \(limit).") }
     }
 
     func run() async throws {
@@ -169,17 +176,20 @@ struct KeyListVerb: AsyncParsableCommand {
             StandardOutput.json(KeyListDocument(list))
             return
         }
+        guard !list.keys.isEmpty else {
+            return StandardError.line(prefix.isEmpty ? "There are no keys." : "No key begins with '\(prefix)'.")
+        }
         var table = Table([
             ("KEY", .left), ("REVISION", .right), ("VERSION", .right), ("SIZE", .right), ("VALUE", .left),
         ])
         for found in list.keys {
             table.add([
-                Preview.text(found.key.bytes, columns: 60), "\(found.revision)", "\(found.version)",
+                Visible.text(found.key.bytes), "\(found.revision)", "\(found.version)",
                 Units.bytes(UInt64(found.value.count)), Preview.text(found.value, columns: 40),
             ])
         }
         table.print()
-        if list.more { StandardError.line("more keys follow; raise --limit (now \(limit)) to see them") }
+        if list.more { StandardError.line("There are more than \(limit) keys. Raise --limit to see them.") }
     }
 }
 
@@ -215,7 +225,10 @@ enum Missing {
     /// A key that does not exist, now or at a revision.
     static func key(_ key: String, revision: UInt64?) -> Failure {
         let time = revision.map { " at revision \($0)" } ?? ""
-        return Failure(HoldfastError(.notFound, "key '\(key)' does not exist\(time)", details: ["key": key]))
+        return Failure(
+            HoldfastError(
+                .notFound, "Key '\(key)' does not exist\(time). List the keys with: holdfast key list",
+                details: ["key": key]))
     }
 }
 
@@ -226,8 +239,9 @@ enum Input {
 
     /// Standard input to its end.
     static func standard(limit: Int, what: String) throws(Failure) -> [UInt8] {
+        if isatty(STDIN_FILENO) == 1 { StandardError.line("Type \(what), and end it with Ctrl-D.") }
         guard let bytes = Descriptor.readAll(STDIN_FILENO, limit: limit) else {
-            throw .usage("\(what) on standard input is longer than \(Units.bytes(UInt64(limit))) or cannot be read")
+            throw .usage("Holdfast cannot read \(what) from standard input. It may have at most \(limit >> 10) KiB.")
         }
         return bytes
     }
@@ -247,8 +261,9 @@ enum Input {
 
 /// Values in a table: on one line, with control characters shown as text, and cut to a width.
 enum Preview {
-    /// Text for a person; `…` where something was left out.
+    /// Text for a person; `…` where something was left out. With `--wide`, nothing is left out.
     static func text(_ bytes: [UInt8], columns: Int) -> String {
+        if Screen.isWide { return String(validating: bytes, as: UTF8.self).map(Visible.line) ?? "(binary)" }
         guard let text = String(validating: bytes.prefix(columns * 4 + 4), as: UTF8.self) ?? validPrefix(bytes, columns)
         else { return "(binary)" }
         let line = Visible.line(text)

@@ -7,18 +7,17 @@ struct KeyHistoryVerb: AsyncParsableCommand {
         commandName: "history",
         abstract: "Show the values that a key has had.",
         discussion: """
-            Newest first, with their revisions; deletions are shown as well. Values that 'key compact' gave up are gone. If \
-            any may be missing, standard error says from which revision on the list is whole. The exit status is 3 if no \
-            change of the key is kept.
+            Shows the newest change first. Values that were compacted are gone, and a note says if any may be missing. \
+            The exit status is 3 if the key has no history.
 
             Example:
               holdfast key history config/mode
-              holdfast key history config/mode --revision 41     (what it was up to revision 41)
+              holdfast key history config/mode --revision 41
             """)
 
     @Argument(help: "The key.")
     var key: String
-    @Option(help: ArgumentHelp("At most so many changes, from 1 to 1000.", valueName: "n"))
+    @Option(help: ArgumentHelp("Show at most N changes, from 1 to 1000.", valueName: "n"))
     var limit = 100
     @Option(help: ArgumentHelp("Begin at this revision, and go back from there.", valueName: "n"))
     var revision: UInt64?
@@ -28,7 +27,9 @@ struct KeyHistoryVerb: AsyncParsableCommand {
     var global: GlobalOptions
 
     func validate() throws {
-        guard (1...1_000).contains(limit) else { throw ValidationError("--limit is from 1 to 1000, not \(limit)") }
+        guard (1...1_000).contains(limit) else {
+            throw ValidationError("--limit must be from 1 to 1000, not \(limit).")
+        }
     }
 
     func run() async throws {
@@ -37,7 +38,9 @@ struct KeyHistoryVerb: AsyncParsableCommand {
         }
         guard let oldest = history.changes.last else {
             throw Failure(
-                HoldfastError(.notFound, "no change of key '\(key)' is kept", details: ["key": key]))
+                HoldfastError(
+                    .notFound, "Key '\(key)' has no history. List the keys with: holdfast key list",
+                    details: ["key": key]))
         }
         if global.json { return StandardOutput.json(KeyHistoryDocument(history)) }
         var table = Table([
@@ -57,9 +60,10 @@ struct KeyHistoryVerb: AsyncParsableCommand {
         }
         table.print()
         if history.more {
-            StandardError.line("older changes follow; add --revision \(oldest.keyValue.revision - 1) to see them")
+            StandardError.line("There are older changes. Add --revision \(oldest.keyValue.revision - 1) to see them.")
         } else if history.wholeFrom > 1 {
-            StandardError.line("whole from revision \(history.wholeFrom) on; older changes were compacted")
+            StandardError.line(
+                "Changes before revision \(history.wholeFrom) may be missing, because they were compacted.")
         }
     }
 }

@@ -5,10 +5,10 @@ internal import Holdfast
 struct KeyTransaction: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "transaction",
-        abstract: "Compare keys, then do one of two lists of operations, all at one revision.",
+        abstract: "Compare and change several keys in one step.",
         discussion: """
-            FILE is JSON; - is standard input. A compare that does not hold is no error: "succeeded" is then false and the
-            operations under "else" were done.
+            If all comparisons hold, the operations under "then" run. Otherwise those under "else" run. The exit status \
+            is 0 in both cases.
 
             Example:
               {"compare":[{"key":"owner","revision":0}],
@@ -18,7 +18,7 @@ struct KeyTransaction: AsyncParsableCommand {
               holdfast key transaction take-over.json --json
             """)
 
-    @Argument(help: "The file with compare, then and else; - is standard input.")
+    @Argument(help: "The JSON file, or - for standard input.")
     var file: String
     @OptionGroup(title: "Global options")
     var global: GlobalOptions

@@ -7,8 +7,7 @@ struct KeyWatch: AsyncParsableCommand {
         commandName: "watch",
         abstract: "Print changes of keys as they happen.",
         discussion: """
-            One line per change, in the order of the store; with --json one object per line. Ends after --count changes, or
-            on Ctrl-C with status 0.
+            Prints one line for each change, in order. It ends after --count changes, or when you press Ctrl-C.
 
             Example:
               holdfast key watch config/mode
@@ -17,7 +16,7 @@ struct KeyWatch: AsyncParsableCommand {
 
     @Argument(help: "The key.")
     var key: String?
-    @Option(help: ArgumentHelp("Watch every key that begins so; '' is every key.", valueName: "prefix"))
+    @Option(help: ArgumentHelp("Watch all keys that begin with this text. '' means all keys.", valueName: "prefix"))
     var prefix: String?
     @Option(help: ArgumentHelp("Begin with the changes of revision N instead of now.", valueName: "n"))
     var from: UInt64?
@@ -27,8 +26,8 @@ struct KeyWatch: AsyncParsableCommand {
     var global: GlobalOptions
 
     func validate() throws {
-        guard (key == nil) != (prefix == nil) else { throw ValidationError("give KEY or --prefix PREFIX, one of them") }
-        if let count, count < 1 { throw ValidationError("--count is 1 or more, not \(count)") }
+        guard (key == nil) != (prefix == nil) else { throw ValidationError("Give either a key or --prefix.") }
+        if let count, count < 1 { throw ValidationError("--count must be 1 or more, not \(count).") }
     }
 
     func run() async throws {
@@ -54,6 +53,6 @@ struct KeyWatch: AsyncParsableCommand {
         }
         let found = change.keyValue
         let value = change.kind == .put ? " = \(Preview.text(found.value, columns: 200))" : ""
-        StandardOutput.line("\(found.revision) \(change.kind.rawValue) \(found.key)\(value)")
+        StandardOutput.unbroken("\(found.revision) \(change.kind.rawValue) \(found.key)\(value)")
     }
 }

@@ -3,11 +3,11 @@ internal import Holdfast
 
 /// How fresh a read must be: the options of every verb that reads.
 struct ReadOptions: ParsableArguments {
-    @Flag(help: "Take whatever the node has applied: needs no quorum and may be old.")
+    @Flag(help: "Read what one node has. This needs no quorum, but the answer may be old.")
     var stale = false
     @Option(
         help: ArgumentHelp(
-            "As --stale, but from a node that has revision N: waits for it until the timeout, then status 69.",
+            "Like --stale, but wait until the node has revision N.",
             valueName: "n"))
     var minRevision: UInt64?
 

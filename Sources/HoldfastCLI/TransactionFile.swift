@@ -16,7 +16,7 @@ struct TransactionFile {
                 compare: body.compare.map(\.value), then: body.then.map(\.value), otherwise: body.otherwise.map(\.value)
             )
         } catch let error as DecodingError {
-            throw .usage("the transaction cannot be read: \(Self.sentence(error))")
+            throw .usage("The transaction is not valid (\(Self.sentence(error))). See: holdfast key transaction --help")
         } catch {
             throw .usage("the transaction cannot be read: \(error)")
         }
@@ -114,7 +114,7 @@ private struct CompareItem: Decodable {
             }
         let word = object.has("is") ? try object.string("is") : Transaction.Compare.Relation.equal.rawValue
         guard let relation = Transaction.Compare.Relation(rawValue: word) else {
-            throw object.wrong("'\(word)' is no relation; use equal, notEqual, less or greater")
+            throw object.wrong("'\(word)' must be equal, notEqual, less or greater")
         }
         value = Transaction.Compare(Key(try object.string("key")), relation, target)
     }
@@ -141,7 +141,7 @@ private struct OperationItem: Decodable {
             throw DecodingError.dataCorrupted(
                 .init(
                     codingPath: decoder.codingPath,
-                    debugDescription: "'\(kind)' is no operation; use put, delete or get"))
+                    debugDescription: "'\(kind)' must be put, delete or get"))
         }
     }
 

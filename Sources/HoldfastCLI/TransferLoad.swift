@@ -69,7 +69,7 @@ struct TransferLoad {
             }
             guard ContinuousClock.now < deadline else {
                 throw HoldfastError(
-                    .deadlineExceeded, "not every node was complete in time; see 'holdfast cluster status'")
+                    .deadlineExceeded, "Not every node got the whole model in time. See: holdfast cluster status")
             }
             try await Task.sleep(for: .milliseconds(5))
         }

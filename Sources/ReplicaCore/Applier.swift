@@ -283,7 +283,7 @@ package struct Applier: Sendable {
         if revision == 0 || revision > state.revision {
             return .refused(
                 Refusal(
-                    .invalidArgument, "history cannot be compacted at \(revision); the latest is \(state.revision)"))
+                    .invalidArgument, "There is no revision \(revision) yet. The newest is \(state.revision)."))
         }
         if revision <= state.compactRevision {
             return .refused(.compacted(revision, earliest: state.compactRevision))
@@ -302,7 +302,7 @@ package struct Applier: Sendable {
         if let existing = self.lineage {
             return existing == lineage
                 ? .done(revision: state.revision)
-                : .refused(Refusal(.alreadyExists, "this cluster's lineage is \(existing)"))
+                : .refused(Refusal(.alreadyExists, "This cluster has the ID \(existing) already."))
         }
         self.lineage = lineage
         group.overlay.putUnread(RowKey.lineage, [1], lineage.bytes[...])

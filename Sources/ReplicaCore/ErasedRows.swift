@@ -34,7 +34,7 @@ extension RowError {
     static func corrupted(_ what: String, _ error: DecodeError? = nil) -> RowError {
         RowError(
             message: "\(what) cannot be read" + (error.map { ": \($0)" } ?? "")
-                + "; restore this node's rows from another member",
+                + ". Copy this node's data again from another node",
             isCorruption: true)
     }
 }

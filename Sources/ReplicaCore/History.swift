@@ -62,7 +62,7 @@ package enum History {
         guard query.revision != 0 else { return nil }
         if query.revision > point.revision {
             return Refusal(
-                .invalidArgument, "revision \(query.revision) is not made yet; the latest is \(point.revision)")
+                .invalidArgument, "There is no revision \(query.revision) yet. The newest is \(point.revision).")
         }
         if query.revision < point.compactRevision {
             return .compacted(query.revision, earliest: point.compactRevision)

@@ -106,8 +106,8 @@ package enum Leaps {
     private static func refusal(of revision: UInt64, in gap: Gap) -> Refusal {
         Refusal(
             .compacted,
-            "revision \(revision) belongs to a history that was lost in a failover, a recovery or a restore. The "
-                + "revisions after \(gap.after) were written anew: read again, and watch from revision "
+            "Revision \(revision) was lost in a failover, a recovery or a restore. The "
+                + "history is different after revision \(gap.after). Read again, and watch from revision "
                 + "\(gap.after + 1)",
             earliestRevision: gap.after + 1)
     }
@@ -139,8 +139,8 @@ extension Leaps {
         guard isFar(revision, above: point.revision) else { return nil }
         return Refusal(
             .compacted,
-            "revision \(revision) does not belong to the present history, which ends at revision \(point.revision). It was lost "
-                + "in a failover, a recovery or a restore: read again, and watch from revision \(point.revision + 1)",
+            "Revision \(revision) was lost in a failover, a recovery or a restore. "
+                + "Read again, and watch from revision \(point.revision + 1).",
             earliestRevision: point.revision + 1)
     }
 }

@@ -60,7 +60,7 @@ package struct Refusal: Error, Sendable, Hashable {
     static func compacted(_ requested: UInt64, earliest: UInt64) -> Refusal {
         Refusal(
             .compacted,
-            "revision \(requested) is compacted; the earliest that can be read is \(earliest)",
+            "Revision \(requested) was compacted. The oldest that you can read is \(earliest).",
             earliestRevision: earliest)
     }
 }

@@ -34,9 +34,8 @@ extension Refusal {
     /// The read or the command would look at more rows than it may.
     package static let tooManyRows = Refusal(
         .resourceExhausted,
-        "this would look at too many rows while others wait; old versions and deleted keys count as well. Use smaller "
-            + "ranges, or compact old revisions. A transaction may look at \(Limits.commandRowsMax) rows: make large "
-            + "reads outside of it")
+        "This request would look at too many keys and old values (a transaction may look at \(Limits.commandRowsMax)). "
+            + "Use smaller ranges, or compact old revisions.")
 }
 
 extension Refusal {
@@ -44,7 +43,7 @@ extension Refusal {
         "\(Limits.deleteRangeKeysMax) keys, or keys of more than \(Limits.deleteRangeBytesMax >> 20) MiB together"
     /// The command would remove too many keys.
     static let tooManyDeletions = Refusal(
-        .resourceExhausted, "this would delete more than \(deletionBounds); delete them in smaller ranges")
+        .resourceExhausted, "This would delete more than \(deletionBounds). Delete them in smaller ranges.")
 }
 
 extension Applier {
@@ -95,5 +94,6 @@ extension Refusal {
     /// The reads of a transaction would answer too much.
     static let answersTooLong = Refusal(
         .resourceExhausted,
-        "this transaction reads more than \(Limits.transactionReadBytesMax >> 20) MiB; read large values outside of it")
+        "This transaction reads more than \(Limits.transactionReadBytesMax >> 20) MiB. Read large values outside of it."
+    )
 }

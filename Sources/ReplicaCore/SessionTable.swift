@@ -80,7 +80,7 @@ struct SessionTable: Sendable {
     mutating func admit(_ id: UInt64, sequence: UInt64, lowestUnanswered: UInt64, command: UInt64) -> Admission {
         guard let place = places[id] else {
             return .refused(
-                Refusal(.sessionExpired, "client session \(id) is not open or was evicted; open a new one"))
+                Refusal(.sessionExpired, "The cluster does not know client session \(id). Open a new one."))
         }
         guard sequence > 0, lowestUnanswered <= sequence else {
             return .refused(

@@ -118,7 +118,9 @@ extension Transaction {
     package var refusal: Refusal? {
         for count in [compares.count, then.count, otherwise.count] where count > Limits.transactionItemsMax {
             return Refusal(
-                .invalidArgument, "\(count) items in one list of a transaction; at most \(Limits.transactionItemsMax)")
+                .invalidArgument,
+                "A list of the transaction has \(count) items, and the limit is \(Limits.transactionItemsMax). Split it."
+            )
         }
         var bytes = 0
         for compare in compares {
@@ -136,7 +138,7 @@ extension Transaction {
         guard bytes <= Limits.transactionBytesMax else {
             return Refusal(
                 .invalidArgument,
-                "a transaction of \(bytes) bytes; at most \(Limits.transactionBytesMax): split it")
+                "The transaction has \(bytes) bytes, and the limit is \(Limits.transactionBytesMax). Split it.")
         }
         return nil
     }
@@ -148,10 +150,10 @@ extension Transaction {
         for case .put(let key, _, _) in list { puts.append(key) }
         puts.sort { $0.lexicographicallyPrecedes($1) }
         for (left, right) in zip(puts, puts.dropFirst()) where left == right {
-            return Refusal(.invalidArgument, "a key is put twice in one transaction")
+            return Refusal(.invalidArgument, "The transaction puts the same key twice. Leave one put out.")
         }
         for case .delete(let keys) in list where puts.contains(where: keys.contains) {
-            return Refusal(.invalidArgument, "a key is put and deleted in one transaction")
+            return Refusal(.invalidArgument, "The transaction puts and deletes the same key. Do only one of the two.")
         }
         return nil
     }
@@ -172,13 +174,17 @@ extension Operation {
 /// Single checks.
 private enum Check {
     static func key(_ key: Bytes) -> Refusal? {
-        guard !key.isEmpty else { return Refusal(.invalidArgument, "the key is empty") }
+        guard !key.isEmpty else {
+            return Refusal(.invalidArgument, "The key is empty. Give it at least one character.")
+        }
         return bound(key)
     }
 
     static func bound(_ bytes: Bytes) -> Refusal? {
         guard bytes.count > Limits.keyBytesMax else { return nil }
-        return Refusal(.invalidArgument, "a key of \(bytes.count) bytes; at most \(Limits.keyBytesMax)")
+        return Refusal(
+            .invalidArgument,
+            "The key has \(bytes.count) bytes, and the limit is \(Limits.keyBytesMax). Use a shorter key.")
     }
 
     static func put(_ key: Bytes, _ value: Bytes, _ lease: UInt64) -> Refusal? {
@@ -186,7 +192,8 @@ private enum Check {
         if value.count > Limits.valueBytesMax {
             return Refusal(
                 .invalidArgument,
-                "a value of \(value.count) bytes; at most \(Limits.valueBytesMax): push larger data as a model")
+                "The value has \(value.count) bytes, and the limit is \(Limits.valueBytesMax). Push larger data as a model."
+            )
         }
         return lease == 0 ? nil : Refusal(.invalidArgument, "lease \(lease) is unknown: leases do not exist yet")
     }

@@ -53,8 +53,7 @@ final class AcceptHandshake: HandshakeStage {
             guard let account = core.greeted(id, by: holder, hello.purpose) else {
                 return refuse(
                     driver, context, .overloaded,
-                    "this node has no room for another \(hello.purpose == .bulk ? "bulk " : "")connection, and none is idle; "
-                        + "ask another node, or try again later")
+                    "The node has no room for another connection. Ask another node, or try again later.")
             }
             welcome.protocolVersion = version
             let adopted = AdoptedHandshake(hello: hello, welcome: welcome, account: account, makeHandler: makeHandler)

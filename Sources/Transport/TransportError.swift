@@ -70,7 +70,7 @@ extension TransportError: CustomStringConvertible {
         case .addressInUse(let endpoint):
             "\(endpoint) is in use by another process. Choose another port with --listen HOST:PORT."
         case .bindFailed(let endpoint, let message):
-            "cannot listen on \(endpoint): \(message)"
+            "The node cannot listen on \(endpoint): \(message). Choose another address with --listen."
         case .plaintextRefused(let endpoint, let address):
             "Other machines can reach \(address), and Holdfast has no encryption yet. If you trust the network, add "
                 + "--allow-plaintext to listen on \(endpoint)."

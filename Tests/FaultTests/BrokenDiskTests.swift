@@ -83,7 +83,7 @@ extension FaultTests {
                 let end = try await cluster.node(broken).outcome(seconds: 20)
                 #expect(end.status == 1)
                 #expect(end.error.contains("Input/output error"), "\(end.error)")
-                #expect(end.error.contains("check the disk"), "it says what to do: \(end.error)")
+                #expect(end.error.lowercased().contains("check the disk"), "it says what to do: \(end.error)")
                 #expect(end.error.contains("/\(file)"), "it says on what: \(end.error)")
                 // The others go on.
                 try await storm.progress(20)

@@ -28,7 +28,7 @@ import Testing
         let revision = replica.point.revision
         #expect(try replica.run(counts(1_000, order: order)).transaction?.results.count == 1_000)
         let refusal = try #require(try replica.run(counts(1_024, order: order)).refusal)
-        #expect(refusal.code == .resourceExhausted && refusal.message.contains("\(Limits.commandRowsMax) rows"))
+        #expect(refusal.code == .resourceExhausted && refusal.message.contains("at \(Limits.commandRowsMax)"))
         // The operations before the reads are not carried out either.
         let put = ReplicaCore.Operation.put(key: "c".asBytes, value: [], lease: 0)
         guard case .transaction(var transaction) = counts(1_023, order: order) else { return }

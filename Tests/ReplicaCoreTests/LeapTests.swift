@@ -89,7 +89,7 @@ import Testing
         let (point, rows) = (pair.sites[1].replica.point, pair.sites[1].replica.rows)
         for first in UInt64(7)...9 {
             let refusal = try #require(try Leaps.refusal(ofWatchFrom: first, at: point, rows: rows))
-            #expect(refusal.message.hasPrefix("revision \(first) ") && refusal.earliestRevision == 6)
+            #expect(refusal.message.hasPrefix("Revision \(first) ") && refusal.earliestRevision == 6)
         }
         // Whoever has seen what both have goes on there.
         for first in [1, 6, point.revision, point.revision + 1] {

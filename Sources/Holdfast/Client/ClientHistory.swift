@@ -43,13 +43,13 @@ final class ClientHistory: Sendable {
         if take(lineage, otherSite: Lineage(node.otherSite) ?? .zero) { return nil }
         return state.withLock { state in
             guard lineage != .zero else {
-                return .refused(.unavailable, "the node does not yet know which cluster it belongs to")
+                return .refused(.unavailable, "The node does not know its cluster yet. Try again in a moment.")
             }
             state.stranger = (lineage, state.stranger?.since ?? now)
             return .refused(
                 .unavailable,
-                "the node at this address belongs to another cluster than the one that this client uses: its lineage "
-                    + "is \(lineage). One of the two may have been recovered, or restored from a snapshot")
+                "This node belongs to another cluster than the one that the client began with. Its cluster ID "
+                    + "is \(lineage). One of the two may have been recovered or restored.")
         }
     }
 
@@ -94,9 +94,7 @@ extension HoldfastError {
     static func otherHistory(_ lineage: Lineage?, before: Lineage?) -> HoldfastError {
         HoldfastError(
             .incompatible,
-            "the cluster was recovered or restored while this client ran. Its lineage was \(before?.hex ?? "another") "
-                + "and is now \(lineage?.hex ?? "new"). The next call uses the cluster as it is now; first read again "
-                + "what you rely on",
+            "The cluster was recovered or restored while this client ran. Read again what you rely on.",
             details: ["lineage": lineage?.hex ?? "", "lineageBefore": before?.hex ?? ""])
     }
 
@@ -105,7 +103,7 @@ extension HoldfastError {
     static func watchOfOtherHistory(_ next: UInt64) -> HoldfastError {
         HoldfastError(
             .compacted,
-            "the cluster was recovered or restored while this watch ran, and changes that the watch has shown may be "
+            "The cluster was recovered or restored, so changes that this watch has shown may be "
                 + "lost. Read again, and "
                 + (next == 0 ? "begin another watch" : "watch from revision \(next)"),
             details: next == 0 ? [:] : ["earliest": String(next)])

@@ -138,8 +138,7 @@ extension Transaction {
         if reads == ran.count { return nil }
         throw HoldfastError(
             .outcomeUnknown,
-            "the transaction was applied at revision \(result.revision), but its first answer was lost, and what it read is too large "
-                + "to be kept; read the keys at that revision",
+            "The transaction was applied at revision \(result.revision), but its answer was lost. Read the keys at that revision.",
             details: ["revision": "\(result.revision)", "succeeded": "\(result.succeeded)"])
     }
 }

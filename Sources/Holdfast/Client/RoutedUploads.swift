@@ -76,7 +76,8 @@ struct RoutedUploads: UploadPlane {
             if code == .notFound { router.sendUploadsToLeader() }
             throw HoldfastError(
                 HoldfastError.Code(rawValue: code.rawValue) ?? .unavailable, message, details: details)
-        default: throw HoldfastError(.incompatible, "the node gave an answer of another kind")
+        default:
+            throw HoldfastError(.incompatible, "The node gave an unexpected answer. Use the same release as the node.")
         }
     }
 

@@ -16,7 +16,8 @@ extension Router {
             guard let ticket = session.take() else {
                 // One command that waits for its answer holds up the window of all that came after it.
                 if await pause(attempts.nextPause(), until: deadline) { continue }
-                throw HoldfastError(.overloaded, "too many commands of this client wait for an answer")
+                throw HoldfastError(
+                    .overloaded, "Too many writes of this client wait for an answer. Send fewer at a time.")
             }
             let envelope = Envelope(
                 session: ticket.session, sequence: ticket.sequence, lowestUnanswered: ticket.lowestUnanswered, time: 0,
@@ -68,7 +69,8 @@ extension Router {
         do throws(DecodeError) {
             return try Outcome(decoding: answer.readBytes(length: answer.readableBytes) ?? [])
         } catch {
-            throw HoldfastError(.incompatible, "the node's answer cannot be read: \(error)")
+            throw HoldfastError(
+                .incompatible, "The node's answer cannot be read (\(error)). Use the same release as the node.")
         }
     }
 

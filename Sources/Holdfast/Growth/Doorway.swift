@@ -111,6 +111,6 @@ final class Doorway: Sendable {
     private func admit(_ hello: Hello, _ remote: String) -> Admission {
         if let member = inbox.member { return member.admit(hello, remote) }
         if let claim = Claim(hello) { heard.withLock { $0 = claim } }
-        return .refuse(.unavailable, "the node is starting; try again in a moment")
+        return .refuse(.unavailable, "The node is starting. Try again in a moment.")
     }
 }

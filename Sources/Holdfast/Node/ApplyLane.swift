@@ -141,7 +141,8 @@ private final class ApplyWorker: @unchecked Sendable {
     /// Brings fetched rows to where those here are, and puts them in force. Those here stay as they are if that fails.
     func rebuild(_ rebuilt: RebuiltRows) {
         guard !hasFailed else {
-            return rebuilt.end(.failure(HoldfastError(.unavailable, "the rows here have failed; restart the node")))
+            return rebuilt.end(
+                .failure(HoldfastError(.unavailable, "This node could not write its data. Restart the node.")))
         }
         do throws(HoldfastError) {
             let loaded = try rebuilt.broughtTo(applier.state.index)

@@ -13,7 +13,7 @@ final class LocalTarget: RequestTarget {
     }
 
     private static let gone = CallFailure(
-        error: HoldfastError(.unavailable, "the node is stopping"), mayHaveHappened: false, isAnswer: true)
+        error: HoldfastError(.unavailable, "The node is stopping."), mayHaveHappened: false, isAnswer: true)
 
     func call(
         _ kind: FrameKind, _ body: ByteBuffer, deadline: NIODeadline
@@ -28,7 +28,7 @@ final class LocalTarget: RequestTarget {
             (continuation: CheckedContinuation<Result<ByteBuffer, HoldfastError>, Never>) in
             let once = Once(continuation)
             // The replica answers everything but a command that never commits; that one ends here.
-            let late = HoldfastError(.outcomeUnknown, "no quorum committed the command in time")
+            let late = HoldfastError(.outcomeUnknown, "No quorum confirmed the write in time.")
             let timer = inbox.loop.scheduleTask(deadline: deadline) { once.resume(.failure(late)) }
             inbox.loop.execute {
                 member.service.handle(

@@ -38,7 +38,7 @@ extension Member {
         // First, so that a watch of this process ends instead of beginning anew here.
         router.close()
         let replica = self.replica
-        let stopping = HoldfastError(.unavailable, "the node is stopping")
+        let stopping = HoldfastError(.unavailable, "The node is stopping.")
         await drain()
         state.update { $0.isStopped = true }
         // Whoever still waits is answered before the connections go: it asks another node.

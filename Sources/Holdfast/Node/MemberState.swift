@@ -163,7 +163,7 @@ final class MemberCommands: CommandPlane {
         // The wait also ends at the deadline, and when the node stops. So only the applied index counts.
         _ = try? await replica.ask { .wait($0, for: index, until: deadline.uptimeNanoseconds) }
         guard appliedIndex >= index else {
-            throw HoldfastError(.unavailable, "node \(node) has not applied index \(index) in time")
+            throw HoldfastError(.unavailable, "Node \(node) is behind the others. Try again later.")
         }
     }
 

@@ -110,14 +110,14 @@ struct MemberStores: Sendable {
         guard applier.featureVersion <= known else {
             throw HoldfastError(
                 .incompatible,
-                "the rows of \(path) are of feature version \(applier.featureVersion), and this build knows "
-                    + "\(known): a node may not go back to an older build; use the newer one")
+                "The data in \(path) has feature version \(applier.featureVersion), and this release knows only "
+                    + "\(known). Use the newer release.")
         }
         guard state.index >= recovered.previousIndex else {
             log.close()
             throw doubt(
                 directory,
-                "the rows end at log index \(state.index), but the log begins after \(recovered.previousIndex)")
+                "the data ends at log index \(state.index), but the log begins after \(recovered.previousIndex)")
         }
         let newestTerm = recovered.newestTerm(appliedThrough: EntryID(term: state.term, index: state.index))
         if recovered.hardState.term < newestTerm, try hasPeers(directory, rows) {
@@ -220,22 +220,23 @@ extension HoldfastError {
         case .corrupted(let index, let detail):
             self.init(
                 .corrupted,
-                "the log of \(path) is damaged at index \(index) (\(detail)): the entry was acknowledged or may have been, "
-                    + "so it is not cut off; rebuild this node from its peers", details: ["index": "\(index)"])
+                "The log of \(path) is damaged at index \(index) (\(detail)), where it may hold an acknowledged write. "
+                    + "Replace this node, or restore a backup.", details: ["index": "\(index)"])
         case .hardStateLost(let detail):
             self.init(
                 .corrupted,
-                "both copies of term and vote in \(path) are damaged (\(detail)): this node may not vote; rebuild it "
-                    + "from its peers under a new ID")
+                "The record of this node's votes in \(path) is damaged (\(detail)). Replace the node with a new one.")
         case .noSpace(let detail):
-            self.init(.resourceExhausted, "no space for the log of \(path): \(detail); free space and restart the node")
+            self.init(
+                .resourceExhausted,
+                "There is no space for the log of \(path) (\(detail)). Free some space, and restart the node.")
         case .failed(let operation, let file, let code):
             self.init(
                 .unavailable,
-                "the log failed: cannot \(operation) \(file): \(String(cString: strerror(code))); nothing after it was "
-                    + "acknowledged; check the disk and restart the node", details: ["path": file])
+                "The log failed: cannot \(operation) \(file): \(String(cString: strerror(code))). "
+                    + "Check the disk, and restart the node.", details: ["path": file])
         default:
-            self.init(.unavailable, "the log of \(path) failed: \(error); check the disk and restart the node")
+            self.init(.unavailable, "The log of \(path) failed: \(error). Check the disk, and restart the node.")
         }
     }
 }

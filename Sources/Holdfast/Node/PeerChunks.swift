@@ -45,7 +45,8 @@ extension ChunkAnswer {
         do throws(DecodeError) {
             return try ChunkAnswer(decoding: rest.readBytes(length: rest.readableBytes) ?? [])
         } catch {
-            throw HoldfastError(.incompatible, "the node's answer cannot be read: \(error)")
+            throw HoldfastError(
+                .incompatible, "The node's answer cannot be read (\(error)). Use the same release as the node.")
         }
     }
 }

@@ -142,7 +142,7 @@ private final class LaneReader: @unchecked Sendable {
     }
 
     private func run(_ read: ReadQueue.Read, _ queue: ReadQueue) {
-        if queue.hasEnded { return read.job(view, HoldfastError(.unavailable, "the node is stopping")) }
+        if queue.hasEnded { return read.job(view, HoldfastError(.unavailable, "The node is stopping.")) }
         if read.number > seen {
             seen = queue.last
             refresh()

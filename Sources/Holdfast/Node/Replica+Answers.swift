@@ -26,8 +26,8 @@ extension Replica {
             details["leader"] = String(raft.leader)
             if let endpoint = peers.endpoint(of: raft.leader) { details["endpoint"] = endpoint }
         }
-        let hint = details["leader"].map { "node \($0) does" } ?? "no leader is known yet"
-        return HoldfastError(.notLeader, "node \(raft.id) does not lead; \(hint)", details: details)
+        let hint = details["leader"].map { "Node \($0) is." } ?? "The nodes have not elected one yet."
+        return HoldfastError(.notLeader, "Node \(raft.id) is not the leader. \(hint)", details: details)
     }
 
     /// A refusal of consensus in the words of the public interface; nothing of the request has happened.
@@ -37,13 +37,13 @@ extension Replica {
             notLeader()
         case .transferring(let node):
             HoldfastError(
-                .notLeader, "leadership is being handed to node \(node)",
+                .notLeader, "Node \(node) is taking over as the leader. Try again in a moment.",
                 details: ["leader": String(node)].merging(
                     peers.endpoint(of: node).map { ["endpoint": $0] } ?? [:], uniquingKeysWith: { first, _ in first }))
         case .uncommittedQuota:
-            HoldfastError(.overloaded, "too many bytes wait to be committed; try again later")
+            HoldfastError(.overloaded, "Too many writes wait for a quorum. Try again later.")
         case .readQuota:
-            HoldfastError(.overloaded, "too many reads wait; try again later")
+            HoldfastError(.overloaded, "Too many reads are waiting. Try again later.")
         case .configurationPending(let index):
             HoldfastError(.unavailable, "a configuration change at index \(index) is still under way")
         case .mustLeaveJoint:
@@ -55,7 +55,7 @@ extension Replica {
         case .impossible(let why):
             HoldfastError(.invalidArgument, "the message was ignored: \(why)")
         case .contradiction:
-            HoldfastError(.unavailable, "this node and its leader have different histories; ask another node")
+            HoldfastError(.unavailable, "This node and its leader have different histories. Ask another node.")
         }
     }
 }
@@ -64,24 +64,27 @@ extension HoldfastError {
     /// What a caller is told where the failure says all that there is to know.
     init(_ failure: Engine.Failure, knowsLeader: Bool) {
         switch failure {
-        case .tooManyCommands: self.init(.overloaded, "too many commands wait for the log; try again later")
-        case .tooManyReads: self.init(.overloaded, "too many reads wait for a round; try again later")
+        case .tooManyCommands: self.init(.overloaded, "Too many writes wait for the disk. Try again later.")
+        case .tooManyReads: self.init(.overloaded, "Too many reads are waiting. Try again later.")
         case .late where knowsLeader:
-            self.init(.deadlineExceeded, "no quorum confirmed the leader in time, so the read was not served")
+            self.init(
+                .deadlineExceeded,
+                "The node could not confirm in time that its data is current. See: holdfast cluster status")
         case .late:
-            self.init(.unavailable, "no leader is known, so the read cannot be proved current; try --stale")
+            self.init(.unavailable, "The node knows no leader, so its data may be old. See: holdfast cluster status")
         case .notVoter(let node): self.init(.invalidArgument, "node \(node) is not a voter of this cluster")
         case .notTaken(let node):
-            self.init(.unavailable, "node \(node) did not take over in time; is it running and caught up?")
+            self.init(
+                .unavailable, "Node \(node) did not take over in time. See whether it runs: holdfast cluster status")
         case .overtaken(let node):
-            self.init(.unavailable, "another transfer took the place of the one to node \(node)")
+            self.init(.unavailable, "Node \(node) did not take over, because somebody asked for another leader.")
         case .installing:
-            self.init(.unavailable, "a state snapshot is being installed on this node; try again when it is")
+            self.init(.unavailable, "This node is copying its data from another node. Try again later.")
         case .unknown(.leaderChanged):
             self.init(
-                .outcomeUnknown, "the leader changed before the answer; ask again to learn whether it happened")
-        case .unknown: self.init(.outcomeUnknown, "the node stopped before the answer")
-        case .stopping, .quarantined, .failed, .dropped: self.init(.unavailable, "the node is stopping")
+                .outcomeUnknown, "The leader changed before it answered.")
+        case .unknown: self.init(.outcomeUnknown, "The node stopped before it answered.")
+        case .stopping, .quarantined, .failed, .dropped: self.init(.unavailable, "The node is stopping.")
         }
     }
 }

@@ -89,7 +89,7 @@ extension Replica {
             job.reply.fail(
                 HoldfastError(
                     .deadlineExceeded,
-                    "the caller did not read the earlier answers in time; read them first"))
+                    "The client has not read its earlier answers. Read them first."))
         }
         submit(jobs.filter { $0.deadline > now })
     }

@@ -218,7 +218,7 @@ final class Replica: @unchecked Sendable {
             inbox.member?.fault.report(
                 HoldfastError(
                     .unavailable,
-                    "the rebuilt rows name the members \(found.everyone), and this node's consensus has \(members.everyone); restart the node"
+                    "The copied data names the members \(found.everyone), but this node knows \(members.everyone). Restart the node."
                 ))
         case .prefers(let node):
             figures.handOvers.increment()
@@ -286,8 +286,8 @@ final class Replica: @unchecked Sendable {
     func error(_ failure: Engine.Failure) -> HoldfastError {
         switch failure {
         case .quarantined:
-            quarantine ?? HoldfastError(.unavailable, "this node is quarantined and serves nothing; ask another node")
-        case .failed: HoldfastError(.unavailable, disability?.message ?? "this node has failed; ask another node")
+            quarantine ?? HoldfastError(.unavailable, "This node is quarantined and serves nothing. Ask another node.")
+        case .failed: HoldfastError(.unavailable, disability?.message ?? "This node has failed. Ask another node.")
         case .unknown(.failed):
             HoldfastError(
                 .outcomeUnknown, "the node failed before the answer: \(disability?.message ?? "its disk has failed")")

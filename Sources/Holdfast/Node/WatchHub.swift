@@ -81,7 +81,7 @@ final class WatchHub: @unchecked Sendable {
     ///
     /// - Parameter isHeld: it reads nothing before `release`.
     func begin(_ request: WatchRequest, sink: Sink, isHeld: Bool) throws(HoldfastError) -> UInt64 {
-        guard !isStopped else { throw HoldfastError(.unavailable, "the node is stopping") }
+        guard !isStopped else { throw HoldfastError(.unavailable, "The node is stopping.") }
         if let refusal = request.keys.refusal { throw HoldfastError(refusal) }
         if let refusal { throw refusal }
         if watches.count >= Self.watchesMax { try makeRoom(for: sink) }
@@ -115,15 +115,15 @@ final class WatchHub: @unchecked Sendable {
         else {
             throw HoldfastError(
                 .overloaded,
-                "this node already serves \(Self.watchesMax) watches, and cannot serve more; ask another node")
+                "This node serves its limit of \(Self.watchesMax) watches. Ask another node.")
         }
         remove(last.number)
         end(
             last,
             HoldfastError(
                 .overloaded,
-                "this node can serve only \(Self.watchesMax) watches, and this client has most of them. It ended one "
-                    + "of them for another client. Watch a prefix instead of many keys, or ask another node"))
+                "The node ended this watch, because this client has most of its \(Self.watchesMax) watches. "
+                    + "Watch a prefix instead of many keys."))
         replies.flush()
     }
 

@@ -110,7 +110,7 @@ public final class HoldfastNode: Sendable {
             if case .idle = phase { return true }
             return false
         }
-        guard isIdle else { throw HoldfastError(.invalidArgument, "a node is started once") }
+        guard isIdle else { throw HoldfastError(.invalidArgument, "A node can be started only once. Make a new one.") }
         switch configuration.kind {
         case .client(let endpoints): try startClient(endpoints)
         case .local(let directory): try await startLocal(directory)
@@ -469,7 +469,7 @@ extension NodeConfiguration {
                     + "(\(heartbeatMilliseconds))")
         }
         guard timeoutMilliseconds > 0 else {
-            throw HoldfastError(.invalidArgument, "timeoutMilliseconds must be positive")
+            throw HoldfastError(.invalidArgument, "timeoutMilliseconds must be more than 0.")
         }
         if let featureVersionMax, featureVersionMax < 1 {
             throw HoldfastError(.invalidArgument, "featureVersionMax (\(featureVersionMax)) must be 1 or more")
@@ -481,7 +481,7 @@ extension NodeConfiguration {
             throw HoldfastError(.invalidArgument, "Only a node that joins can replace a member. Add --join HOST.")
         }
         if case .client(let endpoints) = kind, endpoints.isEmpty {
-            throw HoldfastError(.invalidArgument, "a client needs at least one endpoint, HOST:PORT")
+            throw HoldfastError(.invalidArgument, "A client needs the address of at least one node.")
         }
     }
 }

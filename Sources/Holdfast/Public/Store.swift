@@ -125,7 +125,7 @@ public struct Store: Sendable {
             guard case .transaction(let kept) = outcome else { throw Self.unexpected(outcome) }
             if let result = try transaction.result(kept) { return result }
             guard .now() < deadline else {
-                throw HoldfastError(.deadlineExceeded, "no node sent an answer that contains what was read")
+                throw HoldfastError(.deadlineExceeded, "The transaction got no complete answer in time. Try again.")
             }
         }
     }
@@ -174,16 +174,18 @@ public struct Store: Sendable {
         do throws(DecodeError) {
             return try take(&reader)
         } catch {
-            throw HoldfastError(.incompatible, "the node's answer cannot be read: \(error)")
+            throw HoldfastError(
+                .incompatible, "The node's answer cannot be read (\(error)). Use the same release as the node.")
         }
     }
 
     static func unexpected(_ outcome: Outcome) -> HoldfastError {
-        HoldfastError(.incompatible, "the node gave an answer of another kind: \(outcome)")
+        HoldfastError(
+            .incompatible, "The node gave an unexpected answer (\(outcome)). Use the same release as the node.")
     }
 
     private static func changed(_ key: Key, _ expected: Revision) -> HoldfastError {
-        let what = expected == 0 ? "exists already" : "is not at revision \(expected)"
-        return HoldfastError(.preconditionFailed, "key '\(key)' \(what); read it and decide anew")
+        let what = expected == 0 ? "exists already" : "was changed meanwhile: it is not at revision \(expected)"
+        return HoldfastError(.preconditionFailed, "Key '\(key)' \(what). Read it again.")
     }
 }

@@ -113,7 +113,7 @@ final class Scrub: Sendable {
             next += 1
             for id in try await keeper.readers.run({ () throws(HoldfastError) in try keeper.list(beginningWith: first) }
             ) {
-                if Task.isCancelled { throw HoldfastError(.unavailable, "the node is stopping") }
+                if Task.isCancelled { throw HoldfastError(.unavailable, "The node is stopping.") }
                 let size = try await keeper.readers.run { () throws(HoldfastError) in try keeper.bytes(of: id) }
                 guard let size else { continue }
                 try await rate.wait(for: size)
@@ -143,7 +143,7 @@ final class Scrub: Sendable {
             do {
                 try await Task.sleep(nanoseconds: 20_000_000)
             } catch {
-                throw HoldfastError(.unavailable, "the node is stopping")
+                throw HoldfastError(.unavailable, "The node is stopping.")
             }
         }
         let lacking = try await chunks.look(since: .now()).missingChunks

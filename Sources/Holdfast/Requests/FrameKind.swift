@@ -65,7 +65,9 @@ enum ErrorCodec {
             let tag = rest.readInteger(as: UInt8.self), let known = ErrorCode(tag: tag),
             let code = HoldfastError.Code(rawValue: known.rawValue), let message = readText(&rest),
             let count = rest.readInteger(endianness: .little, as: UInt16.self)
-        else { return HoldfastError(.incompatible, "the node answered with an error that this version cannot read") }
+        else {
+            return HoldfastError(.incompatible, "The node sent an unknown error. Use the same release as the node.")
+        }
         var details: [String: String] = [:]
         for _ in 0..<count {
             guard let name = readText(&rest), let value = readText(&rest) else { break }
@@ -102,7 +104,7 @@ extension HoldfastError {
 
     /// What the caller is told when this node's rows cannot be read.
     init(_ error: RowError) {
-        self.init(error.isCorruption ? .corrupted : .unavailable, "rows cannot be read: \(error.message)")
+        self.init(error.isCorruption ? .corrupted : .unavailable, "The stored data cannot be read: \(error.message)")
     }
 
     /// What the caller is told about bytes that are not a request.

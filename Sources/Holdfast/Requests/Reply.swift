@@ -52,7 +52,7 @@ enum Reply: Sendable {
         // The answer is too long for a frame, or the connection has no room; then it has none for this error either.
         // The caller must not wait in vain. A command is already applied. If the caller asks again, its session returns
         // a shorter answer.
-        fail(HoldfastError(.outcomeUnknown, "the answer is too long to send; ask for less in each request"))
+        fail(HoldfastError(.outcomeUnknown, "The answer is too long to send. Ask for less in each request."))
     }
 
     /// Counts what the connection holds; nil for a caller in this process.

@@ -97,7 +97,7 @@ final class RequestService: @unchecked Sendable {
         let head = kind == .call ? try CallHead.decode(&body) : nil
         guard let entry = head.map({ table[$0.name] }) ?? table[kind] else {
             if let head {
-                throw HoldfastError(.incompatible, "this node does not know '\(head.name)'; upgrade it")
+                throw HoldfastError(.incompatible, "This node does not know '\(head.name)'. Upgrade the node.")
             }
             throw HoldfastError(.invalidArgument, "frame kind \(kind) is no request")
         }
@@ -131,7 +131,7 @@ final class RequestService: @unchecked Sendable {
         case .anyone: return
         case .members:
             guard try isMember(peer) else {
-                throw HoldfastError(.permissionDenied, "only members of the cluster may send this")
+                throw HoldfastError(.permissionDenied, "Only members of the cluster may send this request.")
             }
         }
     }
@@ -162,7 +162,7 @@ final class RequestService: @unchecked Sendable {
         guard bytes.count <= bytesMax else {
             throw HoldfastError(
                 .invalidArgument,
-                "the command has \(bytes.count) bytes, and at most \(bytesMax) are allowed; split it")
+                "The write has \(bytes.count) bytes, and the limit is \(bytesMax). Split it.")
         }
         let envelope: Envelope
         do throws(DecodeError) {
@@ -253,7 +253,8 @@ final class RequestService: @unchecked Sendable {
                 if isFar, let lost = Self.refusal(ofUnmade: revision, view, now) { throw lost }
                 guard view.point.revision >= revision else {
                     throw HoldfastError(
-                        .unavailable, "this node is at revision \(view.point.revision), and \(revision) was asked for",
+                        .unavailable,
+                        "This node has reached only revision \(view.point.revision), not \(revision). Try again later.",
                         details: ["revision": String(view.point.revision)])
                 }
                 if let lost = try Self.rows({ () throws(RowError) in

@@ -100,7 +100,7 @@ final class ServerConnection: ConnectionHandler, @unchecked Sendable {
         service.replica.resume(Array(jobs))
     }
 
-    private static let gone = HoldfastError(.unavailable, "the connection is gone")
+    private static let gone = HoldfastError(.unavailable, "The connection was closed.")
 
     /// Whether the other end takes bytes now.
     var isWritable: Bool { connection?.isWritable ?? false }
@@ -122,15 +122,16 @@ final class ServerConnection: ConnectionHandler, @unchecked Sendable {
         began(bytes)
         guard let kind else {
             return reply.fail(
-                HoldfastError(.incompatible, "request kind \(header.kind) is unknown to this node; upgrade it"))
+                HoldfastError(
+                    .incompatible, "This node does not know requests of kind \(header.kind). Upgrade the node."))
         }
         guard hasRoom else {
             service.figures.requestsRefused.increment()
             return reply.fail(
                 HoldfastError(
                     .overloaded,
-                    "too many requests are under way at this node, and this connection has most of them; "
-                        + "wait for their answers, then ask again"))
+                    "The node has too many open requests, and most are from this client. "
+                        + "Wait for their answers, then ask again."))
         }
         service.handle(kind, payload, from: connection.peer, reply: reply)
     }

@@ -54,7 +54,7 @@ extension ClusterTests {
                 #expect(try await seen.value == revision)
                 let words = refused.withLock { $0 }
                 #expect(words.count > 10 && words.allSatisfy { $0.code == .overloaded })
-                #expect(words.last?.message.contains("ended one of them for another client") == true)
+                #expect(words.last?.message.contains("ended this watch, because this client has most") == true)
                 greedy.close()
                 try await loops.shutdownGracefully()
             }

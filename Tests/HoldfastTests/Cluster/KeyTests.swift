@@ -75,7 +75,7 @@ extension ClusterTests {
                     _ = try await client.router.call(request, Nothing(), deadline: .now() + .seconds(10))
                 }
                 #expect(error?.code == .incompatible)
-                #expect(error?.message == "this node does not know 'key.ofALaterRelease'; upgrade it")
+                #expect(error?.message == "This node does not know 'key.ofALaterRelease'. Upgrade the node.")
             }
         }
 

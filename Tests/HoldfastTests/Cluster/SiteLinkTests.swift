@@ -251,7 +251,7 @@ extension ClusterTests.SiteTests {
                 _ = try await there.withTimeout(milliseconds: 300).get("a", consistency: .atLeast(written))
             }
             #expect(late?.code == .unavailable)
-            #expect(late?.message.contains("revision \(written - 1), and \(written) was asked for") == true)
+            #expect(late?.message.contains("revision \(written - 1), not \(written)") == true)
             // A standby cannot tell whether a revision was lost or is one behind a leap of the primary.
             let far = await refusal {
                 _ = try await there.withTimeout(milliseconds: 300).get(
