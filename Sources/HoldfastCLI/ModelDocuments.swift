@@ -43,8 +43,13 @@ struct PulledDocument: Encodable {
     var name: String
     var version: String
     var files: [FileDocument]
+    /// Only a pull has these two.
+    var directory: String?
+    var removed: [String]?
 
-    init(_ result: PullResult) {
+    init(_ result: PullResult, directory: String? = nil) {
+        self.directory = directory
+        removed = directory == nil ? nil : result.removed
         name = result.model.name
         version = result.model.version
         files = result.files.map { FileDocument($0) }

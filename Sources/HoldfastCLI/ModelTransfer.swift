@@ -106,56 +106,17 @@ final class BegunUpload: Sendable {
 
 /// Words for a command that a person copies into a shell.
 enum Shell {
+    /// The arguments of this run of the program.
+    static var typed: [String] { Array(CommandLine.arguments.dropFirst()) }
+
+    /// The command that runs this program with `arguments`.
+    static func command(_ arguments: [String]) -> String { (["holdfast"] + arguments.map(word)).joined(separator: " ") }
+
     /// `text`, quoted where the shell would read it otherwise.
     static func word(_ text: String) -> String {
         let isPlain =
             !text.isEmpty && text.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "./_-@:=+,%".contains($0)) }
         return isPlain
             ? text : "'" + text.split(separator: "'", omittingEmptySubsequences: false).joined(separator: "'\\''") + "'"
-    }
-}
-
-/// `model pull NAME[@VERSION] DIR`.
-struct ModelPull: AsyncParsableCommand {
-    static let configuration = CommandConfiguration(
-        commandName: "pull",
-        abstract: "Write a version's files into a directory, verified.",
-        discussion: """
-            Files get their name only when their hash is right. A file that is there already and has other content is refused
-            without --force. Run it again after an interruption: what is there and right is not fetched twice.
-
-            Example:
-              holdfast model pull all-minilm ./model
-              holdfast model pull all-minilm@3 ./model --force
-            """)
-
-    @Argument(help: "The model; without a version the highest published and not retired.")
-    var model: String
-    @Argument(help: "The directory; made if it is absent.", completion: .directory)
-    var directory: String
-    @Flag(help: "Replace files that have other content.")
-    var force = false
-    @OptionGroup
-    var read: ReadOptions
-    @OptionGroup(title: "Global options")
-    var global: GlobalOptions
-
-    func run() async throws {
-        let reference = try ModelReference(parsing: model)
-        let progress = Progress("pull \(reference.name)", style: Progress.style(json: global.json))
-        let result = try await global.withStore { store in
-            defer { progress.finish() }
-            return try await store.pull(
-                reference, into: directory, force: force, consistency: read.consistency,
-                progress: { progress.update($0) })
-        }
-        if global.json {
-            StandardOutput.json(PulledDocument(result))
-        } else {
-            let model = result.model
-            StandardOutput.line(
-                "pulled \(model.name)@\(model.version) into \(directory): \(Units.bytes(model.bytes)) in \(result.files.count) "
-                    + (result.files.count == 1 ? "file" : "files"))
-        }
     }
 }

@@ -16,6 +16,11 @@ enum Units {
         return "\(decimal(value, value < 10 ? 2 : 1)) \(unit)"
     }
 
+    /// The size of some files: `4.2 MB in 3 files`.
+    static func files(_ count: Int, bytes: UInt64) -> String {
+        "\(self.bytes(bytes)) in \(count) \(count == 1 ? "file" : "files")"
+    }
+
     /// A rate: `41.2 MB/s`.
     static func rate(_ bytesPerSecond: Double) -> String {
         guard bytesPerSecond.isFinite, bytesPerSecond >= 0 else { return "- B/s" }

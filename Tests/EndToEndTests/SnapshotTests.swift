@@ -139,7 +139,7 @@ extension EndToEndTests {
             let pull = ["model", "pull", "m", scratch.path + "/pulled"] + there
             let failed = try await Program.run(pull + ["--json"])
             #expect(failed.status == 3, "\(failed.error)")
-            #expect(failed.error.contains("no member of this cluster has chunk"), "\(failed.error)")
+            #expect(failed.error.contains("are missing on every node"), "\(failed.error)")
 
             // The push has the same content and version, so it publishes nothing again.
             let pushed = try await Program.run(["model", "push", "m", weights, "--version", "1", "--json"] + there)

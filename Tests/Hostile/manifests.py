@@ -40,7 +40,7 @@ VERSIONS = {
         "a path that goes up inside": manifest("a/../../escaped"),
         "an absolute path": manifest(ELSEWHERE),
         "no path": manifest(""),
-        "a path of a pull": manifest(".weights.bin.holdfast-partial"),
+        "a path of a pull": manifest(".holdfast-pull"),
         "a path with a zero byte": manifest("a\0b"),
         "a path without end": manifest("a/" * 4000 + "a"),
         "the same path twice": manifest(files=lambda file: v(2) + file * 2),

@@ -77,7 +77,7 @@ import Testing
 
     static let hostilePaths = [
         "", "/etc/passwd", "..", "../x", "a/../x", "a/..", "./x", "a/./b", "a//b", "a/", "/", "a\0b", ".",
-        ".a.holdfast-partial", "d/.x.holdfast-partial", String(repeating: "x", count: 256),
+        ".holdfast-partial/a", ".holdfast-pull", "d/.Holdfast-Pull", String(repeating: "x", count: 256),
         String(repeating: "y/", count: 3_000) + "z",
     ]
 

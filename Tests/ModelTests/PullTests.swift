@@ -14,6 +14,8 @@ import Testing
         return try await Pusher.push(scratch.path, as: "m", plane: plane).model
     }
 
+    private func partialPath(_ path: String) -> String { "\(ModelPath.stagingName)/\(PullFile.name(of: path))" }
+
     private func sample() -> [(String, [UInt8])] {
         var random = SeededRandom(state: 11)
         return [
@@ -123,16 +125,16 @@ import Testing
         }
         #expect(error?.code == .unavailable)
         #expect(!target.exists("big.bin"))
-        #expect(target.exists(".big.bin.holdfast-partial"))
+        #expect(target.exists(partialPath("big.bin")))
         // A bit of what was there rots meanwhile, and is not believed.
-        var partial = try target.read(".big.bin.holdfast-partial")
+        var partial = try target.read(partialPath("big.bin"))
         let kept = (0..<10).filter {
             Array(partial[($0 << 22)..<($0 << 22) + 64]) == Array(files[0].1[($0 << 22)..<($0 << 22) + 64])
         }
         #expect(kept.count >= 4)
         let rotten = try #require(kept.first)
         partial[rotten << 22 + 5] ^= 1
-        try target.write(".big.bin.holdfast-partial", partial)
+        try target.write(partialPath("big.bin"), partial)
         fails.store(false, ordering: .relaxed)
         plane.state.withLock { $0.readsByID.removeAll() }
         _ = try await Puller.pull(model, from: plane, into: target.path)
@@ -193,13 +195,12 @@ import Testing
         #expect(symlink(outside.path, directory("d")) == 0)
         try await expectRefusal(directory)
         let temporary = try Scratch()
-        try FileManager.default.createDirectory(atPath: temporary("d"), withIntermediateDirectories: false)
-        #expect(symlink(outside("a.bin"), temporary("d/.a.bin.holdfast-partial")) == 0)
+        #expect(symlink(outside.path, temporary(ModelPath.stagingName)) == 0)
         try await expectRefusal(temporary)
         // A temporary file that is another name of a file outside is dropped, never written.
         let linked = try Scratch()
-        try FileManager.default.createDirectory(atPath: linked("d"), withIntermediateDirectories: false)
-        #expect(link(outside("a.bin"), linked("d/.a.bin.holdfast-partial")) == 0)
+        try FileManager.default.createDirectory(atPath: linked(ModelPath.stagingName), withIntermediateDirectories: false)
+        #expect(link(outside("a.bin"), linked(partialPath("d/a.bin"))) == 0)
         _ = try await Puller.pull(model, from: plane, into: linked.path)
         #expect(try outside.read("a.bin") == [9])
         #expect(try linked.read("d/a.bin") == [1, 2, 3])
@@ -223,7 +224,7 @@ import Testing
         #expect(try FileManager.default.contentsOfDirectory(atPath: target.path) == [])
     }
 
-    @Test func `a directory or a locked temporary file in the way is refused`() async throws {
+    @Test func `a directory in the way and a second pull are refused`() async throws {
         let plane = MemoryPlane()
         let model = try await published([("a", [1])], plane)
         let target = try Scratch()
@@ -233,13 +234,13 @@ import Testing
         }
         #expect(directory?.code == .alreadyExists)
         let busy = try Scratch()
-        try busy.write(".a.holdfast-partial", [])
-        let descriptor = open(busy(".a.holdfast-partial"), O_RDWR)
+        let descriptor = open(busy.path, O_RDONLY | O_CLOEXEC)
         #expect(flock(descriptor, LOCK_EX | LOCK_NB) == 0)
         let locked = await failure { () throws(HoldfastError) in
             try await Puller.pull(model, from: plane, into: busy.path)
         }
-        #expect(locked?.code == .preconditionFailed && locked?.message.contains("another pull") == true)
+        #expect(locked?.code == .preconditionFailed && locked?.message.contains("Another pull") == true)
+        #expect(flock(descriptor, LOCK_UN) == 0)
         close(descriptor)
         _ = try await Puller.pull(model, from: plane, into: busy.path)
         #expect(try busy.read("a") == [1])

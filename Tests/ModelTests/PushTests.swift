@@ -335,7 +335,7 @@ import Testing
         #expect(pipe?.code == .invalidArgument && pipe?.message.contains("pipe") == true)
 
         let leftovers = try Scratch()
-        try leftovers.write(".a.holdfast-partial", [1])
+        try leftovers.write(".holdfast-partial/a", [1])
         let partial = await failure { () throws(HoldfastError) in try await push(leftovers.path, plane) }
         #expect(partial?.message.contains("unfinished pull") == true)
 

@@ -33,10 +33,10 @@ package final class ScratchDirectory: Sendable {
     }
 }
 
-/// Every regular file below a directory, with its bytes, by its relative path.
+/// Every regular file below a directory, with its bytes, by its relative path. A pull's own list is left out.
 package func tree(_ path: String) throws -> [String: [UInt8]] {
     var files: [String: [UInt8]] = [:]
-    for name in try FileManager.default.subpathsOfDirectory(atPath: path) {
+    for name in try FileManager.default.subpathsOfDirectory(atPath: path) where name != ".holdfast-pull" {
         let attributes = try FileManager.default.attributesOfItem(atPath: "\(path)/\(name)")
         guard attributes[.type] as? FileAttributeType == .typeRegular else { continue }
         files[name] = try Array(Data(contentsOf: URL(fileURLWithPath: "\(path)/\(name)")))

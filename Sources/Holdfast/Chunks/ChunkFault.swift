@@ -61,15 +61,28 @@ enum ChunkFault {
 
     /// No member has this published chunk: all of them were asked, and all said so.
     static func nowhere(_ id: ChunkID, hasOtherSite: Bool) -> HoldfastError {
-        let advice =
-            hasOtherSite
-            ? "If the other site has it, this site fetches it from there: try again in a minute. 'holdfast site status' "
-                + "names the models that lack chunks. If this model stays among them, push it again"
-            : "Push the model again"
-        return HoldfastError(
-            .notFound,
-            "no member of this cluster has chunk \(id). Its files were lost, or the cluster was restored from a file "
-                + "without it. \(advice)", details: [nowhere: "true"])
+        var details = [nowhere: "true", "chunk": id.hex]
+        if hasOtherSite { details["otherSite"] = "true" }
+        return HoldfastError(.notFound, "No node of this cluster has chunk \(id).", details: details)
+    }
+
+    /// What an error means to somebody who reads `model`: a node knows only the chunk, and people know only the model.
+    static func reading(_ model: ModelVersion, _ error: HoldfastError) -> HoldfastError {
+        guard isGone(error) else { return error }
+        let what = "\(model.name)@\(model.version)"
+        var error = error
+        if !isNowhere(error) {
+            error.message =
+                "\(what) was deleted, and its bytes are gone. See what is left with: holdfast model list"
+        } else if error.details["otherSite"] != nil {
+            error.message =
+                "Some bytes of \(what) are missing at this site, which asks the other site for them. Try again in a "
+                + "minute, and push the model again if they stay missing."
+        } else {
+            error.message =
+                "Some bytes of \(what) are missing on every node. Push the model again, or restore a backup that has it."
+        }
+        return error
     }
 
     static func isNowhere(_ error: HoldfastError) -> Bool { error.details[nowhere] != nil }

@@ -1,3 +1,4 @@
+internal import CHoldfast
 package import Glibc
 
 /// An open directory below which files are named by relative paths, never through a symbolic link.
@@ -71,21 +72,43 @@ package final class DirectoryHandle: Sendable {
         throw fileError("cannot look at", "\(path)/\(name)", errno)
     }
 
-    /// Gives a file its name: fails with `alreadyExists` if that is taken and `replacing` is false.
-    package func rename(_ from: String, to name: String, replacing: Bool) throws(HoldfastError) {
+    /// Moves a file to `name` in `target`: fails with `alreadyExists` if that is taken and `replacing` is false.
+    package func move(
+        _ from: String, to name: String, in target: DirectoryHandle, replacing: Bool
+    ) throws(HoldfastError) {
+        let place = "\(target.path)/\(name)"
         if !replacing {
             // link(2) never replaces, and needs no flag that older file systems lack.
-            if linkat(descriptor, from, descriptor, name, 0) == 0 {
+            if linkat(descriptor, from, target.descriptor, name, 0) == 0 {
                 try unlink(from)
                 return
             }
             guard errno == EPERM || errno == EOPNOTSUPP || errno == EMLINK || errno == ENOSYS else {
-                throw fileError("cannot name", "\(path)/\(name)", errno)
+                throw fileError("cannot write", place, errno)
             }
-            if try status(name) != nil { throw fileError("cannot name", "\(path)/\(name)", EEXIST) }
+            if try target.status(name) != nil { throw fileError("cannot write", place, EEXIST) }
         }
-        guard renameat(descriptor, from, descriptor, name) == 0 else {
-            throw fileError("cannot name", "\(path)/\(name)", errno)
+        guard renameat(descriptor, from, target.descriptor, name) == 0 else {
+            throw fileError("cannot write", place, errno)
+        }
+    }
+
+    /// Keeps other pulls out of this directory until `unlock()` or the end of the process.
+    package func lock() throws(HoldfastError) {
+        let number = chf_lock_exclusive(descriptor)
+        if number == 0 { return }
+        guard number == EWOULDBLOCK else { throw fileError("cannot lock", path, number) }
+        throw HoldfastError(
+            .preconditionFailed, "Another pull is writing into '\(path)'. Wait until it ends.", details: ["file": path])
+    }
+
+    /// Lets other pulls in again.
+    package func unlock() { chf_unlock(descriptor) }
+
+    /// Removes a directory unless something is in it.
+    package func removeIfEmpty(_ name: String) throws(HoldfastError) {
+        guard unlinkat(descriptor, name, AT_REMOVEDIR) == 0 || errno == ENOTEMPTY || errno == EEXIST else {
+            throw fileError("cannot remove", "\(path)/\(name)", errno)
         }
     }
 
@@ -126,9 +149,9 @@ package final class DirectoryHandle: Sendable {
     package func parent(of relative: String, creating: Bool = false) throws(HoldfastError) -> (DirectoryHandle, String)
     {
         var directory = self
-        let parts = relative.split(separator: "/", omittingEmptySubsequences: false)
-        for part in parts.dropLast() { directory = try directory.directory(String(part), creating: creating) }
-        return (directory, String(parts.last ?? ""))
+        let parts = ModelPath.parts(of: relative)
+        for part in parts.dropLast() { directory = try directory.directory(part, creating: creating) }
+        return (directory, parts.last ?? "")
     }
 
     /// Whether a status is that of a symbolic link.

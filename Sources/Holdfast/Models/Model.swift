@@ -19,7 +19,11 @@ public struct Model: Sendable {
     package static func load(_ version: ModelVersion, from source: any ChunkSource) async throws(HoldfastError) -> Model
     {
         let chunks = VerifiedChunks(source)
-        return Model(version, try await chunks.manifest(of: version), chunks)
+        do throws(HoldfastError) {
+            return Model(version, try await chunks.manifest(of: version), chunks)
+        } catch {
+            throw ChunkFault.reading(version, error)
+        }
     }
 
     private init(_ version: ModelVersion, _ manifest: Manifest, _ chunks: VerifiedChunks) {
@@ -65,7 +69,7 @@ public struct Model: Sendable {
     /// Reads a whole file, checked; meant for the small ones (`config.json`).
     public func data(of path: String) async throws(HoldfastError) -> [UInt8] {
         guard let file = manifest.files.first(where: { $0.path == path }) else {
-            throw HoldfastError(.notFound, "'\(version.name)@\(version.version)' has no file '\(path)'")
+            throw version.lacks(file: path)
         }
         let range = 0..<file.bytes
         let memory = try await read(range, pieces(of: file, covering: range), of: path)
@@ -125,7 +129,7 @@ public struct Model: Sendable {
                 try await group.waitForAll()
             }
         } catch {
-            throw HoldfastError(wrapping: error)
+            throw ChunkFault.reading(version, HoldfastError(wrapping: error))
         }
         return memory
     }

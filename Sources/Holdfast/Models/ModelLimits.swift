@@ -32,6 +32,8 @@ package enum ModelLimits {
     /// The most bytes that the files of one model may have. The limit follows from the size of a manifest, which takes
     /// more than a byte for each chunk.
     package static let modelBytesMax = UInt64(manifestBytesMax) * UInt64(chunkBytesMax)
+    /// The list of pulled files names those of two versions, each in fewer bytes than its manifest does.
+    package static let recordBytesMax = 2 * manifestBytesMax
     /// Files of one model.
     package static let filesMax = 1_000_000
     /// A path below the model's directory, in bytes of UTF-8.

@@ -2,8 +2,16 @@
 ///
 /// A path that passes can be created below any directory without leaving it.
 package enum ModelPath {
-    /// How a pull's temporary files end; no file of a model may have such a name.
-    package static let partialSuffix = ".holdfast-partial"
+    /// The directory of a pull's temporary files. No part of a model's path may have this name.
+    package static let stagingName = ".holdfast-partial"
+    /// The file in which pulls list what they wrote. No part of a model's path may have this name.
+    package static let recordName = ".holdfast-pull"
+
+    /// The parts between the slashes. It splits bytes, because a slash and a combining mark are one `Character`.
+    package static func parts(of path: String) -> [String] {
+        path.utf8.split(separator: UInt8(ascii: "/"), omittingEmptySubsequences: false)
+            .map { String(decoding: $0, as: UTF8.self) }
+    }
 
     /// Why `path` may not stand in a model, or nil if it may.
     package static func fault(in path: String) -> String? {
@@ -21,10 +29,11 @@ package enum ModelPath {
             if part.count > ModelLimits.pathPartBytesMax {
                 return "has a part longer than \(ModelLimits.pathPartBytesMax) bytes"
             }
-            if part.count >= partialSuffix.utf8.count,
-                part.suffix(partialSuffix.utf8.count).elementsEqual(partialSuffix.utf8)
+            // Some file systems ignore the case of letters.
+            if part.first == UInt8(ascii: "."),
+                [stagingName, recordName].contains(String(decoding: part, as: UTF8.self).lowercased())
             {
-                return "is named like the temporary file of an unfinished pull; finish that pull or remove the file"
+                return "uses a name that Holdfast keeps for itself"
             }
         }
         return nil

@@ -5,43 +5,45 @@ internal import Storage
 
 /// Pulls a model version into a directory, or verifies that it can be read whole.
 ///
-/// Invariants: (1) no byte counts before it has matched its chunk's name; (2) nothing is written before every file that
-/// stands in the way was judged; (3) nothing outside the directory is written, whatever the manifest says; (4) at most
-/// `ModelLimits.fetchesMax` chunks are held.
+/// Invariants: (1) no byte counts before it has matched its chunk's name; (2) no file of the directory changes before all
+/// new files are whole; (3) nothing outside the directory is written, whatever the manifest says; (4) at most
+/// `ModelLimits.fetchesMax` chunks are held; (5) only one pull works in a directory.
 package struct Puller: Sendable {
-    private let model: ModelVersion
     private let chunks: VerifiedChunks
     private let manifest: Manifest
     private let meter: TransferMeter
 
-    private init(
-        _ model: ModelVersion, _ source: any ChunkSource, _ progress: (@Sendable (TransferProgress) -> Void)?
-    ) async throws(HoldfastError) {
-        self.model = model
-        chunks = VerifiedChunks(source)
-        manifest = try await chunks.manifest(of: model)
-        meter = TransferMeter(totalBytes: manifest.totalBytes, progress: progress)
-    }
-
-    /// Pulls every file of `model` into `directory`, which is made if it is absent.
-    ///
-    /// A file that is there already with the same content counts as done; one with other content is refused with
-    /// `alreadyExists` unless `force`, before anything is written. A pull that was interrupted goes on where it stopped.
+    /// Updates `directory` to `model`, by the rules of `PullPlan`. If `files` names some, only those are updated.
+    /// A pull that was interrupted goes on where it stopped.
     package static func pull(
-        _ model: ModelVersion, from source: any ChunkSource, into directory: String, force: Bool = false,
-        progress: (@Sendable (TransferProgress) -> Void)? = nil
+        _ model: ModelVersion, from source: any ChunkSource, into directory: String, files paths: [String] = [],
+        force: Bool = false, progress: (@Sendable (TransferProgress) -> Void)? = nil
     ) async throws(HoldfastError) -> PullResult {
-        let puller = try await Puller(model, source, progress)
-        let root = try await ModelThreads.run { () throws(HoldfastError) in
-            try DirectoryHandle.create(path: directory)
-        }
+        let chunks = VerifiedChunks(source)
         do {
-            let wanted = try await puller.judge(below: root, force: force)
-            try await puller.fetch(wanted, below: root)
+            let manifest = try await chunks.manifest(of: model)
+            let files = paths.isEmpty ? manifest.files : manifest.files.filter { paths.contains($0.path) }
+            if let unknown = paths.first(where: { path in !files.contains { $0.path == path } }) {
+                throw model.lacks(file: unknown)
+            }
+            let root = try await ModelThreads.run { () throws(HoldfastError) in
+                try DirectoryHandle.create(path: directory)
+            }
+            try root.lock()  // Keeps (5).
+            defer { root.unlock() }
+            let bytes = files.reduce(0) { $0 + $1.bytes }
+            let plan = try await PullPlan(
+                files, isWhole: paths.isEmpty, in: root, force: force,
+                meter: TransferMeter(totalBytes: bytes, phase: .comparing, progress: progress))
+            let meter = TransferMeter(totalBytes: bytes, progress: progress)
+            meter.add(plan.wanted.reduce(bytes) { $0 - $1.bytes }, wasPresent: true)
+            try await Puller(chunks: chunks, manifest: manifest, meter: meter)
+                .update(root, by: plan, isWhole: paths.isEmpty)
+            return PullResult(
+                model: model, files: files.map(\.described), written: plan.wanted.map(\.path), removed: plan.removed)
         } catch {
-            throw HoldfastError(wrapping: error)
+            throw ChunkFault.reading(model, HoldfastError(wrapping: error))
         }
-        return puller.result
     }
 
     /// Reads every chunk of `model` and checks it and every file's SHA-256.
@@ -49,77 +51,39 @@ package struct Puller: Sendable {
         _ model: ModelVersion, from source: any ChunkSource,
         progress: (@Sendable (TransferProgress) -> Void)? = nil
     ) async throws(HoldfastError) -> PullResult {
-        let puller = try await Puller(model, source, progress)
+        let chunks = VerifiedChunks(source)
         do {
-            try await puller.readAll()
+            let manifest = try await chunks.manifest(of: model)
+            let meter = TransferMeter(totalBytes: manifest.totalBytes, progress: progress)
+            try await Puller(chunks: chunks, manifest: manifest, meter: meter).readAll()
+            return PullResult(model: model, files: manifest.files.map(\.described))
         } catch {
-            throw HoldfastError(wrapping: error)
+            throw ChunkFault.reading(model, HoldfastError(wrapping: error))
         }
-        return puller.result
     }
 
-    private var result: PullResult { PullResult(model: model, files: manifest.files.map(\.described)) }
-
-    /// What is to be done about a file.
-    private struct Wanted: Sendable {
-        /// Index in the manifest.
-        var file: Int
-        /// Whether something stands there that may be replaced.
-        var replacing: Bool
-    }
-
-    /// Looks at everything that stands where a file will be: keeps (2).
-    private func judge(below root: DirectoryHandle, force: Bool) async throws -> [Wanted] {
-        var wanted: [Wanted] = []
-        for (index, file) in manifest.files.enumerated() {
-            let standing = try await ModelThreads.run { () throws(HoldfastError) in
-                try StandingFile(file, below: root)
-            }
-            switch standing {
-            case .absent: wanted.append(Wanted(file: index, replacing: false))
-            case .sameSize(let open) where try await Self.holds(open, file):
-                try await ModelThreads.run { () throws(HoldfastError) in
-                    try PullFile.removeTemporary(of: file, below: root)
-                }
-                meter.add(file.bytes)
-            case .sameSize, .otherSize:
-                guard force else { throw PullFile.refusal("\(root.path)/\(file.path)") }
-                wanted.append(Wanted(file: index, replacing: true))
-            }
+    private func update(_ root: DirectoryHandle, by plan: PullPlan, isWhole: Bool) async throws {
+        let staging = try await ModelThreads.run { () throws(HoldfastError) -> DirectoryHandle? in
+            // A directory that is up to date may be read-only.
+            if plan.isEmpty, try root.status(ModelPath.stagingName) == nil { return nil }
+            let staging = try root.directory(ModelPath.stagingName, creating: true)
+            if isWhole { try PullFile.removeAll(in: staging, except: plan.wanted) }
+            return staging
         }
-        return wanted
-    }
-
-    /// Whether an open file has a file's content; in steps, so that a cancelled pull ends.
-    private static func holds(_ open: OpenFile, _ file: Manifest.File) async throws(HoldfastError) -> Bool {
-        var hash = SHA256()
-        var offset: UInt64 = 0
-        while offset < file.bytes {
-            let (before, start) = (hash, offset)
-            let count = min(ModelLimits.chunkBytesMax, Int(file.bytes - offset))
-            let step = try await ModelThreads.run { () throws(HoldfastError) -> SHA256? in
-                let bytes = try open.read(count: count, at: start)
-                var hash = before
-                bytes.withUnsafeBytes { hash.update($0) }
-                return bytes.count == count ? hash : nil
-            }
-            guard let step else { return false }
-            hash = step
-            offset += UInt64(count)
+        guard let staging else { return }
+        try await fetch(plan.wanted, into: staging)  // Keeps (2).
+        meter.finish(next: .placing)
+        try await ModelThreads.run { () throws(HoldfastError) in
+            try plan.carryOut(from: staging)
+            try root.removeIfEmpty(ModelPath.stagingName)
         }
-        return hash.finish() == file.sha256
     }
 
-    private func fetch(_ wanted: [Wanted], below root: DirectoryHandle) async throws {
+    private func fetch(_ files: [Manifest.File], into staging: DirectoryHandle) async throws {
         try await withThrowingTaskGroup(of: Void.self) { group in
             var inFlight = 0
-            for item in wanted {
-                let file = manifest.files[item.file]
-                let target = try await ModelThreads.run { () throws(HoldfastError) in
-                    let target = try PullFile(file, below: root, replacing: item.replacing)
-                    if file.chunkCount == 0 { try target.finish() }
-                    return target
-                }
+            for file in files {
+                let target = try await ModelThreads.run { () throws(HoldfastError) in try PullFile(file, in: staging) }
                 var offset: UInt64 = 0
                 for chunk in manifest.chunks(of: file) {
                     if inFlight == ModelLimits.fetchesMax {  // Keeps (4).
@@ -148,10 +112,7 @@ package struct Puller: Sendable {
                 try target.write(bytes, at: offset)
             }
         }
-        meter.add(UInt64(chunk.bytes))
-        if target.countChunk() {
-            try await ModelThreads.run { () throws(HoldfastError) in try target.finish() }
-        }
+        meter.add(UInt64(chunk.bytes), wasPresent: isThere)
     }
 
     /// Reads ahead in any order and hashes whole files in order.
@@ -196,6 +157,15 @@ package struct Puller: Sendable {
             bytes.withUnsafeReadableBytes { hash.update($0) }
             return hash
         }
+    }
+}
+
+extension ModelVersion {
+    /// The error for a file that this version does not have.
+    func lacks(file path: String) -> HoldfastError {
+        HoldfastError(
+            .notFound,
+            "\(name)@\(version) has no file '\(path)'. List its files with: holdfast model show \(name)@\(version)")
     }
 }
 

@@ -79,7 +79,12 @@ package struct PushPlan: Sendable {
         guard depth < 64 else {
             throw HoldfastError(.invalidArgument, "directory '\(directory.path)' is nested deeper than 64")
         }
-        for name in try directory.names() {
+        for name in try directory.names() where name != ModelPath.recordName {
+            guard name != ModelPath.stagingName else {
+                throw HoldfastError(
+                    .invalidArgument,
+                    "'\(directory.path)' holds an unfinished pull. Finish that pull, or remove '\(name)' from it.")
+            }
             guard let status = try directory.status(name) else { continue }
             if DirectoryHandle.isDirectory(status) {
                 try walk(try directory.directory(name), prefix: "\(prefix)\(name)/", depth: depth + 1)

@@ -1,40 +1,45 @@
 internal import Glibc
 
-/// What stands where a file of a model will be.
-package enum StandingFile: Sendable {
+/// What stands at a path of a directory that is pulled into.
+enum StandingFile: Sendable, Equatable {
     /// Nothing.
     case absent
-    /// A file of the same length, open for reading.
-    case sameSize(OpenFile)
-    /// A file of another length.
-    case otherSize
+    /// A plain file.
+    case file(FileIdentity)
+    /// A directory.
+    case directory
+    /// The path, or this beginning of it, is a symbolic link.
+    case link(at: String)
+    /// The path is a pipe or a device, or this beginning of it is not a directory.
+    case other(at: String)
 
-    /// Looks without following links; throws for anything that is neither absent nor a file. Blocks on the disk.
-    package init(_ file: Manifest.File, below root: DirectoryHandle) throws(HoldfastError) {
-        let directory: DirectoryHandle
-        let name: String
-        do throws(HoldfastError) {
-            (directory, name) = try root.parent(of: file.path)
-        } catch {
-            guard error.code == .notFound else { throw error }
-            self = .absent
-            return
+    /// Looks without following links. Blocks on the disk.
+    init(_ path: String, below root: DirectoryHandle) throws(HoldfastError) {
+        var directory = root
+        let parts = ModelPath.parts(of: path)
+        for (index, part) in parts.enumerated() {
+            guard let status = try directory.status(part) else {
+                self = .absent
+                return
+            }
+            guard DirectoryHandle.isDirectory(status) else {
+                let place = parts[...index].joined(separator: "/")
+                if DirectoryHandle.isFile(status), index == parts.count - 1 {
+                    self = .file(FileIdentity(status))
+                } else {
+                    self = DirectoryHandle.isLink(status) ? .link(at: place) : .other(at: place)
+                }
+                return
+            }
+            directory = try directory.directory(part)
         }
-        guard let status = try directory.status(name) else {
-            self = .absent
-            return
-        }
-        let path = "\(directory.path)/\(name)"
-        if DirectoryHandle.isLink(status) { throw DirectoryHandle.linkRefused(path) }
-        guard DirectoryHandle.isFile(status) else {
-            throw HoldfastError(
-                .alreadyExists, "'\(path)' is in the way and not a file; remove it or use another directory",
-                details: ["file": path])
-        }
-        guard UInt64(max(0, status.st_size)) == file.bytes else {
-            self = .otherSize
-            return
-        }
-        self = .sameSize(try directory.file(name, flags: O_RDONLY))
+        self = .directory
+    }
+
+    /// The refusal of something that no pull removes, not even with force.
+    static func inTheWay(_ path: String) -> HoldfastError {
+        HoldfastError(
+            .alreadyExists, "'\(path)' is in the way. Move it away, or pull into another directory.",
+            details: ["file": path])
     }
 }

@@ -142,11 +142,17 @@ public struct PullResult: Sendable, Hashable {
     public var model: ModelVersion
     /// Its files, every one checked against its hash.
     public var files: [ModelFile]
+    /// The paths that a pull wrote; the other files were there already.
+    public var written: [String]
+    /// The paths of earlier pulls that this pull removed.
+    public var removed: [String]
 
     /// A result as a test builds it.
-    public init(model: ModelVersion, files: [ModelFile]) {
+    public init(model: ModelVersion, files: [ModelFile], written: [String] = [], removed: [String] = []) {
         self.model = model
         self.files = files
+        self.written = written
+        self.removed = removed
     }
 }
 

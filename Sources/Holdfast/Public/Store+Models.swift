@@ -48,17 +48,19 @@ extension Store {
             progress: progress, began: began)
     }
 
-    /// Pulls a model into a directory; every file is checked before it gets its name. An interrupted pull goes on where it stopped.
+    /// Updates a directory to a version. Files of earlier pulls are replaced or removed, and other files stay. Nothing
+    /// changes before all new files are fetched and checked. An interrupted pull goes on where it stopped.
     ///
     /// - Parameters:
-    ///   - force: replaces files that have other content; without it they are refused with `alreadyExists`.
+    ///   - files: only these paths are updated, and nothing is removed; empty for the whole version.
+    ///   - force: also replaces or removes files that somebody edited; without it they end the pull with `alreadyExists`.
     ///   - consistency: how fresh the node must be that says which version it is; a standby answers what is not linearizable.
     public func pull(
-        _ reference: ModelReference, into directory: String, force: Bool = false,
+        _ reference: ModelReference, into directory: String, files: [String] = [], force: Bool = false,
         consistency: ReadConsistency = .linearizable, progress: (@Sendable (TransferProgress) -> Void)? = nil
     ) async throws(HoldfastError) -> PullResult {
         try await Puller.pull(
-            try await resolve(reference, consistency: consistency), from: chunkSource, into: directory, force: force,
+            try await resolve(reference, consistency: consistency), from: chunkSource, into: directory, files: files, force: force,
             progress: progress)
     }
 

@@ -159,7 +159,7 @@ extension Material {
         let error = await failure {
             try await cluster.chunks(1).read(material.ids[0], deadline: .now() + .seconds(600))
         }
-        #expect(error?.code == .notFound && error?.message.contains("no member of this cluster has chunk") == true)
+        #expect(error?.code == .notFound && error?.message.contains("No node of this cluster has chunk") == true)
         #expect(ContinuousClock.now - begun < .seconds(300), "it did not wait for the deadline")
         await cluster.stop()
     }

@@ -36,7 +36,7 @@ extension Scratch {
 func expectSameFiles(_ left: String, _ right: String, sourceLocation: SourceLocation = #_sourceLocation) throws {
     func files(_ directory: String) throws -> [String: Data] {
         var files: [String: Data] = [:]
-        for path in try FileManager.default.subpathsOfDirectory(atPath: directory) {
+        for path in try FileManager.default.subpathsOfDirectory(atPath: directory) where path != ".holdfast-pull" {
             var isDirectory: ObjCBool = false
             let full = "\(directory)/\(path)"
             guard FileManager.default.fileExists(atPath: full, isDirectory: &isDirectory), !isDirectory.boolValue else {

@@ -255,7 +255,7 @@ extension ClusterTests.SiteTests {
                     #expect(objections.contains { $0.id == "site-incomplete" && $0.text.contains("m@1") })
                 } else {
                     let unread = await refusal { _ = try await store.verify(ModelReference(parsing: "m")) }
-                    #expect(unread?.message.contains("If the other site has it, this site fetches it") == true)
+                    #expect(unread?.message.contains("which asks the other site for them") == true)
                 }
                 try await other.start()
                 try await eventually("every chunk is back on every member") {

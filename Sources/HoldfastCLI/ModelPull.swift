@@ -1,0 +1,58 @@
+internal import ArgumentParser
+internal import Holdfast
+
+/// `model pull NAME[@VERSION] [DIR]`.
+struct ModelPull: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "pull",
+        abstract: "Update a directory to a version of a model.",
+        discussion: """
+            Files of earlier pulls are replaced or removed, and your own files stay. If you have edited a pulled file, \
+            the pull names it and changes nothing. To go on after an interruption, run the command again.
+
+            Example:
+              holdfast model pull all-minilm
+              holdfast model pull all-minilm@1 ./model
+              holdfast model pull all-minilm --file config.json
+            """)
+
+    @OptionGroup
+    var model: ModelArgument
+    @Argument(help: "Where the files go (default: ./NAME).", completion: .directory)
+    var directory: String?
+    @Option(help: ArgumentHelp("Pull only this file. Repeat it for more.", valueName: "path"))
+    var file: [String] = []
+    @Flag(help: "Also replace or remove files that you have edited.")
+    var force = false
+    @OptionGroup
+    var read: ReadOptions
+    @OptionGroup(title: "Global options")
+    var global: GlobalOptions
+
+    func run() async throws {
+        let reference = try model.reference()
+        // With ORG/NAME in full, the models of two organisations never replace each other.
+        let directory = directory ?? "./\(reference.name)"
+        let result = try await Progress.showing("pull \(reference.name)", json: global.json) { progress in
+            try await Interrupt.guarding {
+                try await global.withStore { store in
+                    try await store.pull(
+                        reference, into: directory, files: file, force: force, consistency: read.consistency,
+                        progress: { progress.update($0) })
+                }
+            } onInterrupt: {
+                progress.finish()
+                StandardError.text(
+                    "The pull was interrupted. What has arrived is kept in \(directory)/.holdfast-partial. Go on with:\n  "
+                        + Shell.command(Shell.typed))
+                return ExitStatus.interrupted
+            }
+        }
+        if global.json { return StandardOutput.json(PulledDocument(result, directory: directory)) }
+        for path in result.removed { StandardOutput.line("removed \(path)") }
+        let size = Units.files(result.files.count, bytes: result.files.reduce(0) { $0 + $1.bytes })
+        let kept = result.files.count - result.written.count
+        StandardOutput.line(
+            "pulled \(result.model.reference) into \(directory): \(size)" + (kept > 0 ? ", \(kept) already there" : ""))
+    }
+}

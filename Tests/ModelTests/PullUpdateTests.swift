@@ -1,0 +1,139 @@
+import Foundation
+import Glibc
+import Synchronization
+import Testing
+
+@testable import Holdfast
+
+@Suite struct PullUpdateTests {
+    private let plane = MemoryPlane()
+    private let target: Scratch
+
+    init() throws { target = try Scratch() }
+
+    private func version(_ files: [String: UInt8]) async throws -> ModelVersion {
+        let scratch = try Scratch()
+        for (path, byte) in files { try scratch.write(path, [byte]) }
+        return try await Pusher.push(scratch.path, as: "m", plane: plane).model
+    }
+
+    @discardableResult
+    private func pull(_ files: [String: UInt8], only: [String] = [], force: Bool = false) async throws -> PullResult {
+        try await Puller.pull(try await version(files), from: plane, into: target.path, files: only, force: force)
+    }
+
+    /// The files that a user sees.
+    private func found() throws -> [String: UInt8] {
+        var files: [String: UInt8] = [:]
+        for path in try FileManager.default.subpathsOfDirectory(atPath: target.path) where !path.hasPrefix(".") {
+            files[path] = FileManager.default.contents(atPath: target(path))?.first
+        }
+        return files
+    }
+
+    private func forgeRecord(_ files: [(String, UInt8)]) throws {
+        let entries = files.map { PullRecord.Entry(key: Array($0.0.utf8), bytes: 1, sha256: digest([$0.1])) }
+        try target.write(ModelPath.recordName, PullRecord(entries: Set(entries)).encoded())
+    }
+
+    @Test func `pulled files are replaced or removed, and the user's own stay`() async throws {
+        try target.write("d/notes", [9])
+        try target.write("copy", [5])
+        try await pull(["a": 1, "d/b": 2, "e/f/g": 3, "copy": 5])
+        #expect(try await pull(["a": 4]).removed == ["d/b", "e/f/g"])
+        #expect(try found() == ["a": 4, "d/notes": 9, "copy": 5])
+        #expect(!target.exists("e") && !target.exists(ModelPath.stagingName))
+    }
+
+    @Test(arguments: ["same", "changed", "removed"])
+    func `an edited file stops the pull before anything changes`(name: String) async throws {
+        try await pull(["same": 1, "changed": 2, "removed": 3])
+        try target.write(name, [9])
+        let before = try found()
+        let next: [String: UInt8] = ["same": 1, "changed": 4, "added": 5]
+        let error = await #expect(throws: HoldfastError.self) { try await pull(next) }
+        #expect(error?.code == .alreadyExists && error?.message.contains("/\(name)'") == true)
+        #expect(try found() == before && !target.exists(ModelPath.stagingName))
+        try await pull(next, force: true)
+        #expect(try found() == next)
+    }
+
+    @Test(arguments: ["changed", "removed", "added"])
+    func `a file that is written during the download is not lost`(name: String) async throws {
+        try await pull(["changed": 2, "removed": 3])
+        let next = try await version(["changed": 4, "added": 5])
+        let path = target(name)
+        let error = await #expect(throws: HoldfastError.self) {
+            try await Puller.pull(next, from: plane, into: target.path) { step in
+                if step.phase == .placing { _ = FileManager.default.createFile(atPath: path, contents: Data([9, 9])) }
+            }
+        }
+        #expect(error?.code == .preconditionFailed)
+        #expect(try found() == ["changed": 2, "removed": 3].merging([name: 9]) { $1 })
+    }
+
+    @Test func `a file becomes a directory and back, unless the user has something in it`() async throws {
+        for files: [String: UInt8] in [["a": 1], ["a/b/c": 2], ["a": 3], ["a/b": 4]] {
+            try await pull(files)
+            #expect(try found() == files)
+        }
+        try target.write("a/mine", [9])
+        await #expect(throws: HoldfastError.self) { try await pull(["a": 1], force: true) }
+        #expect(try found() == ["a/b": 4, "a/mine": 9])
+    }
+
+    @Test func `a download that fails leaves the old version whole, and the next pull tidies up`() async throws {
+        try await pull(["a": 1, "b": 2])
+        let next = try await version(["a": 3, "z": 4])
+        plane.state.withLock { $0.chunks[digest([4])] = nil }
+        await #expect(throws: HoldfastError.self) { try await Puller.pull(next, from: plane, into: target.path) }
+        #expect(try found() == ["a": 1, "b": 2])
+        try await pull(["a": 1, "b": 2])
+        #expect(!target.exists(ModelPath.stagingName))
+    }
+
+    @Test func `any version can follow a pull that stopped between two files`() async throws {
+        try await pull(["a": 1, "z": 2])
+        let next = try await version(["a": 3, "b": 4, "z": 5])
+        let last = target("\(ModelPath.stagingName)/\(PullFile.name(of: "z"))")
+        await #expect(throws: HoldfastError.self) {
+            try await Puller.pull(next, from: plane, into: target.path) { if $0.phase == .placing { unlink(last) } }
+        }
+        #expect(try found() == ["a": 3, "b": 4, "z": 2])
+        try await pull(["a": 6])
+        #expect(try found() == ["a": 6])
+    }
+
+    @Test func `single files change nothing else, and belong to later pulls`() async throws {
+        try await pull(["a": 1, "b": 2])
+        #expect(try await pull(["a": 3, "c": 4], only: ["c"]).files.map(\.path) == ["c"])
+        #expect(try found() == ["a": 1, "b": 2, "c": 4])
+        let error = await #expect(throws: HoldfastError.self) { try await pull(["a": 3], only: ["c"]) }
+        #expect(error?.code == .notFound)
+        try await pull(["a": 3])
+        #expect(try found() == ["a": 3])
+    }
+
+    @Test func `a forged record reaches nothing outside the directory`() async throws {
+        let outside = try Scratch()
+        // A combining mark makes one character of itself and the slash before it.
+        for name in ["x", "\u{301}x"] { try Data([7]).write(to: URL(fileURLWithPath: outside(name))) }
+        for path in [outside("x"), "../.." + outside("x")] {
+            try forgeRecord([(path, 7)])
+            let error = await #expect(throws: HoldfastError.self) { try await pull(["a": 1]) }
+            #expect(error?.message.contains("damaged") == true)
+            try await pull(["a": 1], force: true)
+        }
+        #expect(symlink(outside.path, target("link")) == 0)
+        try forgeRecord([("link/x", 7), ("link/\u{301}x", 7), ("link", 7)])
+        try await pull(["a": 1], force: true)
+        #expect(unlink(target(ModelPath.recordName)) == 0 && symlink(outside("x"), target(ModelPath.recordName)) == 0)
+        await #expect(throws: HoldfastError.self) { try await pull(["a": 2], force: true) }
+        #expect(try outside.read("x") == [7] && outside.read("\u{301}x") == [7] && target.exists("link"))
+    }
+
+    @Test func `a pulled directory is pushed as the version that it was`() async throws {
+        let pulled = try await pull(["a": 1, "d/b": 2])
+        #expect(try await Pusher.push(target.path, as: "m", plane: plane).model.root == pulled.model.root)
+    }
+}
