@@ -129,14 +129,14 @@ extension EndToEndTests {
                 try await cluster.run("model", "pull", "force", target).status == 0, "the same files are no conflict")
         }
 
-        @Test func linksAndEmptyDirectoriesAreRefused() async throws {
+        @Test func badLinksAndEmptyDirectoriesAreRefused() async throws {
             let path = try source("s", seed: 41)
-            try FileManager.default.createSymbolicLink(atPath: path + "/link", withDestinationPath: "a/empty")
+            try FileManager.default.createSymbolicLink(atPath: path + "/link", withDestinationPath: "nowhere")
             let link = try await cluster.run("model", "push", "link", path, "--json")
             #expect(link.status == 64)
             #expect(link.error.contains("symbolic link"))
             let file = try await cluster.run("model", "push", "link", path + "/link", "--json")
-            #expect(file.status == 64)
+            #expect(file.status == 3)
             try FileManager.default.removeItem(atPath: path + "/link")
             try FileManager.default.createSymbolicLink(atPath: path + "/a/out", withDestinationPath: "/etc")
             #expect(try await cluster.run("model", "push", "link", path).status == 64)

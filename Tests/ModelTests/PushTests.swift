@@ -313,15 +313,26 @@ import Testing
         #expect(plane.state.withLock { $0.published.isEmpty })
     }
 
-    @Test func `symbolic links, pipes and leftovers of a pull are refused by name`() async throws {
+    @Test func `a link to a file is pushed as that file, under the name of the link`() async throws {
         let plane = MemoryPlane()
-        let links = try Scratch()
-        try links.write("a", [1])
-        #expect(symlink(links("a"), links("link")) == 0)
-        let link = await failure { () throws(HoldfastError) in try await push(links.path, plane) }
-        #expect(link?.code == .invalidArgument && link?.message.contains("link") == true)
-        let alone = await failure { () throws(HoldfastError) in try await push(links("link"), plane) }
-        #expect(alone?.code == .invalidArgument && alone?.message.contains("symbolic link") == true)
+        let scratch = try Scratch()
+        try scratch.write("blob", [1, 2])
+        try scratch.write("d/plain", [3])
+        #expect(symlink("../blob", scratch("d/link")) == 0)
+        for path in ["d", "d/link"] {
+            let model = try await Model.load(try await push(scratch(path), plane).model, from: plane)
+            #expect(try await model.data(of: "link") == [1, 2])
+        }
+    }
+
+    @Test func `other links, pipes and leftovers of a pull are refused by name`() async throws {
+        let plane = MemoryPlane()
+        for end in ["nowhere", "odd", "/dev/zero"] {
+            let links = try Scratch()
+            #expect(symlink(end, links("odd")) == 0)
+            let link = await failure { () throws(HoldfastError) in try await push(links.path, plane) }
+            #expect(link?.code == .invalidArgument && link?.message.contains("odd'") == true)
+        }
 
         let directories = try Scratch()
         try directories.write("d/a", [1])

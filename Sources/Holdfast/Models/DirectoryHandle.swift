@@ -1,7 +1,7 @@
 internal import CHoldfast
 package import Glibc
 
-/// An open directory below which files are named by relative paths, never through a symbolic link.
+/// An open directory below which files are named by relative paths, through no symbolic link unless the caller asks.
 package final class DirectoryHandle: Sendable {
     /// The path as the user gave it, for messages.
     package let path: String
@@ -15,7 +15,7 @@ package final class DirectoryHandle: Sendable {
     // A directory opened for reading has nothing to lose at its close.
     deinit { _ = close(descriptor) }
 
-    /// Opens the user's own directory: here, and only here, symbolic links are followed.
+    /// Opens the user's own directory: here symbolic links are followed.
     package convenience init(path: String) throws(HoldfastError) {
         let descriptor = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
         guard descriptor >= 0 else { throw fileError("cannot open directory", path, errno) }
@@ -53,10 +53,10 @@ package final class DirectoryHandle: Sendable {
         return DirectoryHandle(owning: opened, path: below)
     }
 
-    /// Opens `name` in this directory with `flags`; a symbolic link is refused.
-    package func file(_ name: String, flags: Int32) throws(HoldfastError) -> OpenFile {
+    /// Opens `name` in this directory with `flags`; a symbolic link is refused unless `following`.
+    package func file(_ name: String, flags: Int32, following: Bool = false) throws(HoldfastError) -> OpenFile {
         let below = "\(path)/\(name)"
-        let opened = openat(descriptor, name, flags | O_NOFOLLOW | O_CLOEXEC | O_NONBLOCK, 0o666)
+        let opened = openat(descriptor, name, flags | (following ? 0 : O_NOFOLLOW) | O_CLOEXEC | O_NONBLOCK, 0o666)
         guard opened >= 0 else {
             if errno == ELOOP { throw Self.linkRefused(below) }
             throw fileError("cannot open", below, errno)
@@ -64,10 +64,10 @@ package final class DirectoryHandle: Sendable {
         return OpenFile(owning: opened, path: below)
     }
 
-    /// What stands at `name`, links not followed; nil where nothing does.
-    package func status(_ name: String) throws(HoldfastError) -> stat? {
+    /// What stands at `name`, or with `following` at the end of a link; nil where nothing does.
+    package func status(_ name: String, following: Bool = false) throws(HoldfastError) -> stat? {
         var status = stat()
-        if fstatat(descriptor, name, &status, AT_SYMLINK_NOFOLLOW) == 0 { return status }
+        if fstatat(descriptor, name, &status, following ? 0 : AT_SYMLINK_NOFOLLOW) == 0 { return status }
         if errno == ENOENT { return nil }
         throw fileError("cannot look at", "\(path)/\(name)", errno)
     }
@@ -164,7 +164,7 @@ package final class DirectoryHandle: Sendable {
     /// The refusal of a symbolic link.
     package static func linkRefused(_ path: String) -> HoldfastError {
         HoldfastError(
-            .invalidArgument, "'\(path)' is a symbolic link, which Holdfast does not follow; put the file itself there",
+            .invalidArgument, "'\(path)' is a symbolic link, and Holdfast does not follow it here. Remove the link.",
             details: ["file": path])
     }
 }

@@ -28,17 +28,13 @@ package struct PushPlan: Sendable {
     /// Plans the push of a directory, or of one file. Blocks on the disk.
     package init(path: String) throws(HoldfastError) {
         var status = stat()
-        guard lstat(path, &status) == 0 else { throw fileError("cannot push", path, errno) }
+        guard stat(path, &status) == 0 else { throw fileError("cannot push", path, errno) }
         if DirectoryHandle.isFile(status) {
             let slash = path.utf8.lastIndex(of: UInt8(ascii: "/"))
             let parent = slash.map { $0 == path.startIndex ? "/" : String(path[..<$0]) } ?? "."
             root = try DirectoryHandle(path: parent)
             try add(slash.map { String(path[path.utf8.index(after: $0)...]) } ?? path, in: root)
             return
-        }
-        // A link that the user names as the directory is followed, as `ls DIR/` does; one that names a file is not.
-        if DirectoryHandle.isLink(status), stat(path, &status) == 0, !DirectoryHandle.isDirectory(status) {
-            throw DirectoryHandle.linkRefused(path)
         }
         root = try DirectoryHandle(path: path)
         try walk(root, prefix: "", depth: 0)
@@ -51,7 +47,7 @@ package struct PushPlan: Sendable {
     /// Opens a planned file and checks that it is still the one that was planned. Blocks on the disk.
     package func open(_ file: File) throws(HoldfastError) -> OpenFile {
         let (directory, name) = try root.parent(of: file.path)
-        let opened = try directory.file(name, flags: O_RDONLY)
+        let opened = try directory.file(name, flags: O_RDONLY, following: true)
         guard FileIdentity(try opened.status()) == file.identity else { throw Self.changed(file) }
         return opened
     }
@@ -60,7 +56,7 @@ package struct PushPlan: Sendable {
     package func checkUnchanged(_ file: File, _ opened: OpenFile) throws(HoldfastError) {
         guard FileIdentity(try opened.status()) == file.identity else { throw Self.changed(file) }
         let (directory, name) = try root.parent(of: file.path)
-        guard let status = try directory.status(name) else {
+        guard let status = try directory.status(name, following: true) else {
             throw HoldfastError(
                 .notFound, "'\(file.path)' vanished while it was pushed; push again when the files are still",
                 details: ["file": file.path])
@@ -101,14 +97,20 @@ package struct PushPlan: Sendable {
         if let fault = ModelPath.fault(in: path) {
             throw HoldfastError(.invalidArgument, "the file name '\(path)' \(fault)", details: ["file": path])
         }
-        // Opened without blocking (a pipe would wait for a writer), and judged by what was opened, not by its name.
-        let opened = try directory.file(name, flags: O_RDONLY)
-        let status = try opened.status()
-        guard DirectoryHandle.isFile(status) else {
+        // Looked at before it is opened, because opening a device can have effects.
+        guard let status = try directory.status(name, following: true) else {
             throw HoldfastError(
-                .invalidArgument, "'\(path)' is neither a file nor a directory; remove it from the model",
+                .invalidArgument, "'\(path)' is a symbolic link to a file that does not exist. Repair or remove the link.",
                 details: ["file": path])
         }
+        guard DirectoryHandle.isFile(status) else {
+            let fault =
+                DirectoryHandle.isDirectory(status)
+                ? "is a symbolic link to a directory, and a push follows only links to files. Copy the directory there."
+                : "is neither a file nor a directory. Remove it from the model."
+            throw HoldfastError(.invalidArgument, "'\(path)' \(fault)", details: ["file": path])
+        }
+        let opened = try directory.file(name, flags: O_RDONLY, following: true)
         guard files.count < ModelLimits.filesMax else {
             throw HoldfastError(.invalidArgument, "the model has more than \(ModelLimits.filesMax) files")
         }
