@@ -22,6 +22,7 @@ struct Target: Sendable {
         Target(name: "container", run: FuzzContainer.run),
         Target(name: "manifest", run: FuzzManifest.run),
         Target(name: "safetensors", run: FuzzSafetensors.run),
+        Target(name: "gguf", run: FuzzGGUF.run),
     ]
 
     /// The one that `HOLDFAST_FUZZ_TARGET` names: libFuzzer owns the command line.

@@ -36,3 +36,19 @@ enum FuzzSafetensors {
         }
     }
 }
+
+/// GGUF files: every tensor lies in the file, they do not overlap, and the cuts cover the file.
+enum FuzzGGUF {
+    static func run(_ bytes: [UInt8]) {
+        let size = UInt64(bytes.count)
+        let header = try? GGUFHeader.read(file: "f", fileBytes: size) { Array(bytes.dropFirst(Int($1)).prefix($0)) }
+        guard let header else { return }
+        var end: UInt64 = 0
+        for tensor in header.tensors {
+            precondition(tensor.offset >= end, "tensors overlap")
+            end = tensor.offset + tensor.bytes
+        }
+        precondition(end <= size, "a tensor is beyond the file")
+        precondition(ChunkCuts.gguf(header, fileBytes: size).reduce(0, +) == UInt32(size), "the cuts miss bytes")
+    }
+}

@@ -199,7 +199,8 @@ import Testing
         try await expectRefusal(temporary)
         // A temporary file that is another name of a file outside is dropped, never written.
         let linked = try Scratch()
-        try FileManager.default.createDirectory(atPath: linked(ModelPath.stagingName), withIntermediateDirectories: false)
+        try FileManager.default.createDirectory(
+            atPath: linked(ModelPath.stagingName), withIntermediateDirectories: false)
         #expect(link(outside("a.bin"), linked(partialPath("d/a.bin"))) == 0)
         _ = try await Puller.pull(model, from: plane, into: linked.path)
         #expect(try outside.read("a.bin") == [9])

@@ -31,7 +31,7 @@ import Testing
         #expect(try parse("{\"__metadata__\":null}").notes.isEmpty)
     }
 
-    @Test(arguments: ElementType.allCases)
+    @Test(arguments: ElementType.allCases.filter { $0.blockElements == 1 })
     func `every element type of the format is read with its size`(type: ElementType) throws {
         let bytes = Int(type.bits)  // 8 elements fill as many bytes as one has bits.
         let header = try parse(

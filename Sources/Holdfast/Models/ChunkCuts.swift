@@ -11,12 +11,21 @@ package enum ChunkCuts {
     /// every 4 MiB from its start (so its pieces are whole pages, and can be mapped side by side), and neighbours that are
     /// smaller share a chunk, never split.
     package static func safetensors(_ header: SafetensorsHeader) -> [UInt32] {
+        cut(head: header.dataStart, tensors: header.tensors.map { $0.end - $0.begin })
+    }
+
+    /// A GGUF file: in the same way. Padding goes with what stands before it.
+    package static func gguf(_ header: GGUFHeader, fileBytes: UInt64) -> [UInt32] {
+        let starts = header.tensors.map(\.offset) + [fileBytes]
+        return cut(head: starts[0], tensors: zip(starts, starts.dropFirst()).map { $1 - $0 })
+    }
+
+    private static func cut(head: UInt64, tensors: [UInt64]) -> [UInt32] {
         let limit = UInt64(ModelLimits.chunkBytesMax)
         var lengths: [UInt32] = []
-        append(header.dataStart, to: &lengths)
+        append(head, to: &lengths)
         var pooled: UInt64 = 0
-        for tensor in header.tensors {
-            let bytes = tensor.end - tensor.begin
+        for bytes in tensors {
             if pooled + bytes > limit {
                 append(pooled, to: &lengths)
                 pooled = 0

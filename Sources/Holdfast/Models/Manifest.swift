@@ -5,7 +5,7 @@ package import ReplicaCore
 /// Invariants, checked by `fault()` when one is decoded: (1) paths pass `ModelPath`, ascend by their bytes, and none is a
 /// directory of another; (2) the files' chunk ranges tile `chunks` in order; (3) the chunk lengths of a file add up to its
 /// bytes, each from 1 byte to 4 MiB; (4) a file of one chunk has that chunk's ID as its SHA-256; (5) a tensor lies within a
-/// safetensors file, its shape gives its bytes, and its name is unique in the file; (6) tensors ascend by file, offset
+/// safetensors or GGUF file, its shape gives its bytes, and its name is unique in the file; (6) tensors ascend by file, offset
 /// and name.
 package struct Manifest: Sendable, Hashable {
     /// How a file was read.
@@ -14,6 +14,8 @@ package struct Manifest: Sendable, Hashable {
         case plain = 0
         /// Its tensors are in the table.
         case safetensors = 1
+        /// Its tensors are in the table too.
+        case gguf = 2
     }
 
     /// One file.
@@ -102,8 +104,8 @@ package struct Manifest: Sendable, Hashable {
         var names: Set<String> = []
         for (index, tensor) in tensors.enumerated() {
             let what = "tensor '\(tensor.name)'"
-            guard files.indices.contains(tensor.file), files[tensor.file].kind == .safetensors else {
-                return "\(what) is in no safetensors file"
+            guard files.indices.contains(tensor.file), files[tensor.file].kind != .plain else {
+                return "\(what) is in no safetensors or GGUF file"
             }
             let before = index > 0 ? tensors[index - 1] : nil
             if before?.file != tensor.file { names.removeAll(keepingCapacity: true) }

@@ -9,7 +9,7 @@ public struct Model: Sendable {
     public let version: ModelVersion
     /// Its files in order of their paths.
     public let files: [ModelFile]
-    /// The tensors of its safetensors files, in order of files and of their data.
+    /// The tensors of its safetensors and GGUF files, in order of files and of their data.
     public let tensors: [TensorInfo]
     private let manifest: Manifest
     private let chunks: VerifiedChunks

@@ -2,9 +2,11 @@
 package enum ModelLimits {
     /// The longest chunk: 4 MiB, 1,024 pages, so that pieces of a large tensor can be mapped side by side.
     package static let chunkBytesMax = 4 << 20
-    /// The longest safetensors header, by its specification: 100 MB.
+    /// The longest safetensors header, by its specification: 100 MB. It is the limit for GGUF too.
     package static let headerBytesMax: UInt64 = 100_000_000
-    /// Nesting of a safetensors header: the format needs 3, a field that nobody knows may have a few more.
+    /// Tensors of one GGUF file: the largest models have a few thousand.
+    package static let ggufTensorsMax: UInt64 = 100_000
+    /// Nesting of a header: the format needs 3, a field that nobody knows may have a few more.
     package static let headerDepthMax = 16
     /// Chunk bytes that a push holds at once, read ahead, being hashed, waiting or in flight: 16 chunks.
     package static let pushBytesMax = 16 * chunkBytesMax

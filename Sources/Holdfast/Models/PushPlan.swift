@@ -1,7 +1,7 @@
 internal import Glibc
 
 /// What a push will read: the files of a directory in a fixed order, what each one was when it was looked at, and where
-/// it will be cut. Making it reads directories and safetensors headers only.
+/// it will be cut. Making it reads directories and headers only.
 ///
 /// Invariants: (1) `files` are in the order of their paths' bytes and every path passes `ModelPath`; (2) a file's chunk
 /// lengths add up to its bytes.
@@ -12,8 +12,10 @@ package struct PushPlan: Sendable {
         package var path: String
         /// What the file was when the plan was made.
         package var identity: FileIdentity
-        /// Its header, if it is a safetensors file.
-        package var header: SafetensorsHeader?
+        package var kind = Manifest.Kind.plain
+        /// Its tensors; their index of the file is set when the manifest is made.
+        package var tensors: [Manifest.Tensor] = []
+        package var notes: [SafetensorsHeader.Note] = []
         /// The lengths of its chunks.
         package var chunks: [UInt32]
     }
@@ -100,7 +102,8 @@ package struct PushPlan: Sendable {
         // Looked at before it is opened, because opening a device can have effects.
         guard let status = try directory.status(name, following: true) else {
             throw HoldfastError(
-                .invalidArgument, "'\(path)' is a symbolic link to a file that does not exist. Repair or remove the link.",
+                .invalidArgument,
+                "'\(path)' is a symbolic link to a file that does not exist. Repair or remove the link.",
                 details: ["file": path])
         }
         guard DirectoryHandle.isFile(status) else {
@@ -115,10 +118,31 @@ package struct PushPlan: Sendable {
             throw HoldfastError(.invalidArgument, "the model has more than \(ModelLimits.filesMax) files")
         }
         let identity = FileIdentity(status)
-        let header = SafetensorsHeader.isNamed(path) ? try Self.header(of: opened, path, identity.bytes) : nil
-        let chunks = header.map(ChunkCuts.safetensors) ?? ChunkCuts.plain(bytes: identity.bytes)
-        files.append(File(path: path, identity: identity, header: header, chunks: chunks))
+        files.append(try Self.file(opened, path, identity))
         totalBytes += identity.bytes
+    }
+
+    private static func file(_ opened: OpenFile, _ path: String, _ identity: FileIdentity) throws(HoldfastError) -> File
+    {
+        if SafetensorsHeader.isNamed(path) {
+            let header = try header(of: opened, path, identity.bytes)
+            let tensors = header.tensors.map { tensor in
+                Manifest.Tensor(
+                    name: tensor.name, type: tensor.type, shape: tensor.shape, file: 0,
+                    offset: header.dataStart + tensor.begin, bytes: tensor.end - tensor.begin)
+            }
+            return File(
+                path: path, identity: identity, kind: .safetensors, tensors: tensors, notes: header.notes,
+                chunks: ChunkCuts.safetensors(header))
+        }
+        if GGUFHeader.isNamed(path),
+            let header = try GGUFHeader.read(file: path, fileBytes: identity.bytes, from: opened.read(count:at:))
+        {
+            return File(
+                path: path, identity: identity, kind: .gguf, tensors: header.tensors,
+                chunks: ChunkCuts.gguf(header, fileBytes: identity.bytes))
+        }
+        return File(path: path, identity: identity, chunks: ChunkCuts.plain(bytes: identity.bytes))
     }
 
     private static func header(

@@ -13,15 +13,12 @@ extension Pusher {
             files.append(
                 Manifest.File(
                     path: file.path, bytes: file.identity.bytes, sha256: digests[index],
-                    kind: file.header == nil ? .plain : .safetensors, firstChunk: firstChunk,
-                    chunkCount: file.chunks.count, notes: file.header?.notes ?? []))
+                    kind: file.kind, firstChunk: firstChunk,
+                    chunkCount: file.chunks.count, notes: file.notes))
             firstChunk += file.chunks.count
-            guard let header = file.header else { continue }
-            for tensor in header.tensors {
-                tensors.append(
-                    Manifest.Tensor(
-                        name: tensor.name, type: tensor.type, shape: tensor.shape, file: index,
-                        offset: header.dataStart + tensor.begin, bytes: tensor.end - tensor.begin))
+            for var tensor in file.tensors {
+                tensor.file = index
+                tensors.append(tensor)
             }
         }
         return Manifest(files: files, tensors: tensors, chunks: chunks)

@@ -96,7 +96,7 @@ package struct SafetensorsHeader: Sendable, Hashable {
         _ raw: HeaderReader.RawTensor, file: String, dataBytes: UInt64
     ) throws(HoldfastError) -> Tensor {
         let tensor = "tensor '\(raw.name)'"
-        guard let type = ElementType(rawValue: raw.type) else {
+        guard let type = ElementType(rawValue: raw.type), type.blockElements == 1 else {
             throw malformed(file, "\(tensor): field 'dtype' is '\(raw.type)', which is unknown")
         }
         guard raw.begin <= raw.end else {

@@ -27,7 +27,7 @@ public struct Tensor: Sendable {
     }
 
     /// Smallest, largest and mean element, read once from front to back; nil for element types that have no order
-    /// (`C64`) or are packed below a byte.
+    /// (`C64`), are quantised or are packed below a byte.
     public func summary() -> TensorSummary? {
         guard let type = ElementType(rawValue: info.dtype) else { return nil }
         return withBytes { TensorSummary(of: $0, type: type) }

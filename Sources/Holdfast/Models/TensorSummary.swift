@@ -13,7 +13,7 @@ public struct TensorSummary: Sendable, Hashable {
     /// Elements that are infinite, of either sign.
     public private(set) var infinite: UInt64 = 0
 
-    /// Reads the elements of `bytes`; nil for types that have no order or are packed below a byte.
+    /// Reads the elements of `bytes`; nil for types that have no order, are quantised or are packed below a byte.
     package init?(of bytes: UnsafeRawBufferPointer, type: ElementType) {
         switch type {
         case .f64: add(bytes, UInt64.self) { Double(bitPattern: UInt64(littleEndian: $0)) }
@@ -30,7 +30,7 @@ public struct TensorSummary: Sendable, Hashable {
         case .u8, .bool: add(bytes, UInt8.self) { Double($0) }
         case .f8E5M2: add(bytes, UInt8.self) { Double(Self.half(UInt16($0) << 8)) }
         case .f8E4M3: add(bytes, UInt8.self) { Self.eightBits($0) }
-        case .f8E8M0, .f8E4M3FNUZ, .f8E5M2FNUZ, .f6E2M3, .f6E3M2, .f4, .c64: return nil
+        default: return nil
         }
     }
 

@@ -93,11 +93,11 @@ public struct ModelFile: Sendable, Hashable {
     }
 }
 
-/// One tensor of a model's safetensors files.
+/// One tensor of a model's safetensors or GGUF files.
 public struct TensorInfo: Sendable, Hashable {
-    /// Its name in the safetensors header.
+    /// Its name in the file's header.
     public var name: String
-    /// The element type as safetensors writes it: `F32`, `BF16`, `I64`, …
+    /// The element type as its format names it: `F32`, `BF16`, `Q4_K`, …
     public var dtype: String
     /// The lengths of its dimensions; empty for a scalar.
     public var shape: [UInt64]

@@ -60,7 +60,8 @@ extension Store {
         consistency: ReadConsistency = .linearizable, progress: (@Sendable (TransferProgress) -> Void)? = nil
     ) async throws(HoldfastError) -> PullResult {
         try await Puller.pull(
-            try await resolve(reference, consistency: consistency), from: chunkSource, into: directory, files: files, force: force,
+            try await resolve(reference, consistency: consistency), from: chunkSource, into: directory, files: files,
+            force: force,
             progress: progress)
     }
 
