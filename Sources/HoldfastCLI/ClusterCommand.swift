@@ -147,7 +147,7 @@ enum StatusTable {
         var table = Table(
             [
                 ("NODE", .right), ("ENDPOINT", .left), ("ROLE", .left), ("COMMIT", .right), ("APPLIED", .right),
-                ("REVISION", .right), ("FEATURES", .right), ("COMPLETE", .left), ("FREE", .left),
+                ("REVISION", .right), ("FEATURES", .right), ("COMPLETE", .left), ("USED", .right), ("FREE", .left),
             ], wideOnly: ["COMMIT", "APPLIED", "FEATURES"])
         for node in status.nodes {
             let isAway = node.role == .unreachable
@@ -162,7 +162,7 @@ enum StatusTable {
             table.add([
                 "\(node.id)", node.endpoint, node.role.rawValue, "\(node.commit)", "\(node.applied)",
                 isAway ? "-" : "\(node.revision)", isAway || node.featureVersion == 0 ? "-" : "\(node.featureVersion)",
-                complete, free,
+                complete, node.usedBytes.map(Units.bytes) ?? "-", free,
             ])
         }
         return table

@@ -19,6 +19,7 @@ struct ClusterDocument: Encodable {
         var featureVersion: UInt32
         var full: Bool
         var freeBytes: UInt64
+        var usedBytes: UInt64
         var voteWithheld: Bool
     }
 
@@ -45,7 +46,8 @@ struct ClusterDocument: Encodable {
                 commit: node.commit, revision: node.revision, completeRevision: node.completeRevision,
                 complete: node.complete, missingBytes: node.missingBytes, quarantined: node.quarantined,
                 feedHash: node.feedHash, protocolVersion: node.protocolVersion, featureVersion: node.featureVersion,
-                full: node.full, freeBytes: node.freeBytes, voteWithheld: node.voteWithheld)
+                full: node.full, freeBytes: node.freeBytes, usedBytes: node.usedBytes ?? 0,
+                voteWithheld: node.voteWithheld)
         }
         try object.encode(nodes, forKey: .nodes)
         try object.encode(status.conditions, forKey: .conditions)

@@ -5,45 +5,14 @@ internal import Holdfast
 struct ModelCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "model",
-        abstract: "Push, pull, check and retire models.",
+        abstract: "Push, pull, check and delete models.",
         discussion: "Example:\n  holdfast model push all-minilm ./all-minilm --endpoint 127.0.0.1:7001",
         subcommands: [
-            ModelPush.self, ModelPull.self, ModelListVerb.self, ModelShow.self, ModelVerify.self, ModelRetire.self,
+            ModelPush.self, ModelPull.self, ModelListVerb.self, ModelShow.self, ModelVerify.self, ModelDelete.self,
+            ModelUndelete.self, ModelRetire.self,
             ModelAliasCommand.self, ModelRollback.self, ModelLogVerb.self, ModelWatch.self, ModelCopy.self,
             ModelUploads.self,
         ])
-}
-
-/// `model retire NAME@VERSION`.
-struct ModelRetire: AsyncParsableCommand {
-    static let configuration = CommandConfiguration(
-        commandName: "retire",
-        abstract: "Take a version out of use.",
-        discussion: """
-            The version is no longer found by name alone, and its bytes go once 'key compact' has passed the
-            revision of the retirement. The version must be named.
-
-            Example:
-              holdfast model retire all-minilm@1
-            """)
-
-    @Argument(help: "NAME@VERSION.")
-    var model: String
-    @OptionGroup(title: "Global options")
-    var global: GlobalOptions
-
-    func run() async throws {
-        let reference = try ModelReference(parsing: model)
-        guard let version = reference.version else {
-            throw Failure.usage("'\(model)' names no version; write \(reference.name)@VERSION to retire it")
-        }
-        try await global.withStore { store in try await store.retire(reference) }
-        if global.json {
-            StandardOutput.json(["name": reference.name, "version": version, "state": "retired"])
-        } else {
-            StandardOutput.line("retired \(reference)")
-        }
-    }
 }
 
 /// `model uploads list|abort`.

@@ -70,9 +70,10 @@ struct VersionDocument: Encodable {
     var files: Int
     var chunks: Int
     var publishedMilliseconds: UInt64
-    var retired: Bool
+    var freedAfterMilliseconds: UInt64?
+    var ownBytes: UInt64?
 
-    init(_ model: ModelVersion) {
+    init(_ model: ModelVersion, ownBytes: UInt64? = nil) {
         name = model.name
         version = model.version
         aliases = model.aliases
@@ -85,7 +86,8 @@ struct VersionDocument: Encodable {
         files = model.files
         chunks = model.chunks
         publishedMilliseconds = model.publishedMilliseconds
-        retired = model.retired
+        freedAfterMilliseconds = model.freedAfterMilliseconds
+        self.ownBytes = ownBytes
     }
 }
 
@@ -119,11 +121,11 @@ struct ModelDocument: Encodable {
     var newBytes: UInt64
     var chunks: Int
     var publishedMilliseconds: UInt64
-    var retired: Bool
+    var ownBytes: UInt64?
     var files: [FileDocument]
     var tensors: Int
 
-    init(_ model: Model) {
+    init(_ model: Model, ownBytes: UInt64?) {
         let version = model.version
         name = version.name
         self.version = version.version
@@ -136,7 +138,7 @@ struct ModelDocument: Encodable {
         bytes = version.bytes
         chunks = version.chunks
         publishedMilliseconds = version.publishedMilliseconds
-        retired = version.retired
+        self.ownBytes = ownBytes
         files = model.files.map { FileDocument($0) }
         tensors = model.tensors.count
     }

@@ -8,6 +8,8 @@ struct ModelListVerb: AsyncParsableCommand {
         commandName: "list",
         abstract: "List the models and their versions.",
         discussion: """
+            OWN is what a version takes on each node beyond what it shares with other versions.
+
             Example:
               holdfast model list all-minilm
               holdfast model list --label stage=prod --match 'llama*'
@@ -22,6 +24,8 @@ struct ModelListVerb: AsyncParsableCommand {
     var label: [String] = []
     @Option(help: ArgumentHelp("Only models whose name fits, such as 'llama*'.", valueName: "pattern"))
     var match: String?
+    @Flag(help: "List the deleted versions that you can still undelete.")
+    var deleted = false
     @OptionGroup
     var read: ReadOptions
     @OptionGroup(title: "Global options")
@@ -29,26 +33,37 @@ struct ModelListVerb: AsyncParsableCommand {
 
     func run() async throws {
         let labels = try NoteOptions.labels(label)
-        let all = try await global.withStore { try await $0.models(named: name, consistency: read.consistency) }
-        if all.isEmpty, let name { throw Failure.noModel(name) }
-        let models = all.filter { model in
-            fnmatch(match ?? "*", model.name, 0) == 0 && labels.allSatisfy { model.labels[$0] == $1 }
+        let (all, models, own) = try await global.withStore { store in
+            let all = try await store.models(named: name, includingDeleted: true, consistency: read.consistency)
+            let models = all.filter { model in
+                model.isDeleted == deleted && fnmatch(match ?? "*", model.name, 0) == 0
+                    && labels.allSatisfy { model.labels[$0] == $1 }
+            }
+            return (all, models, try await store.ownBytes(of: models, consistency: read.consistency))
         }
-        if global.json { return StandardOutput.json(["models": models.map { VersionDocument($0) }]) }
+        if let name, !all.contains(where: { deleted || !$0.isDeleted }) { throw Failure.noModel(name) }
+        if global.json { return StandardOutput.json(["models": zip(models, own).map(VersionDocument.init)]) }
+        if deleted, models.isEmpty { return StandardError.line("There is no version to undelete.") }
+        if !deleted, !all.isEmpty, all.allSatisfy(\.isDeleted) {
+            return StandardError.line("All models are deleted. List them with: holdfast model list --deleted")
+        }
         guard !models.isEmpty else {
             return StandardError.line(
                 all.isEmpty ? Self.emptyStore : "No version fits. List all with: holdfast model list")
         }
         var table = Table(
             [
-                ("MODEL", .left), ("VERSION", .left), ("ALIASES", .left), ("SIZE", .right), ("FILES", .right),
-                ("REVISION", .right), ("PUBLISHED", .right), ("LABELS", .left), ("MESSAGE", .left),
+                ("MODEL", .left), ("VERSION", .left), ("ALIASES", .left), ("SIZE", .right), ("OWN", .right),
+                ("FILES", .right),
+                ("REVISION", .right), (deleted ? "FREED AFTER" : "PUBLISHED", .right), ("LABELS", .left),
+                ("MESSAGE", .left),
             ], wideOnly: ["FILES", "REVISION", "LABELS", "MESSAGE"])
-        for model in models {
+        for (model, own) in zip(models, own) {
             table.add([
-                model.name, model.version, model.retired ? "(retired)" : model.aliases.joined(separator: ","),
-                Units.bytes(model.bytes),
-                "\(model.files)", "\(model.revision)", Units.time(milliseconds: model.publishedMilliseconds),
+                model.name, model.version, model.aliases.joined(separator: ","),
+                Units.bytes(model.bytes), own.map(Units.bytes) ?? "?",
+                "\(model.files)", "\(model.revision)",
+                Units.time(milliseconds: model.freedAfterMilliseconds ?? model.publishedMilliseconds),
                 model.labelWords.joined(separator: ","), model.message,
             ])
         }

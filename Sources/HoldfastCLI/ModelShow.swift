@@ -17,10 +17,13 @@ struct ModelShow: AsyncParsableCommand {
 
     func run() async throws {
         let reference = try model.reference()
-        let found = try await global.withStore { try await $0.model(reference, consistency: read.consistency) }
-        if global.json { return StandardOutput.json(ModelDocument(found)) }
+        let (found, own) = try await global.withStore { store in
+            let found = try await store.model(reference, consistency: read.consistency)
+            return (found, try await store.ownBytes(of: [found.version], consistency: read.consistency)[0])
+        }
+        if global.json { return StandardOutput.json(ModelDocument(found, ownBytes: own)) }
         let version = found.version
-        StandardOutput.line("\(version.reference)\(version.retired ? " (retired)" : "")")
+        StandardOutput.line("\(version.reference)")
         let facts = [
             ("aliases", version.aliases.joined(separator: ", ")),
             ("message", version.message),
@@ -28,6 +31,7 @@ struct ModelShow: AsyncParsableCommand {
             ("published", Units.time(milliseconds: version.publishedMilliseconds)),
             ("revision", "\(version.revision)"),
             ("size", Units.bytes(version.bytes)),
+            ("own", own.map { "\(Units.bytes($0)) on each node that no other version shares" } ?? "unknown"),
             ("tensors", "\(found.tensors.count)"),
             ("hash", version.root),
         ]

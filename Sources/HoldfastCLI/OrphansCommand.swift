@@ -146,7 +146,7 @@ struct OrphanDocument: Encodable {
                 return Change(type: "put", name: "\(key)", value: text.text, encoding: text.encoding)
             case .delete(let keys): return Change(type: "delete", name: keys.words)
             case .published(let model): return Change(type: "published", name: "\(model.name)@\(model.version)")
-            case .retired(let name, let version): return Change(type: "retired", name: "\(name)@\(version)")
+            case .deleted(let name, let version): return Change(type: "deleted", name: "\(name)@\(version)")
             }
         }
     }

@@ -179,26 +179,32 @@ extension OrphansCommand.Replay {
         for (reference, step) in branch.models.sorted(by: { "\($0.key)" < "\($1.key)" }) {
             document.models += 1
             // The read is linearizable, so the primary answers it.
-            let known = try await global.withStore { store in try await store.models(named: reference.name) }
+            let known = try await global.withStore { store in
+                try await store.models(named: reference.name, includingDeleted: true)
+            }
             let there = known.first { $0.version == reference.version }
             switch (step, there) {
             case (.publish(let model), nil):
                 do {
                     try await push(model)
                     document.modelsPushed += 1
-                } catch let error as HoldfastError where error.code == .notFound {
+                } catch let error as HoldfastError where [.notFound, .alreadyExists].contains(error.code) {
                     document.modelsLacking.append("\(reference)")
                     StandardError.line("Skipped \(reference). \(error.message)")
                 }
+            case (.publish, let there?) where there.isDeleted && there.revision <= branch.parted:
+                _ = try await global.withStore { store in try await store.undeleteModel(reference) }
+                document.modelsPushed += 1
             case (.publish(let model), let there?):
                 let what =
                     there.root == model.root
                     ? "The primary has it already." : "The primary has other files under that name."
                 StandardError.line("Skipped \(reference). \(what)")
-            case (.retire, let there?) where !there.retired && there.revision <= branch.parted:
-                try await global.withStore { store in try await store.retire(reference) }
+            case (.delete, let there?)
+            where !there.isDeleted && there.aliases.isEmpty && there.revision <= branch.parted:
+                _ = try await global.withStore { store in try await store.deleteModel(reference) }
                 document.modelsPushed += 1
-            case (.retire, _): StandardError.line("Skipped \(reference), which was retired here")
+            case (.delete, _): StandardError.line("Skipped \(reference), which was deleted here")
             }
         }
     }

@@ -16,7 +16,7 @@ struct ReplayPlan {
     /// What is to be done with a version of a model.
     enum ModelStep: Equatable {
         case publish(ModelVersion)
-        case retire
+        case delete
     }
 
     /// The changes that only this site had after the two sites parted.
@@ -41,7 +41,7 @@ struct ReplayPlan {
                 case .delete(.key(let key)): if !decides(key) { keys[key] = .delete }
                 case .delete(let scope): cleared.append(scope)
                 case .published(let model): take(.publish(model), model.name, model.version)
-                case .retired(let name, let version): take(.retire, name, version)
+                case .deleted(let name, let version): take(.delete, name, version)
                 }
             }
         }

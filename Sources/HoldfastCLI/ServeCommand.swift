@@ -50,6 +50,8 @@ struct ServeCommand: AsyncParsableCommand {
     var uploadIdleMilliseconds: String?
     @Option(help: ArgumentHelp("How often the node frees unused space.", valueName: "n", visibility: .hidden))
     var sweepMilliseconds: String?
+    @Option(help: ArgumentHelp("How long old values of keys are kept.", valueName: "n", visibility: .hidden))
+    var historyMilliseconds: String?
     @Option(help: ArgumentHelp("Log kept for members that are behind, in bytes.", valueName: "n", visibility: .hidden))
     var logBytesMax: String?
     @Option(
@@ -115,6 +117,7 @@ struct ServeCommand: AsyncParsableCommand {
         flags[.rowCacheBytes] = rowCacheBytes
         flags[.uploadIdleMilliseconds] = uploadIdleMilliseconds
         flags[.sweepMilliseconds] = sweepMilliseconds
+        flags[.historyMilliseconds] = historyMilliseconds
         flags[.logBytesMax] = logBytesMax
         flags[.logEntriesMax] = logEntriesMax
         flags[.absenceMilliseconds] = absenceMilliseconds

@@ -9,7 +9,7 @@ struct ServeSettings {
     enum Name: String, CaseIterable {
         case data, listen, join, replace, allowPlaintext, heartbeatMilliseconds, electionMilliseconds,
             timeoutMilliseconds
-        case rowCacheBytes, uploadIdleMilliseconds, sweepMilliseconds
+        case rowCacheBytes, uploadIdleMilliseconds, sweepMilliseconds, historyMilliseconds
         case logBytesMax, logEntriesMax, absenceMilliseconds, snapshotBytesPerSecond
         case scrubMilliseconds, scrubBytesPerSecond
         case featureVersionMax, logLevel
@@ -65,6 +65,7 @@ struct ServeSettings {
         try set(.rowCacheBytes, &configuration.rowCacheBytes)
         try set(.uploadIdleMilliseconds, &configuration.uploadIdleMilliseconds)
         try set(.sweepMilliseconds, &configuration.sweepMilliseconds)
+        try set(.historyMilliseconds, &configuration.historyMilliseconds)
         try set(.logBytesMax, &configuration.logBytesMax)
         try set(.logEntriesMax, &configuration.logEntriesMax)
         try set(.absenceMilliseconds, &configuration.absenceMilliseconds)

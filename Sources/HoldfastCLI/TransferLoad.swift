@@ -28,7 +28,7 @@ struct TransferLoad {
     /// How long the members may take to become complete, in milliseconds.
     var timeoutMilliseconds: Int
 
-    /// Runs the parts one after the other, retires the model and removes the files.
+    /// Runs the parts one after the other, deletes the model and removes the files.
     func run(_ store: Store) async throws -> Outcome {
         let made = "\(directory)/\(name)"
         let target = "\(directory)/\(name)-pulled"
@@ -52,7 +52,7 @@ struct TransferLoad {
             _ = try await store.pull(reference, into: target)
             pulled = (ContinuousClock.now - begin).inSeconds
         }
-        try await store.retire(reference)
+        try await store.deleteModel(reference, now: true)
         return Outcome(
             published: published.inSeconds, complete: complete.inSeconds, pulled: pulled, bytes: result.model.bytes)
     }

@@ -11,10 +11,17 @@ package struct AppliedState: Sendable, Hashable {
     package var compactRevision: UInt64 = 0
     /// The oldest revision still in the feed; never above `compactRevision`.
     package var feedFloor: UInt64 = 0
+    /// No revision above this one has freed a version.
+    package var lastFreed: UInt64 = 0
+    /// Versions that were freed at or below this revision may have lost their chunks. Never above `lastFreed`.
+    package var freedFloor: UInt64 = 0
     /// Commands applied ever: the order of use of sessions, and the numbers of uploads.
     package var commands: UInt64 = 0
 
     package init() {}
+
+    /// No standby can follow from below this revision, and no rewind can go there: history or chunks are gone.
+    package var siteFloor: UInt64 { max(feedFloor, freedFloor) }
 
     /// The state in the rows; that of an empty store if there is none.
     package init<Rows: RowReader & ~Copyable>(loading rows: borrowing Rows) throws(RowError) {
@@ -26,7 +33,9 @@ extension AppliedState: Coded {
     package static var codedName: String { "applied state" }
 
     package func encode(into writer: inout ByteWriter) {
-        for number in [index, term, revision, compactRevision, feedFloor, commands] { writer.fixed64(number) }
+        for number in [index, term, revision, compactRevision, feedFloor, commands, lastFreed, freedFloor] {
+            writer.fixed64(number)
+        }
         writer.digest(feedHash)
     }
 
@@ -38,8 +47,12 @@ extension AppliedState: Coded {
         state.compactRevision = try reader.fixed64()
         state.feedFloor = try reader.fixed64()
         state.commands = try reader.fixed64()
+        state.lastFreed = try reader.fixed64()
+        state.freedFloor = try reader.fixed64()
         state.feedHash = try reader.digest()
-        guard state.feedFloor <= state.compactRevision, state.compactRevision <= state.revision else {
+        guard state.feedFloor <= state.compactRevision, state.compactRevision <= state.revision,
+            state.freedFloor <= state.lastFreed, state.lastFreed <= state.revision
+        else {
             throw .invalid(what: "applied state")
         }
         // No store ever reaches such numbers. They are refused, because the store counts on from them. The numbers of

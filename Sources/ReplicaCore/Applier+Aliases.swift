@@ -20,7 +20,7 @@ extension Applier {
             guard let model = try find(asked.name, target, &group) else {
                 return .refused(.noVersion(asked.name, target))
             }
-            guard !model.record.isRetired else {
+            guard !model.record.isDeleted else {
                 return .refused(
                     Refusal(
                         .notFound,

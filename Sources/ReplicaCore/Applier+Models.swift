@@ -1,4 +1,4 @@
-// Models: a version becomes visible when a quorum holds every byte, and stays as it is until it is retired.
+// Models: a version becomes visible when a quorum holds every byte, and stays as it is until it is deleted.
 extension Applier {
     mutating func publish(_ wanted: Publication, _ group: inout ApplyGroup) throws(RowError) -> Outcome {
         guard let place = openPlace(of: wanted.upload) else { return try publishAgain(wanted, &group) }
@@ -24,36 +24,25 @@ extension Applier {
             guard existing.record.root == wanted.root else {
                 return .refused(.hasOtherContent(wanted.name, version))
             }
-            guard !existing.record.isRetired else {
-                return .refused(Refusal(.alreadyExists, "\(wanted.name)@\(version) is retired; choose another version"))
+            guard !existing.record.isDeleted else {
+                return .refused(.wasDeleted(wanted.name, version))
             }
             close(place, as: version, &group)
             return .model(existing)
         }
         let record = ModelRecord(
             root: wanted.root, bytes: wanted.bytes, chunks: wanted.chunks, files: wanted.files, upload: upload.id,
-            uploadNumber: upload.number, time: group.time, isRetired: false, notes: wanted.notes)
-        let model = try write(record, wanted.name, version, publishedRevision: nextRevision, &group)
+            uploadNumber: upload.number, time: group.time, notes: wanted.notes)
+        let model = try write(record, wanted.name, version, &group)
         close(place, as: version, &group)
         tell(of: model, &group)
         return .model(model)
     }
 
-    mutating func retire(name: String, version: String, _ group: inout ApplyGroup) throws(RowError) -> Outcome {
-        guard let existing = try model(name, version, &group) else {
-            return .refused(Refusal(.notFound, "\(name)@\(version) was never published"))
-        }
-        guard !existing.record.isRetired else { return .model(existing) }
-        var record = existing.record
-        record.isRetired = true
-        let model = try write(record, name, version, publishedRevision: existing.publishedRevision, &group)
-        tell(of: model, &group)
-        return .model(model)
-    }
-
-    /// A version was published or retired.
+    /// A version has a new state.
     mutating func tell(of model: ModelVersion, _ group: inout ApplyGroup) {
-        group.output.models.append(model.record.isRetired ? .retired(model) : .published(model))
+        group.output.models.append(model)
+        if model.record.state == .freed { state.lastFreed = max(state.lastFreed, model.modRevision) }
         publishedRevision = max(publishedRevision, model.publishedRevision)
     }
 
@@ -116,15 +105,14 @@ extension Applier {
         _ record: ModelRecord,
         _ name: String,
         _ version: String,
-        publishedRevision: UInt64,
         _ group: inout ApplyGroup
     ) throws(RowError) -> ModelVersion {
         begin(&group)
         try put(ModelName.key(name, version), record.encoded()[...], lease: 0, in: .system, &group)
-        try log(record.isRetired ? .deleted : .published, name, version: version, &group)
+        try log(.published, name, version: version, &group)
         let revision = commit(&group)
         return ModelVersion(
-            name: name, version: version, record: record, publishedRevision: publishedRevision, modRevision: revision,
+            name: name, version: version, record: record, publishedRevision: revision, modRevision: revision,
             modTime: group.time)
     }
 
@@ -137,7 +125,7 @@ extension Applier {
         return try ModelReader.version(name, version, at: state.revision, rows: group.overlay)
     }
 
-    /// The number for the next version of a name: one above the highest number that was ever published, retired
+    /// The number for the next version of a name: one above the highest number that was ever published, deleted
     /// versions included. The first version in a new history takes the number of its revision instead (`Leaps`),
     /// because the lost history may have used the next numbers already.
     private func nextWholeNumber(of name: String, _ group: inout ApplyGroup) throws(RowError) -> UInt64 {

@@ -4,8 +4,8 @@ extension Applier {
     /// answer says which revision the site is at, and the next command goes on from there.
     mutating func rewind(_ rewind: SiteRewind, _ group: inout ApplyGroup) throws(RowError) -> Outcome {
         if let refusal = site.refusal(of: rewind, at: position) ?? refusalOfSeed { return .refused(refusal) }
-        guard rewind.revision >= state.feedFloor else {
-            return .refused(.reseedRequired(rewind.revision, floor: state.feedFloor))
+        guard rewind.revision >= state.siteFloor else {
+            return .refused(.reseedRequired(rewind.revision, floor: state.siteFloor))
         }
         let end = max(rewind.revision, state.revision - min(state.revision, Limits.rewindRevisionsMax))
         var bytes = 0
@@ -19,6 +19,7 @@ extension Applier {
         }
         state.compactRevision = min(state.compactRevision, state.revision)
         lowerCompleteness(&group)
+        state.lastFreed = min(state.lastFreed, state.revision)
         site.rewoundIndex = group.index
         group.overlay.putUnread(RowKey.site, site.encoded())
         group.overlay.settle()
@@ -80,7 +81,7 @@ extension Applier {
         guard ModelName.decode(key) != nil else { return }
         do throws(DecodeError) {
             let record = try ModelRecord(decoding: value)
-            guard !record.isRetired else { return }
+            guard record.state == .published else { return }
             group.overlay.delete(RowKey.upload(record.upload))
             group.overlay.put(RowKey.orphanPin(record.upload, number: record.uploadNumber), Array(value))
         } catch {

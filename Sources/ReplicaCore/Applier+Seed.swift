@@ -149,6 +149,8 @@ extension Applier {
         state.compactRevision = revision
         state.feedFloor = revision
         group.overlay.put(RowKey.feed(revision), Array(seed.feedRow))
+        state.lastFreed = revision
+        raiseFreedFloor(to: revision, &group)
         write(nil, &group)
         group.output.compacted = revision
         group.overlay.settle()
@@ -193,6 +195,9 @@ extension Applier {
             throw .corrupted("a staged version", error)
         }
         for model in models {
+            // The staged row may only delete or undelete a version that this site goes on serving.
+            let served = try self.model(model.name, model.version, &group)?.record
+            if served?.upload == model.record.upload, served?.uploadNumber == model.record.uploadNumber { continue }
             guard let record = try record(of: model.record.upload, &group) else { continue }
             if record.number == model.record.uploadNumber { group.overlay.delete(RowKey.upload(record.id)) }
         }

@@ -143,7 +143,7 @@ extension Applier {
         else {
             return .refused(Refusal(.preconditionFailed, "not a word of this site's standby in epoch \(site.epoch)"))
         }
-        siteProgress.acknowledge(word.position, floor: state.feedFloor)
+        siteProgress.acknowledge(word.position, floor: state.siteFloor)
         lookAtCaps(&group)
         return .done(revision: state.revision)
     }
@@ -159,7 +159,7 @@ extension Applier {
         let bytesMax = min(siteProgress.caps.bytes, Limits.admitBytesMax)
         var bytes: UInt64 = 0
         var revision = state.feedFloor
-        let isShort = state.feedFloor <= 1 && state.revision <= Limits.admitRevisionsMax
+        let isShort = state.feedFloor <= 1 && state.freedFloor == 0 && state.revision <= Limits.admitRevisionsMax
         if isShort { group.overlay.settle() }
         while isShort, revision < state.revision, bytes <= bytesMax {
             revision += 1
@@ -176,8 +176,10 @@ extension Applier {
         raiseFeedFloor(&group)
     }
 
-    /// Gives up the feed below the compact revision, but nothing that is held for the standby.
+    /// Gives up the feed below the compact revision, and the chunks of freed versions, but nothing that is held for the standby.
     mutating func raiseFeedFloor(_ group: inout ApplyGroup) {
+        // A site in another role may still have to undo its last revisions.
+        if site.role == .alone || site.role == .primary { raiseFreedFloor(to: siteProgress.hold ?? .max, &group) }
         let floor = min(state.compactRevision, siteProgress.hold ?? state.compactRevision)
         guard floor > state.feedFloor else { return }
         state.feedFloor = floor
@@ -248,7 +250,9 @@ extension Applier {
                 } catch {
                     return .refused(Refusal(.corrupted, "the primary shipped a version that cannot be read: \(error)"))
                 }
-                if !record.isRetired, let refusal = try refusal(ofPublishing: record, on: shipment.durableOn, &group) {
+                if record.state != .freed,
+                    let refusal = try refusal(ofPublishing: record, on: shipment.durableOn, &group)
+                {
                     return .refused(refusal)
                 }
                 models.append((record, found.name, found.version))
@@ -260,11 +264,12 @@ extension Applier {
             throw .corrupted("what the primary's revision \(state.revision) changes")
         }
         for (record, name, version) in models {
-            if !record.isRetired, let place = openPlace(of: record.upload) { close(place, as: version, &group) }
+            if record.state != .freed, let place = openPlace(of: record.upload) { close(place, as: version, &group) }
             guard let model = try model(name, version, &group) else { continue }
             tell(of: model, &group)
         }
         followCompaction(of: shipment, &group)
+        raiseFreedFloor(to: state.revision, &group)
         return .done(revision: state.revision)
     }
 
@@ -276,7 +281,12 @@ extension Applier {
         guard let upload = try self.record(of: record.upload, &group), upload.number == record.uploadNumber else {
             return Refusal(.preconditionFailed, "the chunks of upload \(record.upload) are not staged")
         }
-        if upload.isPublished { return nil }
+        if upload.isPublished {
+            group.overlay.settle()
+            let own = try ModelReader.version(upload.name, upload.version ?? "", at: .max, rows: group.overlay)
+            guard own?.record.state == .freed else { return nil }
+            return Refusal(.corrupted, "The primary still has \(upload.label), which this site has deleted for good.")
+        }
         guard upload.prefix == upload.count, upload.count == record.chunks,
             try group.overlay.get(RowKey.chunk(record.root, number: upload.number)) != nil
         else {

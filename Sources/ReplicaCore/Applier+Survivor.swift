@@ -62,6 +62,7 @@ extension Leaps.Gap {
                 Transaction(
                     compares: asked.compares.map { Compare(key: $0.key, $0.relation, moved($0.operand)) },
                     then: asked.then.map(moved), otherwise: asked.otherwise.map(moved)))
+        case .free(let name, let version, let revision): .free(name: name, version: version, deletedAt: moved(revision))
         case .compact(let revision): .compact(revision: moved(revision))
         case .complete(let node, let incarnation, let through, let rewound):
             .complete(node: node, incarnation: incarnation, through: moved(through), rewound: rewound)

@@ -268,7 +268,8 @@ package struct Applier: Sendable {
             // What a standby stages waits for the primary's feed, however long.
             return site.role == .standby ? .uploadsClosed(count: 0) : expireUploads(before: before, &group)
         case .publish(let publication): return try publish(publication, &group)
-        case .retire(let name, let version): return try retire(name: name, version: version, &group)
+        case .deletion(let deletion): return try perform(deletion, &group)
+        case .free(let name, let version, let revision): return try free(name, version, deletedAt: revision, &group)
         case .complete(let node, let incarnation, let through, let rewound):
             return complete(
                 Completeness(node: node, incarnation: incarnation, through: through), rewound: rewound, &group)

@@ -42,17 +42,15 @@ package struct ApplyOutput: Sendable {
         case closed(UploadID)
     }
 
-    package enum ModelChange: Sendable, Hashable {
-        case published(ModelVersion)
-        case retired(ModelVersion)
-    }
-
     /// One for each command, in log order.
     package var outcomes: [CommandOutcome] = []
     /// One for each revision made, in order. The simulator checks them, even if the same group compacts or rewinds the feed.
     package var chain: [ChainLink] = []
     package var uploads: [UploadChange] = []
-    package var models: [ModelChange] = []
+    /// Versions that have a new state.
+    package var models: [ModelVersion] = []
+    /// The chunks of some freed versions may go.
+    package var hasFreed = false
     /// One for each configuration entry, in log order.
     package var configurations: [ConfigurationOutcome] = []
     /// History before this revision was given up: a compaction sweep has work.
@@ -70,6 +68,7 @@ package struct ApplyOutput: Sendable {
         models.removeAll()
         configurations.removeAll()
         compacted = nil
+        hasFreed = false
         rewound = nil
     }
 }

@@ -15,9 +15,10 @@ extension Command: Coded {
         static let uploadAbort: UInt8 = 10
         static let uploadExpire: UInt8 = 11
         static let publish: UInt8 = 12
-        static let retire: UInt8 = 13
+        static let deletion: UInt8 = 13
         static let complete: UInt8 = 14
         static let alias: UInt8 = 20
+        static let free: UInt8 = 21
         static let raiseFeatures: UInt8 = 38
         static let site: UInt8 = 40
     }
@@ -62,10 +63,14 @@ extension Command: Coded {
         case .publish(let publication):
             writer.byte(Tag.publish)
             publication.encode(into: &writer)
-        case .retire(let name, let version):
-            writer.byte(Tag.retire)
+        case .deletion(let deletion):
+            writer.byte(Tag.deletion)
+            deletion.encode(into: &writer)
+        case .free(let name, let version, let revision):
+            writer.byte(Tag.free)
             writer.text(name)
             writer.text(version)
+            writer.varint(revision)
         case .complete(let node, let incarnation, let through, let rewound):
             writer.byte(Tag.complete)
             writer.varint(node)
@@ -103,7 +108,8 @@ extension Command: Coded {
         case Tag.uploadAbort: return .uploadAbort(try reader.identifier())
         case Tag.uploadExpire: return .uploadExpire(before: try reader.varint())
         case Tag.publish: return .publish(try Publication.decode(from: &reader))
-        case Tag.retire: return .retire(name: try reader.text(), version: try reader.text())
+        case Tag.deletion: return .deletion(try Deletion.decode(from: &reader))
+        case Tag.free: return .free(name: try reader.text(), version: try reader.text(), deletedAt: try reader.varint())
         case Tag.complete:
             return .complete(
                 node: try reader.varint(), incarnation: try reader.identifier(), through: try reader.varint(),

@@ -43,7 +43,9 @@ package enum Command: Sendable, Hashable {
     /// Aborts the uploads that nothing was added to since `before` (milliseconds since 1970).
     case uploadExpire(before: UInt64)
     case publish(Publication)
-    case retire(name: String, version: String)
+    case deletion(Deletion)
+    /// Frees a version that has been deleted since this revision: its day is over, or a member's disk is full.
+    case free(name: String, version: String, deletedAt: UInt64)
     case alias(AliasChange)
     /// A node holds every byte that revisions through `through` name. `rewound` is the log index of the last rewind
     /// that the node knew when it looked; 0 for none. A report from before a later rewind does not count, because it is
@@ -61,9 +63,9 @@ extension Command {
     package var access: Access {
         switch self {
         case .put, .delete, .transaction, .compact, .openSession, .closeSession, .uploadBegin, .uploadAdd, .uploadAbort,
-            .retire, .alias:
+            .deletion, .alias:
             .anyone
-        case .complete, .lineage, .uploadExpire, .publish, .raiseFeatures, .site: .members
+        case .complete, .lineage, .uploadExpire, .publish, .raiseFeatures, .site, .free: .members
         }
     }
 
@@ -80,7 +82,7 @@ extension Command {
     package var author: Author? {
         switch self {
         case .put, .delete, .transaction, .compact, .openSession, .closeSession, .uploadBegin, .uploadAdd, .uploadAbort,
-            .retire, .alias:
+            .deletion, .free, .alias:
             nil
         case .complete(let node, let incarnation, _, _): .member(node, incarnation)
         // A member that does not lead sends `holdForSeed` when a standby asks it for history, and `drilled` when it led

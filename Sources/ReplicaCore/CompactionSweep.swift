@@ -38,7 +38,7 @@ package struct CompactionSweep: Sendable {
 
     /// Appends one bounded step to `batch`. The caller writes the batch before the next step, and makes no step while a
     /// group is applied but not written. Returns true at the end of a pass; the next step then begins another. A new
-    /// pass is worthwhile after a compaction, a closed upload or a retired version.
+    /// pass is worthwhile after a compaction, a closed upload or a deleted version.
     package mutating func step<Rows: RowReader & ~Copyable>(
         at point: ReadPoint,
         rowsMax: Int = Limits.sweepRowsMax,

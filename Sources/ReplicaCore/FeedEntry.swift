@@ -136,9 +136,11 @@ package enum SiteFeed {
         if position.revision > state.revision { return .diverged }
         if position.revision == state.revision { return position.hash == state.feedHash ? .prefix : .diverged }
         if position.revision + 1 < state.feedFloor { return .belowFloor }
-        if position.revision == 0 { return position == .start ? .prefix : .diverged }
+        // From below, a standby would have to fetch versions whose chunks are gone.
+        let ifSame = position.revision < state.freedFloor ? Relation.belowFloor : .prefix
+        if position.revision == 0 { return position == .start ? ifSame : .diverged }
         guard let hash = try FeedReader.hash(after: position.revision, rows: rows) else { return .belowFloor }
-        return hash == position.hash ? .prefix : .diverged
+        return hash == position.hash ? ifSame : .diverged
     }
 
     /// The entry of one revision that the feed has.

@@ -10,6 +10,8 @@ package struct ReadPoint: Sendable, Hashable {
     package var compactRevision: UInt64
     /// The oldest revision of the feed.
     package var feedFloor: UInt64
+    /// See `AppliedState.freedFloor`.
+    package var freedFloor: UInt64 = 0
 
     package init(revision: UInt64, compactRevision: UInt64, feedFloor: UInt64) {
         self.revision = revision
@@ -19,6 +21,7 @@ package struct ReadPoint: Sendable, Hashable {
 
     package init(_ state: AppliedState) {
         self.init(revision: state.revision, compactRevision: state.compactRevision, feedFloor: state.feedFloor)
+        freedFloor = state.freedFloor
     }
 }
 

@@ -52,6 +52,10 @@ package enum Limits {
     package static let nameBytesMax = 96
     /// A model's version.
     package static let versionBytesMax = 64
+    /// Versions in one `Deletion`. With their notes and the aliases, its revision fits `shipmentBytesMax`.
+    package static let deletionVersionsMax = 32
+    /// How long a deleted version can be undeleted.
+    package static let deletedMilliseconds: UInt64 = 24 * 3_600_000
     /// Aliases of one model, and the moves of each that rollbacks can undo. Together they are a row of at most 75 kB.
     package static let aliasesMax = 64
     package static let rollbacksMax = 16

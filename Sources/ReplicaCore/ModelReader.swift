@@ -1,7 +1,7 @@
 /// Reads of models, uploads and the cluster's own rows.
 package enum ModelReader {
     /// Versions of one name in order: other versions first, in natural order, then whole numbers in
-    /// theirs. Retired ones included.
+    /// theirs. Deleted ones included.
     package static func versions<Rows: RowReader & ~Copyable>(
         of name: String,
         at point: ReadPoint,
@@ -11,7 +11,7 @@ package enum ModelReader {
             .sorted { ModelName.precedes($0.version, $1.version) }
     }
 
-    /// All versions of all names, by name and then as `versions` orders them. Retired ones included.
+    /// All versions of all names, by name and then as `versions` orders them. Deleted ones included.
     package static func list<Rows: RowReader & ~Copyable>(
         at point: ReadPoint,
         rows: borrowing Rows
@@ -46,7 +46,7 @@ package enum ModelReader {
         for limit: UInt64 in [1, 64, 0] {
             let query = RangeQuery(.prefix(ModelName.keys(of: name)), space: .system, limit: limit, order: .descending)
             let page = try History.read(query, at: point, bytesMax: bytesMax, rows: rows)
-            let highest = try page.kvs.map(model).filter { $0.name == name && !$0.record.isRetired }
+            let highest = try page.kvs.map(model).filter { $0.name == name && !$0.record.isDeleted }
                 .max { ModelName.precedes($0.version, $1.version) }
             if !page.more || highest.flatMap({ ModelName.wholeNumber($0.version) }) != nil { return highest }
         }
@@ -89,6 +89,14 @@ package enum ModelReader {
         return record.info
     }
 
+    /// Whether the chunks of a version were complete here once, so that its upload is closed.
+    static func hasPublished<Rows: RowReader & ~Copyable>(
+        _ record: ModelRecord, rows: borrowing Rows
+    ) throws(RowError) -> Bool {
+        let upload = try rows.value(UploadRecord.self, at: RowKey.upload(record.upload))
+        return upload?.isPublished == true && upload?.number == record.uploadNumber
+    }
+
     /// Up to `limit` chunk IDs of an upload, open or published, from ordinal `first` on: each with its
     /// ordinal, ascending. With `upload` and `uploadNumber` of a `ModelRecord` these are the chunks of
     /// the version, manifest included.
@@ -105,12 +113,12 @@ package enum ModelReader {
     }
 
     /// The versions, `NAME@VERSION`, of which some chunk is missing; `holds` says which chunks there are. In the order
-    /// of `list`, without retired versions.
+    /// of `list`, without deleted versions.
     package static func lacking<Rows: RowReader & ~Copyable>(
         at point: ReadPoint, rows: borrowing Rows, holds: (ChunkID) throws -> Bool
     ) throws -> [String] {
         var lacking: [String] = []
-        for model in try list(at: point, rows: rows) where !model.record.isRetired {
+        for model in try list(at: point, rows: rows) where !model.record.isDeleted {
             var next: UInt64 = 0
             while true {
                 let page = try chunks(
@@ -127,7 +135,7 @@ package enum ModelReader {
     }
 
     /// The versions whose chunks every member must have. Each comes with a revision, in ascending order: a member that
-    /// is complete through it has the version. A retired version counts until the feed floor has passed the retiring.
+    /// is complete through it has the version. Deleted versions count as long as they are kept.
     /// An orphan counts from revision 1, because nobody knows a revision of this history for it.
     package static func kept<Rows: RowReader & ~Copyable>(
         at state: AppliedState, rows: borrowing Rows
@@ -144,7 +152,7 @@ package enum ModelReader {
         }
         return kept
             + (try list(at: ReadPoint(state), rows: rows))
-            .filter { !$0.record.isRetired || $0.modRevision > state.feedFloor }
+            .filter { $0.isKept(at: ReadPoint(state)) }
             .map { ($0.record, $0.publishedRevision) }.sorted { $0.revision < $1.revision }
     }
 

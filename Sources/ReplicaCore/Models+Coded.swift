@@ -39,7 +39,7 @@ extension ModelRecord: Coded {
         writer.identifier(upload)
         writer.varint(uploadNumber)
         writer.varint(time)
-        writer.bool(isRetired)
+        writer.byte(state.rawValue)
         notes.encode(into: &writer)
     }
 
@@ -52,8 +52,16 @@ extension ModelRecord: Coded {
             upload: try reader.identifier(),
             uploadNumber: try reader.varint(),
             time: try reader.varint(),
-            isRetired: try reader.bool(),
+            state: try State.decode(from: &reader),
             notes: try .decode(from: &reader))
+    }
+}
+
+extension ModelRecord.State {
+    static func decode(from reader: inout ByteReader) throws(DecodeError) -> Self {
+        let tag = try reader.byte()
+        guard let state = Self(rawValue: tag) else { throw .unknownTag(what: "state of a version", tag) }
+        return state
     }
 }
 

@@ -5,7 +5,7 @@ package struct ModelVersion: Sendable, Hashable {
     package var record: ModelRecord
     /// The revision that published it.
     package var publishedRevision: UInt64
-    /// The revision of the last change: the publishing or the retiring.
+    /// The revision of the last change of its state.
     package var modRevision: UInt64
     /// The time of that revision.
     package var modTime: UInt64
@@ -21,10 +21,26 @@ package struct ModelVersion: Sendable, Hashable {
         self.modRevision = modRevision
         self.modTime = modTime
     }
+
+    /// Whether every member must have its chunks.
+    package func isKept(at point: ReadPoint) -> Bool { record.state != .freed || modRevision > point.freedFloor }
 }
 
 /// The value of a model version's system row.
 package struct ModelRecord: Sendable, Hashable {
+    /// ```
+    ///  published ─▶ deleted ◀─▶ undeleted        each of these ─▶ freed
+    /// ```
+    package enum State: UInt8, Sendable, Hashable, CaseIterable {
+        case published = 0
+        /// Hidden. Every member keeps its chunks, as for a visible version.
+        case deleted = 1
+        /// Visible again. A state of its own, so that nobody takes its revision for the one that brought the chunks.
+        case undeleted = 2
+        /// Hidden for ever. Its chunks may go once `AppliedState.freedFloor` has reached this revision.
+        case freed = 3
+    }
+
     /// The root chunk of the manifest.
     package var root: ChunkID
     /// Bytes of its files.
@@ -37,9 +53,11 @@ package struct ModelRecord: Sendable, Hashable {
     package var uploadNumber: UInt64
     /// When it was published: milliseconds since 1970, by the leader's clock.
     package var time: UInt64
-    /// No longer chosen, and sweepable once the retiring is at or below the feed floor.
-    package var isRetired: Bool
+    package var state: State
     package var notes: VersionNotes
+
+    /// Whether the version is hidden.
+    package var isDeleted: Bool { state == .deleted || state == .freed }
 
     package init(
         root: ChunkID,
@@ -49,7 +67,7 @@ package struct ModelRecord: Sendable, Hashable {
         upload: UploadID,
         uploadNumber: UInt64,
         time: UInt64,
-        isRetired: Bool,
+        state: State = .published,
         notes: VersionNotes = VersionNotes()
     ) {
         self.root = root
@@ -59,7 +77,7 @@ package struct ModelRecord: Sendable, Hashable {
         self.upload = upload
         self.uploadNumber = uploadNumber
         self.time = time
-        self.isRetired = isRetired
+        self.state = state
         self.notes = notes
     }
 }

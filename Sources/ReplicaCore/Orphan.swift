@@ -26,7 +26,9 @@ package struct Orphan: Sendable, Hashable {
             for case .put(.system, let key, let value, _) in try entry.decoded().effects
             where ModelName.decode(key) != nil {
                 let record = try ModelRecord(decoding: value)
-                if !record.isRetired { pins.append(RowKey.orphanPin(record.upload, number: record.uploadNumber)) }
+                if record.state == .published {
+                    pins.append(RowKey.orphanPin(record.upload, number: record.uploadNumber))
+                }
             }
             return pins
         }

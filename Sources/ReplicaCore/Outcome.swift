@@ -10,7 +10,7 @@ package enum Outcome: Sendable, Hashable {
     case upload(UploadInfo)
     /// Uploads that were aborted or have expired.
     case uploadsClosed(count: UInt64)
-    /// The version published, or retired.
+    /// The version that was published, or the last one that a deletion changed.
     case model(ModelVersion)
     /// What became of an alias. If it names the same version as before, no revision was made.
     case alias(ModelLogEntry)

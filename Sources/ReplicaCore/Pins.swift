@@ -1,5 +1,4 @@
-/// Which chunks must stay: those of open uploads, of versions that are live or were retired above
-/// the feed floor, and of orphans.
+/// Which chunks must stay: those of open uploads, of versions that are kept (`ModelVersion.isKept`), and of orphans.
 package enum Pins {
     /// The chunk must stay, and a node may take it and give a receipt for it. Ask again immediately before unlinking.
     package static func isPinned<Rows: RowReader & ~Copyable>(
@@ -62,7 +61,36 @@ package enum Pins {
         }
     }
 
-    /// The upload's list counts: it is open, or its version is live or was retired above the feed floor.
+    /// Those of the chunks that would go if the uploads with these numbers went.
+    ///
+    /// - Parameter isNow: whether other deleted versions still keep their chunks.
+    package static func unshared<Rows: RowReader & ~Copyable>(
+        _ chunks: [ChunkID], of numbers: Set<UInt64>, isNow: Bool, rows: borrowing Rows
+    ) throws(RowError) -> [ChunkID] {
+        try ErasedRows.with(rows) { rows throws(RowError) in
+            let point = ReadPoint(try AppliedState(loading: rows))
+            var verdicts: [UInt64: Bool] = [:]
+            func keeps(_ id: UploadID, _ number: UInt64) throws(RowError) -> Bool {
+                guard try isLive(id, number, at: point, rows: rows) else { return false }
+                guard let upload = try rows.value(UploadRecord.self, at: RowKey.upload(id)), upload.isPublished,
+                    let model = try ModelReader.version(
+                        upload.name, upload.version ?? "", at: point.revision, rows: rows)
+                else { return true }
+                return isNow ? model.record.state != .freed : !model.record.isDeleted
+            }
+            var unshared: [ChunkID] = []
+            search: for chunk in chunks {
+                for (id, number) in try owners(of: chunk, rows: rows) where !numbers.contains(number) {
+                    if verdicts[number] == nil { verdicts[number] = try keeps(id, number) }
+                    if verdicts[number] == true { continue search }
+                }
+                unshared.append(chunk)
+            }
+            return unshared
+        }
+    }
+
+    /// The upload's list counts: it is open, or its version is kept.
     static func isLive(
         _ id: UploadID,
         _ number: UInt64,
@@ -91,7 +119,7 @@ package enum Pins {
         guard upload.isPublished, let version = upload.version else { return true }
         func keeps(_ model: ModelVersion?) -> Bool {
             guard let model, model.record.upload == id, model.record.uploadNumber == number else { return false }
-            return !model.record.isRetired || model.modRevision > point.feedFloor
+            return model.isKept(at: point)
         }
         let newest = try ModelReader.version(upload.name, version, at: .max, rows: rows)
         if keeps(newest) { return true }

@@ -102,7 +102,7 @@ package enum SeedAnswer: Sendable, Hashable {
             return
         }
         // A primary that was set back may have made that revision again, and another one.
-        guard view.state.feedFloor <= target.revision,
+        guard view.state.siteFloor <= target.revision,
             try FeedReader.hash(after: target.revision, rows: rows) == target.hash
         else {
             self = .noLongerKept

@@ -96,7 +96,7 @@ package struct SeedSpan: Sendable, Hashable {
             + removed.reduce(0) { $0 + $1.count + 8 }
     }
 
-    /// The versions that become visible with it.
+    /// The versions whose chunks the site must have for it. Deleted ones count: they can be undeleted.
     package func publishes() throws(DecodeError) -> [SiteShipment.Publish] {
         var publishes: [SiteShipment.Publish] = []
         for row in rows {
@@ -107,7 +107,7 @@ package struct SeedSpan: Sendable, Hashable {
             try ModelLog.check(key: found.key[...], value: row.value.dropFirst(record.valueOffset))
             guard let name else { continue }
             let model = try ModelRecord(decoding: row.value.dropFirst(record.valueOffset))
-            if !model.isRetired {
+            if model.state != .freed {
                 publishes.append(SiteShipment.Publish(name: name.name, version: name.version, record: model))
             }
         }

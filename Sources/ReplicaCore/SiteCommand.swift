@@ -169,7 +169,8 @@ extension Command {
     /// Whether this changes what the feed is about, or is on its way to it: what only a site that writes may do.
     package var isWrite: Bool {
         switch self {
-        case .put, .delete, .transaction, .compact, .uploadBegin, .uploadAdd, .uploadAbort, .publish, .retire, .alias:
+        case .put, .delete, .transaction, .compact, .uploadBegin, .uploadAdd, .uploadAbort, .publish, .deletion, .free,
+            .alias:
             true
         case .openSession, .closeSession, .lineage, .uploadExpire, .complete, .raiseFeatures, .site: false
         }

@@ -46,13 +46,13 @@ extension SiteShipment {
 }
 
 extension FeedEntry {
-    /// The versions that become visible by this revision.
+    /// The versions that this revision publishes.
     package func publishes() throws(DecodeError) -> [SiteShipment.Publish] {
         var publishes: [SiteShipment.Publish] = []
         for case .put(.system, let key, let value, _) in try decoded().effects {
             guard let found = try ModelName.version(of: key) else { continue }
             let record = try ModelRecord(decoding: value)
-            if !record.isRetired {
+            if record.state == .published {
                 publishes.append(SiteShipment.Publish(name: found.name, version: found.version, record: record))
             }
         }

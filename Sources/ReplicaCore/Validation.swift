@@ -25,7 +25,9 @@ extension Command {
             }
             return Check.name(publication.name) ?? publication.version.flatMap(Check.version)
                 ?? publication.notes.refusal
-        case .retire(let name, let version): return Check.name(name) ?? Check.version(version)
+        case .deletion(let deletion):
+            return deletion.refusal ?? Check.name(deletion.name) ?? deletion.versions.compactMap(Check.version).first
+        case .free(let name, let version, _): return Check.name(name) ?? Check.version(version)
         case .alias(let change):
             return Check.name(change.name) ?? change.refusalOfAlias ?? change.versions.compactMap(Check.version).first
         case .lineage(let lineage):

@@ -7,7 +7,7 @@ import Testing
 @Suite struct DocumentTests {
     private static let model = ModelVersion(
         name: "org/m", version: "2", root: "ab", revision: 7, bytes: 90, files: 1, chunks: 3,
-        publishedMilliseconds: 5, retired: false)
+        publishedMilliseconds: 5)
 
     @Test func aKeyHasTheFieldsOfTheContract() throws {
         let found = KeyValue(key: "a/b", value: Array("é/\0".utf8), revision: 9, createRevision: 4, version: 2)
@@ -94,7 +94,7 @@ import Testing
             nodes.first?.keys.sorted() == [
                 "applied", "commit", "complete", "completeRevision", "endpoint", "featureVersion", "feedHash",
                 "freeBytes", "full", "id", "missingBytes", "protocolVersion", "quarantined", "revision", "role",
-                "voteWithheld",
+                "usedBytes", "voteWithheld",
             ])
         #expect(nodes.first?["role"] as? String == "unreachable")
     }

@@ -28,7 +28,7 @@ import Testing
     private func model(_ name: String, _ version: String, root: String = "r") -> Holdfast.ModelVersion {
         Holdfast.ModelVersion(
             name: name, version: version, root: root, revision: 1, bytes: 1, files: 1, chunks: 1,
-            publishedMilliseconds: 0, retired: false)
+            publishedMilliseconds: 0)
     }
 
     @Test func `of several orphans of one key the last one counts, a deletion as well`() throws {
@@ -84,16 +84,16 @@ import Testing
                 5,
                 [
                     [.published(model("m", "1"))], [.published(model("m", "2"))],
-                    [.retired(name: "m", version: "1")],
-                    [.retired(name: "n", version: "7")],
+                    [.deleted(name: "m", version: "1")],
+                    [.deleted(name: "n", version: "7")],
                 ]
             )
         ])
         #expect(
             plan.branches.first?.models == [
-                ModelReference(name: "m", version: "1"): .retire,
+                ModelReference(name: "m", version: "1"): .delete,
                 ModelReference(name: "m", version: "2"): .publish(model("m", "2")),
-                ModelReference(name: "n", version: "7"): .retire,
+                ModelReference(name: "n", version: "7"): .delete,
             ])
     }
 }

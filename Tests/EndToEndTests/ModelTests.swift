@@ -83,15 +83,15 @@ extension EndToEndTests {
 
             let latest = try await cluster.run("model", "pull", "v", scratch.path + "/p2", "--json").document
             #expect(latest.text("version") == "2")
-            #expect(try await cluster.run("model", "retire", "v").status == 64, "the version must be named")
-            #expect(try await cluster.run("model", "retire", "v@2").status == 0)
+            #expect(try await cluster.run("model", "retire", "v").error.contains("holdfast model delete"))
+            #expect(try await cluster.run("model", "delete", "v@2").status == 0)
             let older = try await cluster.run("model", "pull", "v", scratch.path + "/p1", "--json").document
-            #expect(older.text("version") == "1", "a retired version is not found by name alone")
-            #expect(try await cluster.run("model", "retire", "v@1").status == 0)
+            #expect(older.text("version") == "1", "a deleted version is not found by name alone")
+            #expect(try await cluster.run("model", "delete", "v@1").status == 0)
             let gone = try await cluster.run("model", "pull", "v", scratch.path + "/p0", "--json")
             #expect(gone.status == 3)
             #expect(try gone.failure.text("code") == "notFound")
-            #expect(try await cluster.run("model", "retire", "v@9").status == 3)
+            #expect(try await cluster.run("model", "delete", "v@9").status == 3)
             #expect(try await cluster.run("model", "show", "nothing").status == 3)
         }
 

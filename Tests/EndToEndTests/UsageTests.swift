@@ -22,7 +22,8 @@ extension EndToEndTests {
             let verbs = [
                 "node format", "node metrics", "serve", "key put", "key get", "key delete", "key list", "key history",
                 "key transaction", "key watch", "key compact", "model push", "model pull", "model list", "model show",
-                "model verify", "model retire", "model uploads list", "model uploads abort", "tensor list",
+                "model verify", "model delete", "model undelete", "model uploads list", "model uploads abort",
+                "tensor list",
                 "tensor read", "cluster status", "cluster transfer-leader", "snapshot save", "snapshot inspect",
                 "snapshot restore", "bench put", "bench get", "bench fill",
                 "bench push", "bench pull",

@@ -82,7 +82,7 @@ enum Seeds {
                 durableOn: [
                     .init(node: 1, incarnation: Incarnation(1, 1)), .init(node: 2, incarnation: Incarnation(2, 2)),
                 ])),
-        .retire(name: "m", version: "1"), .complete(node: 1, incarnation: Incarnation(1, 1), through: 0),
+        .deletion(Deletion("m", ["1"], to: .freed)), .complete(node: 1, incarnation: Incarnation(1, 1), through: 0),
         .alias(AliasChange(name: "m", alias: "prod", .set("latest"), if: .absent)),
         .raiseFeatures(to: 2),
     ]

@@ -234,8 +234,7 @@ final class MemoryPlane: UploadPlane, ChunkSource {
             }
             let model = Holdfast.ModelVersion(
                 name: name, version: version ?? "\(state.published.count + 1)", root: root.hex, revision: 1,
-                bytes: totals.bytes, files: totals.files, chunks: totals.chunks, publishedMilliseconds: 0,
-                retired: false)
+                bytes: totals.bytes, files: totals.files, chunks: totals.chunks, publishedMilliseconds: 0)
             state.published.append(model)
             state.closed[upload] = model
             state.uploads[upload] = nil

@@ -78,7 +78,7 @@ import Testing
         }
         return Holdfast.ModelVersion(
             name: "m", version: "9", root: tail.root.id.hex, revision: 1, bytes: manifest.totalBytes,
-            files: manifest.files.count, chunks: 0, publishedMilliseconds: 0, retired: false)
+            files: manifest.files.count, chunks: 0, publishedMilliseconds: 0)
     }
 
     @Test func `an existing file is refused without force, kept when equal, replaced with force`() async throws {

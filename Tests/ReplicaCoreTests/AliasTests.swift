@@ -70,7 +70,7 @@ extension TestSite {
         #expect(try site.alias("prod", .rollBack) == .preconditionFailed)
         #expect(try site.history().map(\.version) == ["1", "2", "3", "1", "2", "3", "2", "1"])
         #expect(try site.history(.descending) == site.history().reversed())
-        try other.run(.retire(name: "m", version: "2"))
+        try other.run(.deletion(Deletion("m", ["2"], to: .freed)))
         #expect(try other.alias("prod", .rollBack) == .notFound)
         #expect(try other.alias("test", .set("2")) == .notFound)
         #expect(try other.version("prod") == "3")

@@ -30,7 +30,7 @@ import Testing
                     durableOn: [1, 2, a].map { .init(node: $0, incarnation: .zero) })),
             .complete(node: a, incarnation: .zero, through: b),
             .complete(node: 1, incarnation: .zero, through: a, rewound: b),
-            .retire(name: "m", version: String(b)), .uploadExpire(before: a), .uploadAbort(upload),
+            .deletion(Deletion("m", [String(b)], to: .freed)), .uploadExpire(before: a), .uploadAbort(upload),
         ]
     }
 

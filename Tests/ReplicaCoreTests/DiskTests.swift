@@ -78,7 +78,7 @@ import Testing
         ]
         let taken: [Command] = [
             .delete(.key([1])), .compact(revision: 3), .openSession, .uploadAbort(upload), .uploadExpire(before: 1),
-            .retire(name: "m", version: "1"), .transaction(Transaction(compares: [], then: [delete])),
+            .deletion(Deletion("m", ["1"], to: .freed)), .transaction(Transaction(compares: [], then: [delete])),
         ]
         for command in refused { #expect(command.needsRoom, "\(command)") }
         for command in taken { #expect(!command.needsRoom, "\(command)") }

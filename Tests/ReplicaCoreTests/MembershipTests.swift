@@ -121,13 +121,13 @@ enum MembershipTraffic {
         #expect(replica.applier.completeness.map(\.node) == [2, 4], "what a removed node had counts no more")
         try replica.restart()
         #expect(replica.applier.completeness.map(\.node) == [2, 4])
-        // A lowered completeness counts too, and a retired version below the floor does not.
+        // A lowered completeness counts too, and a freed version does not.
         _ = try replica.run(.complete(node: 4, incarnation: life, through: 0))
         let less = MembershipChange([.init(.remove, 3)], entersJoint: true)
         #expect(try replica.configure(less)?.code == .unavailable)
-        _ = try replica.run(.retire(name: "m", version: "1"))
+        _ = try replica.run(.deletion(Deletion("m", ["1"], to: .deleted)))
         #expect(try replica.configure(less)?.code == .unavailable)
-        _ = try replica.run(.compact(revision: replica.applier.state.revision))
+        _ = try replica.run(.deletion(Deletion("m", ["1"], to: .freed)))
         #expect(try replica.configure(less) == nil)
     }
 

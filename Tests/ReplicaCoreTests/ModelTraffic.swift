@@ -21,7 +21,7 @@ struct ModelTraffic {
             return .uploadAdd(upload(), first: first, ids: ids)
         case 5:
             return random.chance(1, in: 3) ? .uploadAbort(upload()) : .uploadExpire(before: UInt64(random.below(500)))
-        case 6: return .retire(name: name(), version: version() ?? "1")
+        case 6: return .deletion(Deletion(name(), [version() ?? "1"], to: .allCases[random.below(4)]))
         default:
             return .publish(
                 Publication(

@@ -67,7 +67,10 @@ extension SeededRandom {
         case 9: .uploadAbort(identifier())
         case 10: .uploadExpire(before: number())
         case 11: .publish(publication())
-        case 12: .retire(name: text(), version: text())
+        case 12:
+            chance(1, in: 2)
+                ? .free(name: text(), version: text(), deletedAt: number())
+                : .deletion(Deletion(text(), some { $0.text() }, to: .allCases[below(4)], isForced: chance(1, in: 2)))
         case 14, 15: .site(siteCommand())
         case 13: .raiseFeatures(to: UInt32(truncatingIfNeeded: number()))
         default:
@@ -103,7 +106,7 @@ extension SeededRandom {
             name: text(), version: text(),
             record: ModelRecord(
                 root: digest(), bytes: number(), chunks: number(), files: number(), upload: identifier(),
-                uploadNumber: number(), time: number(), isRetired: chance(1, in: 2)),
+                uploadNumber: number(), time: number(), state: ModelRecord.State.allCases[below(4)]),
             publishedRevision: number(), modRevision: number(), modTime: number())
     }
 

@@ -214,7 +214,7 @@ import Testing
         let chunks = (1...3).map { Digest($0, 0, 0, 0) }
         let model = try #require(try pair.sites[0].publish("m", upload: UploadID(4, 4), chunks: chunks).model)
         try pair.sites[0].publish("gone", upload: UploadID(5, 5), chunks: [Digest(9, 0, 0, 0)])
-        try pair.sites[0].run(.retire(name: "gone", version: "1"))
+        try pair.sites[0].run(.deletion(Deletion("gone", ["1"], to: .freed)))
         _ = try pair.sites[0].put("b", "1")
         try pair.giveUpFeed()
         #expect(try pair.sites[1].run(.seed(try pair.seedHead())).refusal == nil)
@@ -248,7 +248,7 @@ import Testing
         try pair.sites[1].replica.sweep()
         #expect(try pinned(pair.sites[1]) == [true, true, true])
         let models = try ModelReader.list(at: pair.sites[1].replica.point, rows: pair.sites[1].replica.rows)
-        #expect(models.filter { !$0.record.isRetired } == [model])
+        #expect(models.filter { !$0.record.isDeleted } == [model])
         #expect(pair.sites[1].replica.applier.replicated.publishedRevision == model.publishedRevision)
         try checkSame(pair, "models")
     }

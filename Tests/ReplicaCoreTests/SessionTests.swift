@@ -26,9 +26,9 @@ import Testing
         var replica = try TestReplica(members: Members(voters: [1]))
         let id = UploadID(1, 1)
         try replica.apply([open(7)])
-        let retire = Envelope(
-            session: 7, sequence: 1, lowestUnanswered: 1, time: 1, command: .retire(name: "m", version: "1"))
-        #expect(try replica.apply([retire]).first?.refusal?.code == .notFound)
+        let delete = Envelope(
+            session: 7, sequence: 1, lowestUnanswered: 1, time: 1, command: .deletion(Deletion("m", ["1"], to: .freed)))
+        #expect(try replica.apply([delete]).first?.refusal?.code == .notFound)
         _ = try replica.run(.uploadBegin(id, name: "m", version: nil))
         _ = try replica.run(.uploadAdd(id, first: 0, ids: [ChunkID(0, 0, 0, 1)]))
         func publish(_ nodes: [UInt64]) -> Envelope {
@@ -41,7 +41,7 @@ import Testing
         }
         #expect(try replica.apply([publish([])]).first?.refusal?.code == .unavailable)
         #expect(try replica.apply([publish([1])]).first?.model?.version == "1")
-        #expect(try replica.apply([retire]).first?.refusal?.code == .notFound)
+        #expect(try replica.apply([delete]).first?.refusal?.code == .notFound)
         #expect(replica.output.outcomes.first?.isRepeated == true)
     }
 

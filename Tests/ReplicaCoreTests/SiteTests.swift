@@ -65,7 +65,8 @@ import Testing
         for command in [
             Command.delete(.key("key-1".asBytes)), .transaction(Transaction(compares: [], then: [])),
             .compact(revision: 1), .uploadBegin(id, name: "m", version: nil),
-            .uploadAdd(id, first: 0, ids: [Digest(1, 1, 1, 1)]), .uploadAbort(id), .retire(name: "m", version: "1"),
+            .uploadAdd(id, first: 0, ids: [Digest(1, 1, 1, 1)]), .uploadAbort(id),
+            .deletion(Deletion("m", ["1"], to: .freed)),
         ] {
             #expect(try pair.sites[1].run(command).refusal?.code == .fenced, "\(command)")
         }
@@ -120,7 +121,7 @@ import Testing
         for number in 0..<3 { _ = try pair.sites[0].put("before", "\(number)") }
         let model = try #require(try pair.sites[0].publish("m", upload: id, chunks: [chunk]).model)
         for number in 0..<3 { _ = try pair.sites[0].put("after", "\(number)") }
-        try pair.sites[0].run(.retire(name: "m", version: "1"))
+        try pair.sites[0].run(.deletion(Deletion("m", ["1"], to: .freed)))
         let (_, answer) = try pair.deliver(try pair.sites[1].report, to: 0)
         let whole = SiteShipment(epoch: 1, after: answer.asked, entries: answer.entries, hash: answer.hash)
         let pieces = try whole.pieces(hash: QuickHash.self)
@@ -213,11 +214,11 @@ import Testing
         pair.receipts = [2, 3]
         #expect(try pair.poll(1).isEmpty)
         #expect(pair.sites[1].shared == pair.sites[0].shared)
-        #expect(pair.sites[1].replica.output.models == [.published(model)])
+        #expect(pair.sites[1].replica.output.models == [model])
         for chunk in chunks {
             #expect(try Pins.isPinned(chunk, at: pair.sites[1].replica.point, rows: pair.sites[1].replica.rows))
         }
-        try pair.sites[0].run(.retire(name: "m", version: "1"))
+        try pair.sites[0].run(.deletion(Deletion("m", ["1"], to: .freed)))
         #expect(try pair.poll(1).isEmpty)
         #expect(pair.sites[1].shared == pair.sites[0].shared)
         try pair.sites[1].checkGroupings(seed: 4)

@@ -212,7 +212,7 @@ import Testing
         #expect(try push(&replica, 2, version: "9").model?.version == "9")
         #expect(try push(&replica, 3).model?.version == "10")
         #expect(try push(&replica, 4, version: "v99").model?.version == "v99")
-        _ = try replica.run(.retire(name: "m", version: "10"))
+        _ = try replica.run(.deletion(Deletion("m", ["10"], to: .freed)))
         #expect(try push(&replica, 5).model?.version == "11")
         #expect(try push(&replica, 6, "org/m").model?.version == "1")
         #expect(try push(&replica, 7, "m/m").model?.version == "1")
@@ -236,11 +236,11 @@ import Testing
         #expect(try replica.run(publication(UploadID(9, 2), version: "1")) == first)
         #expect(try push(&replica, 3, version: "1", root: 1).refusal?.code == .alreadyExists)
         #expect(replica.applier.state.revision == 1)
-        _ = try replica.run(.retire(name: "m", version: "1"))
+        _ = try replica.run(.deletion(Deletion("m", ["1"], to: .freed)))
         #expect(try push(&replica, 4, version: "1").refusal?.code == .alreadyExists)
     }
 
-    @Test func `resolving without a version finds the highest that is not retired`() throws {
+    @Test func `resolving without a version finds the highest that is not deleted`() throws {
         var replica = try TestReplica()
         func resolve(_ version: String? = nil) throws -> String? {
             try ModelReader.resolve(name: "m", version: version, at: replica.point, rows: replica.rows)?.version
@@ -251,18 +251,18 @@ import Testing
         }
         for expected in ["10", "2", "v1.10", "v1.9"] {
             #expect(try resolve() == expected)
-            #expect(try replica.run(.retire(name: "m", version: expected)).model?.record.isRetired == true)
+            #expect(try replica.run(.deletion(Deletion("m", [expected], to: .freed))).model?.record.isDeleted == true)
             #expect(try resolve(expected) == expected)
         }
         #expect(try resolve() == nil)
         #expect(try resolve("3") == nil)
-        #expect(try replica.run(.retire(name: "m", version: "3")).refusal?.code == .notFound)
+        #expect(try replica.run(.deletion(Deletion("m", ["3"], to: .freed))).refusal?.code == .notFound)
         let revision = replica.applier.state.revision
-        #expect(try replica.run(.retire(name: "m", version: "2")).model?.record.isRetired == true)
+        #expect(try replica.run(.deletion(Deletion("m", ["2"], to: .freed))).model?.record.isDeleted == true)
         #expect(replica.applier.state.revision == revision)
     }
 
-    @Test func `a retired version pins its chunks until the feed floor reaches the retiring`() throws {
+    @Test func `a deleted version pins its chunks until it is freed`() throws {
         var replica = try TestReplica()
         try push(&replica, 1)
         try push(&replica, 2, version: "1")
@@ -270,11 +270,11 @@ import Testing
         #expect(try pinned(replica) == [0, 1, 2])
         // The second upload of the same content kept no list.
         #expect(replica.rows.rows.count { $0.key.first == UInt8(ascii: "U") } == 1)
-        _ = try replica.run(.retire(name: "m", version: "1"))
-        _ = try replica.run(.compact(revision: 1))
+        _ = try replica.run(.deletion(Deletion("m", ["1"], to: .deleted)))
+        _ = try replica.run(.compact(revision: 2))
         try replica.sweep()
         #expect(try pinned(replica) == [0, 1, 2])
-        _ = try replica.run(.compact(revision: 2))
+        _ = try replica.run(.deletion(Deletion("m", ["1"], to: .freed)))
         #expect(try pinned(replica) == [])
         try replica.sweep()
         #expect(replica.rows.rows.count { $0.key.first == UInt8(ascii: "c") } == 0)
@@ -282,18 +282,18 @@ import Testing
         #expect(try push(&replica, 3).model?.version == "2")
     }
 
-    @Test func `publishing and retiring are watched in the system keyspace and unseen in the user's`() throws {
+    @Test func `publishing and deleting are watched in the system keyspace and unseen in the user's`() throws {
         var replica = try TestReplica()
         try push(&replica, 1)
         #expect(try replica.events(after: 0, in: .system).map(\.space) == [.system, .system])
         let live = try #require(try replica.events(after: 0, in: .system).first)
         #expect(ModelVersion(live.kv)?.version == "1")
-        _ = try replica.run(.retire(name: "m", version: "1"))
+        _ = try replica.run(.deletion(Deletion("m", ["1"], to: .freed)))
         func events(_ space: Keyspace) throws -> [WatchEvent] {
             try FeedReader.events(from: 1, keys: .prefix([]), space: space, at: replica.point, rows: replica.rows)
                 .events
         }
-        #expect(try events(.system).compactMap { ModelVersion($0.kv)?.record.isRetired } == [false, true])
+        #expect(try events(.system).compactMap { ModelVersion($0.kv)?.record.isDeleted } == [false, true])
         #expect(try events(.system).first == live)
         #expect(try events(.user).isEmpty)
         #expect(try replica.range(RangeQuery(.prefix([]))).kvs.isEmpty)

@@ -158,7 +158,7 @@ extension Process {
     }
 
     private var keptModels: [ModelVersion] {
-        models().filter { !$0.record.isRetired || $0.modRevision > applier.state.feedFloor }
+        models().filter { $0.isKept(at: applier.readPoint) }
     }
 
     /// The chunks that published versions name, and this node lacks.

@@ -1,7 +1,7 @@
 internal import RaftCore
 internal import ReplicaCore
 
-/// A customer that pushes models: begins an upload, names its chunks, sends what is missing, publishes; now and then it retires a version and gives up history.
+/// A customer that pushes models: begins an upload, names its chunks, sends what is missing, publishes; now and then it deletes, undeletes or frees a version, and gives up history.
 ///
 /// Chunks are drawn from a small set, so that uploads share them with each other and with versions that are just swept.
 final class Pusher: Customer {
@@ -12,7 +12,7 @@ final class Pusher: Customer {
         case ask
         case send([Int])
         case publish
-        case retire
+        case change(ModelRecord.State)
         case compact
     }
 
@@ -77,7 +77,7 @@ final class Pusher: Customer {
     private func begin() {
         attempts = 0
         if !published.isEmpty, world.dice.chance(perMille: 400) {
-            stage = .retire
+            stage = .change(world.dice.pick([.deleted, .deleted, .undeleted, .freed, .freed]))
             return
         }
         uploads += 1
@@ -106,9 +106,9 @@ final class Pusher: Customer {
                 upload: upload, name: name, version: nil, root: chunks[0], bytes: 1, chunks: UInt64(chunks.count),
                 files: 1, durableOn: [])
             world.request(.publish(publication, ticket), to: target)
-        case .retire:
+        case .change(let state):
             guard let model = published.first else { return }
-            command(.retire(name: model.name, version: model.version), ticket, target)
+            command(.deletion(Deletion(model.name, [model.version], to: state)), ticket, target)
         case .compact: command(.compact(revision: max(1, world.checks.registers.told)), ticket, target)
         }
         hint = target
@@ -165,10 +165,10 @@ final class Pusher: Customer {
         case (.publish, .model(let model)):
             published.append(model)
             stage = .idle
-        case (.retire, _):
-            published.removeFirst()
+        case (.change(let state), _):
+            if state == .freed { published.removeFirst() }
             // A site that is to follow from the first revision on must find it.
-            stage = world.sites?.isJoined == false ? .idle : .compact
+            stage = world.sites?.isJoined == false || world.dice.chance(perMille: 300) ? .idle : .compact
         case (.compact, _): stage = .idle
         default: break
         }

@@ -74,7 +74,7 @@ extension World {
             if !process.rows.hasSameAnswers(as: leader.rows) {
                 return "the rows of nodes \(process.id) and \(leader.id) differ"
             }
-            for model in process.models() where !model.record.isRetired {
+            for model in process.models() where model.record.state != .freed {
                 for chunk in process.list(model.record.upload, model.record.uploadNumber, from: 0, limit: .max)
                 where !node(process.id).chunks.holds(chunk.id) {
                     return "node \(process.id) lacks chunk \(chunk.id.word3) of \(model.name)@\(model.version)"

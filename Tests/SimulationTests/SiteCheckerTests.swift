@@ -292,15 +292,15 @@ struct SiteCheckerTests {
         #expect(try !applied(site(at: first, seed: nil), [], [1: 11, 2: 12]), "a row is left")
     }
 
-    @Test("a version that a rewind has undone is asked for no more, and one whose retiring was undone is again")
+    @Test("a version that a rewind has undone is asked for no more, and one whose freeing was undone is again")
     func publishedAndRewound() {
-        func version(_ upload: UInt64, published: UInt64, retired: UInt64? = nil) -> ModelVersion {
+        func version(_ upload: UInt64, published: UInt64, freed: UInt64? = nil) -> ModelVersion {
             ModelVersion(
                 name: "m", version: "\(upload)",
                 record: ModelRecord(
                     root: .zero, bytes: 1, chunks: 1, files: 1, upload: UploadID(0, upload), uploadNumber: upload,
-                    time: 0, isRetired: retired != nil),
-                publishedRevision: published, modRevision: retired ?? published)
+                    time: 0, state: freed == nil ? .published : .freed),
+                publishedRevision: published, modRevision: freed ?? published)
         }
         let members = Members(voters: [1])
         let chunk = ChunkID(0, 0, 0, 1)
@@ -312,7 +312,7 @@ struct SiteCheckerTests {
         checker.rewind(through: 3)
         #expect(checker.check(members) { _, _ in false } == nil)
         checker.publish(version(2, published: 4), chunks: [chunk])
-        checker.retire(version(2, published: 4, retired: 6))
+        checker.free(version(2, published: 4, freed: 6))
         #expect(checker.check(members) { _, _ in false } == nil)
         checker.rewind(through: 5)
         #expect(checker.check(members) { _, _ in false } != nil)

@@ -43,13 +43,14 @@ enum ChunkFault {
     }
 
     /// The name under which the answer for a chunk that nothing names any more carries the revision of the node that says so.
-    static let retiredAt = "retiredAt"
+    static let freedAt = "freedAt"
 
     /// A chunk that nothing names at `revision`.
-    static func retired(_ id: ChunkID, at revision: UInt64) -> HoldfastError {
+    static func deleted(_ id: ChunkID, at revision: UInt64) -> HoldfastError {
         HoldfastError(
-            .notFound, "chunk \(id) is not here, and nothing names it at revision \(revision): its model was retired",
-            details: [retiredAt: String(revision)])
+            .notFound,
+            "The version was deleted for good, so its bytes are gone. List the models with: holdfast model list",
+            details: [freedAt: String(revision), "chunk": id.hex])
     }
 
     /// A question that only rows that can be relied on answer.
@@ -87,8 +88,8 @@ enum ChunkFault {
 
     static func isNowhere(_ error: HoldfastError) -> Bool { error.details[nowhere] != nil }
 
-    /// Whether nobody can have the chunk any more: every member lacks it, or its model was retired.
-    static func isGone(_ error: HoldfastError) -> Bool { isNowhere(error) || error.details[retiredAt] != nil }
+    /// Whether nobody can have the chunk any more: every member lacks it, or its model was deleted.
+    static func isGone(_ error: HoldfastError) -> Bool { isNowhere(error) || error.details[freedAt] != nil }
 
     private static let nowhere = "nowhere"
 

@@ -216,7 +216,7 @@ final class ChunkKeeper: Sendable {
 
     /// Opens a chunk for sending.
     ///
-    /// - Throws: `notFound`; with the detail `retiredAt` when no row names the chunk at that revision.
+    /// - Throws: `notFound`; with the detail `freedAt` when no row names the chunk at that revision.
     func open(_ id: ChunkID) async throws(HoldfastError) -> OutgoingChunk {
         try await readers.run { () throws(HoldfastError) in
             do throws(ChunkError) {
@@ -231,7 +231,7 @@ final class ChunkKeeper: Sendable {
                 guard error.cause == .missing else { throw ChunkFault.store(error) }
             }
             let revision = try self.rows { rows in try AppliedState(loading: rows).revision }
-            throw try self.isNamed(id) ? ChunkFault.missing(id) : ChunkFault.retired(id, at: revision)
+            throw try self.isNamed(id) ? ChunkFault.missing(id) : ChunkFault.deleted(id, at: revision)
         }
     }
 

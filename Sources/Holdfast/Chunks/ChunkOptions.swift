@@ -18,6 +18,8 @@ package struct ChunkOptions: Sendable {
     package let roomRefusal: @Sendable (Int) -> HoldfastError?
     /// Whether the disk is full: then it is swept often.
     package let isFull: @Sendable () -> Bool
+    /// Brings `roomRefusal` and `isFull` up to date. Blocks.
+    package var lookAtDisk: @Sendable () -> Void = {}
     /// Milliseconds of a clock that nobody sets: how long an upload was idle does not depend on the time of day.
     package var uptime: @Sendable () -> UInt64 = {
         var time = timespec()

@@ -14,7 +14,7 @@ struct ChunkSurvey: Sendable {
         var version: Version
         var publishedRevision: UInt64
         var chunks: UInt64
-        /// Estimated from the number of chunks.
+        /// An estimate. Chunks that an earlier version lacks too are not counted again.
         var bytes: UInt64
     }
 
@@ -64,25 +64,38 @@ extension ChunkKeeper {
             }
         }
         survey.lastPublish = kept.last?.revision ?? 0
+        var absent: Set<ChunkID> = []
         for (record, revision) in kept {
             let version = ChunkSurvey.Version(upload: record.upload, number: record.uploadNumber)
             if !looksAgain, let bytes = known[version] {
                 survey.whole[version] = bytes
                 continue
             }
-            var (named, missing, bytes) = try await count(version)
+            var repeated: UInt64 = 0
+            var (_, missing, bytes) = try await count(version) { id in
+                if absent.contains(id) {
+                    repeated += 1
+                } else if absent.count < ChunkLimits.countedMax {
+                    absent.insert(id)
+                }
+            }
             if missing == 0, known[version] != bytes { missing = try await misfits(of: record.root) }
             guard missing > 0 else {
                 survey.whole[version] = bytes
                 continue
             }
-            // The version was retired and swept after the rows were read. So nothing is missing.
-            guard try await readers.run({ () throws(HoldfastError) in try self.isNamed(record.root) }) else { continue }
-            named = max(named, missing)
+            // The version was deleted and swept after the rows were read. So nothing is missing.
+            guard try await readers.run({ () throws(HoldfastError) in try self.isNamed(record.root) }) else {
+                absent = []
+                continue
+            }
+            var lacking = (record.bytes - min(bytes, record.bytes)) / missing * (missing - repeated)
+            // The few chunks that tell two versions apart are rarely of average size.
+            if repeated > 0, !survey.lacks.isEmpty { lacking = min(lacking, record.notes.newBytes) }
             survey.lacks.append(
                 ChunkSurvey.Lack(
                     version: version, publishedRevision: revision, chunks: missing,
-                    bytes: max(record.bytes / named * missing, missing)))
+                    bytes: max(lacking, missing - repeated)))
         }
         return survey
     }
@@ -90,7 +103,7 @@ extension ChunkKeeper {
     /// How many chunks a version or an open upload names, how many of these are not on this node, and the bytes of the
     /// others.
     func count(
-        _ version: ChunkSurvey.Version
+        _ version: ChunkSurvey.Version, onMissing: (ChunkID) -> Void = { _ in }
     ) async throws(HoldfastError) -> (named: UInt64, missing: UInt64, bytes: UInt64) {
         var (named, missing, bytes, next) = (UInt64(0), UInt64(0), UInt64(0), UInt64(0))
         while true {
@@ -99,7 +112,8 @@ extension ChunkKeeper {
                 try self.chunks(of: version.upload, number: version.number, from: first, limit: ChunkLimits.surveyPage)
             }
             guard let last = page.last else { return (named, missing, bytes) }
-            for size in try await sizes(of: page.map(\.id)) {
+            for (chunk, size) in zip(page, try await sizes(of: page.map(\.id))) {
+                if size == nil { onMissing(chunk.id) }
                 if let size { bytes += UInt64(size) } else { missing += 1 }
             }
             named += UInt64(page.count)
@@ -130,7 +144,7 @@ extension ChunkKeeper {
     }
 
     /// The length of each chunk's file; nil for a chunk that is not on this node.
-    private func sizes(of ids: [ChunkID]) async throws(HoldfastError) -> [Int?] {
+    func sizes(of ids: [ChunkID]) async throws(HoldfastError) -> [Int?] {
         if Task.isCancelled { throw HoldfastError(.unavailable, "the look at the chunks was cancelled") }
         return try await readers.run { () throws(HoldfastError) in
             var sizes: [Int?] = []

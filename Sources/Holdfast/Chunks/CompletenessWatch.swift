@@ -64,7 +64,7 @@ final class CompletenessWatch: Sendable {
         }
     }
 
-    /// A version was published or retired: look again. Never blocks.
+    /// A version was published or deleted: look again. Never blocks.
     func modelsChanged() {
         state.withLock { $0.changes += 1 }
         bell.yield()
@@ -87,7 +87,7 @@ final class CompletenessWatch: Sendable {
     func lost(_ id: ChunkID) async {
         do throws(HoldfastError) {
             let owners = try await keeper.readers.run { [keeper] () throws(HoldfastError) in
-                // If its version was retired and swept, the chunk is not missing.
+                // If its version was deleted and swept, the chunk is not missing.
                 guard try keeper.isNamed(id) else { return [(UploadID, UInt64)]() }
                 return try keeper.rows { rows in try Pins.owners(of: id, rows: rows) }
             }

@@ -42,6 +42,7 @@ final class Fetcher: Sendable {
     }
 
     let keeper: ChunkKeeper
+    private let sweeper: Sweeper
     let logger: Logger
     private let commands: any CommandPlane
     private let peers: any PeerPlane
@@ -51,10 +52,11 @@ final class Fetcher: Sendable {
     private let state = Mutex(State())
 
     init(
-        keeper: ChunkKeeper, commands: any CommandPlane, peers: any PeerPlane, nest: TaskNest,
+        keeper: ChunkKeeper, sweeper: Sweeper, commands: any CommandPlane, peers: any PeerPlane, nest: TaskNest,
         announcementWait: TimeAmount, logger: Logger
     ) {
         self.keeper = keeper
+        self.sweeper = sweeper
         self.commands = commands
         self.peers = peers
         self.nest = nest
@@ -69,7 +71,7 @@ final class Fetcher: Sendable {
 
     /// Returns when the chunk is here; asks the sources in order, and all other members where none is given.
     ///
-    /// - Throws: why the last source could not give it; `notFound` with `retiredAt` where nothing names it any more.
+    /// - Throws: why the last source could not give it; `notFound` with `freedAt` where nothing names it any more.
     func fetch(_ id: ChunkID, from sources: [NodeID] = []) async throws(HoldfastError) {
         let joined = await withCheckedContinuation { (waiter: Waiter) in
             let isFirst = state.withLock { state in
@@ -111,9 +113,9 @@ final class Fetcher: Sendable {
                 return try await fetchOnce(id, from: source)
             } catch {
                 if error.code == .resourceExhausted { throw error }
-                // "Retired" is believed only where our own rows say so too; a peer may just be behind or ahead of us.
+                // "Deleted" is believed only where our own rows say so too; a peer may just be behind or ahead of us.
                 last = error
-                if error.code != .notFound || error.details[ChunkFault.retiredAt] != nil { isNowhere = false }
+                if error.code != .notFound || error.details[ChunkFault.freedAt] != nil { isNowhere = false }
             }
         }
         throw isNowhere ? ChunkFault.nowhere(id, hasOtherSite: commands.hasOtherSite) : last
@@ -139,7 +141,9 @@ final class Fetcher: Sendable {
             throw error
         }
         do throws(HoldfastError) {
-            try await keeper.keepFetched(id, bytes)
+            try await sweeper.withRoom(for: bytes.readableBytes) { () throws(HoldfastError) in
+                try await keeper.keepFetched(id, bytes)
+            }
         } catch {
             guard error.code == .invalidArgument else {
                 logger.warning("a chunk that a peer sent was not kept", metadata: ["reason": "\(error.message)"])

@@ -30,8 +30,9 @@ package final class NodeChunks: Sendable {
         keeper = ChunkKeeper(
             store: store, commands: commands, writers: options.writerThreads, readers: options.readerThreads,
             roomRefusal: options.roomRefusal)
+        sweeper = Sweeper(keeper: keeper, commands: commands, options: options, logger: logger)
         fetcher = Fetcher(
-            keeper: keeper, commands: commands, peers: peers, nest: nest,
+            keeper: keeper, sweeper: sweeper, commands: commands, peers: peers, nest: nest,
             announcementWait: .milliseconds(options.announcementMilliseconds), logger: logger)
         announcer = Announcer(commands: commands, peers: peers)
         let collector = ReceiptCollector(commands: commands, peers: peers, keeper: keeper, fetcher: fetcher)
@@ -39,7 +40,6 @@ package final class NodeChunks: Sendable {
         watch = CompletenessWatch(
             keeper: keeper, fetcher: fetcher, commands: commands, lookMilliseconds: options.lookMilliseconds,
             logger: logger)
-        sweeper = Sweeper(keeper: keeper, commands: commands, options: options, logger: logger)
     }
 
     /// Begins background work: relaying, completing, sweeping. Called once.
@@ -81,6 +81,7 @@ package final class NodeChunks: Sendable {
         if !output.models.isEmpty || output.compacted != nil || !output.uploads.isEmpty {
             mayHaveFreed.store(true, ordering: .relaxed)
         }
+        if output.hasFreed { sweeper.bell.ring() }
         if !output.models.isEmpty || output.compacted != nil || output.rewound != nil { watch.modelsChanged() }
     }
 
@@ -106,7 +107,9 @@ package final class NodeChunks: Sendable {
         }
         announcer.begin()
         do throws(HoldfastError) {
-            try await keeper.accept(upload, ordinal: ordinal, id: id, bytes: bytes, deadline: deadline)
+            try await sweeper.withRoom(for: bytes.readableBytes) { () throws(HoldfastError) in
+                try await keeper.accept(upload, ordinal: ordinal, id: id, bytes: bytes, deadline: deadline)
+            }
         } catch {
             announcer.end(upload, ordinal: nil)
             throw error
@@ -116,7 +119,7 @@ package final class NodeChunks: Sendable {
 
     /// Opens a chunk to be sent to a peer or client; its bytes are not checked here but by whoever receives them.
     ///
-    /// - Throws: `notFound`, with the detail `retiredAt` = revision where nothing names the chunk any more.
+    /// - Throws: `notFound`, with the detail `freedAt` = revision where nothing names the chunk any more.
     package func chunk(_ id: ChunkID) async throws(HoldfastError) -> OutgoingChunk {
         do throws(HoldfastError) {
             return try await keeper.open(id)
@@ -182,7 +185,7 @@ package final class NodeChunks: Sendable {
 
     /// Keeps every chunk of a version from being swept here while the pin is held.
     ///
-    /// - Throws: `notFound` if the version was retired and nothing above the feed floor names it.
+    /// - Throws: `notFound` if the version was freed.
     package func pin(_ model: ReplicaCore.ModelVersion) async throws(HoldfastError) -> ChunkPin {
         let record = model.record
         return try await keeper.readers.run { () throws(HoldfastError) in
@@ -199,7 +202,7 @@ package final class NodeChunks: Sendable {
             // After the pin: a sweep that missed it had found the root unnamed before, and so do we.
             guard !ids.isEmpty, try self.keeper.isNamed(record.root) else {
                 throw HoldfastError(
-                    .notFound, "\(model.name)@\(model.version) was retired and its chunks are no longer kept")
+                    .notFound, "\(model.name)@\(model.version) was deleted and its chunks are no longer kept")
             }
             return pin
         }
@@ -266,7 +269,7 @@ extension NodeChunks: ChunkSource {
             do throws(HoldfastError) {
                 try await fetcher.fetch(id)
             } catch {
-                // A peer may be starting; one that says "retired" is believed where nothing names the chunk here either.
+                // A peer may be starting; one that says "deleted" is believed where nothing names the chunk here either.
                 let isNamed = try await keeper.readers.run { () throws(HoldfastError) in try self.keeper.isNamed(id) }
                 guard isNamed, error.code != .resourceExhausted, !ChunkFault.isNowhere(error),
                     NIODeadline.now() < deadline, !Task.isCancelled

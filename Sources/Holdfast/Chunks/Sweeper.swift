@@ -1,8 +1,9 @@
 internal import Logging
 internal import NIOCore
 internal import ReplicaCore
+internal import Synchronization
 
-/// Removes chunks that nothing names: not an open upload, not a version that is live or above the feed floor, not a local reader.
+/// Removes chunks that nothing names: not an open upload, not a version that is kept, not a local reader.
 ///
 /// Mark and sweep over this node's own applied rows, one 256th of the names at a time. Everything is marked before anything is
 /// removed, so that a failure to read anything removes nothing; and the keeper looks again immediately before it unlinks.
@@ -20,12 +21,26 @@ struct Sweeper: Sendable {
     let options: ChunkOptions
     let logger: Logger
     let idle = IdleUploads()
+    let bell = Bell()
+    /// One write at a time makes room, so that no more versions go than needed.
+    let roomTurn = ByteBudget(bytes: 1)
+
+    /// Rings from the moment when chunks were freed until a sweep that began later has ended.
+    final class Bell: Sendable {
+        fileprivate let rung = Atomic(0)
+        fileprivate let answered = Atomic(0)
+
+        var isRinging: Bool { rung.load(ordering: .acquiring) > answered.load(ordering: .acquiring) }
+
+        func ring() { rung.add(1, ordering: .releasing) }
+    }
 
     /// Sweeps and expires at every interval until the task is cancelled.
     func run() async {
         while !Task.isCancelled {
             guard await pause() else { return }
             await expire()
+            if options.isFull() { await makeRoom(for: 0) }
             do throws(HoldfastError) {
                 let report = try await sweep()
                 if report.chunks > 0 {
@@ -54,6 +69,7 @@ struct Sweeper: Sendable {
             } catch {
                 return false
             }
+            if bell.isRinging { break }
             waited += step
         }
         return true
@@ -62,6 +78,9 @@ struct Sweeper: Sendable {
     /// One sweep. Throws when something could not be read; nothing is removed after that.
     func sweep() async throws(HoldfastError) -> Report {
         guard commands.isCaughtUpWithStart, !commands.isQuarantined else { return Report(isTooEarly: true) }
+        let rung = bell.rung.load(ordering: .acquiring)
+        // After a failure, the next regular sweep tries again.
+        defer { bell.answered.max(rung, ordering: .releasing) }
         do throws(HoldfastError) {
             let unnamed = try await keeper.readers.run { () throws(HoldfastError) in try self.unnamed() }
             var report = Report()
@@ -77,6 +96,7 @@ struct Sweeper: Sendable {
                     $0.sweptBytes += UInt64(freed)
                 }
             }
+            if report.chunks == ChunkLimits.sweepMax { bell.ring() }
             return report
         } catch {
             keeper.counters.count { $0.failedSweeps += 1 }

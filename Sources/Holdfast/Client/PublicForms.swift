@@ -149,8 +149,12 @@ extension ModelVersion {
             name: version.name, version: version.version, root: version.record.root.hex,
             revision: version.publishedRevision, bytes: version.record.bytes,
             files: Int(clamping: version.record.files),
-            chunks: Int(clamping: version.record.chunks), publishedMilliseconds: version.record.time,
-            retired: version.record.isRetired)
+            chunks: Int(clamping: version.record.chunks), publishedMilliseconds: version.record.time)
+        isDeleted = version.record.isDeleted
+        if version.record.state == .deleted {
+            freedAfterMilliseconds =
+                min(version.modTime, .max - Limits.deletedMilliseconds) + Limits.deletedMilliseconds
+        }
         message = version.record.notes.message
         labels = version.record.notes.labels
         newBytes = version.record.notes.newBytes

@@ -15,11 +15,12 @@ final class FigureSampler: Sendable {
     private let shelf: SnapshotShelf
     private let snapshots: SnapshotCounters
     private let space: SpaceWatch
+    private let diskUse: DiskUse
 
     init(
         factory: any MetricsFactory, log: LogStore, rows: RowStore, state: MemberState,
         transport: TransportSettings, chunks: NodeChunks, shelf: SnapshotShelf, snapshots: SnapshotCounters,
-        space: SpaceWatch, scrub: Scrub, site: SiteService
+        space: SpaceWatch, diskUse: DiskUse, scrub: Scrub, site: SiteService
     ) {
         self.factory = factory
         self.log = log
@@ -30,6 +31,7 @@ final class FigureSampler: Sendable {
         self.shelf = shelf
         self.snapshots = snapshots
         self.space = space
+        self.diskUse = diskUse
         self.scrub = scrub
         self.site = site
     }
@@ -110,6 +112,7 @@ final class FigureSampler: Sendable {
         let (isFull, freeBytes) = space.report
         set("disk_full", isFull ? 1 : 0)
         set("disk_free_bytes", freeBytes)
+        set("disk_used_bytes", diskUse.bytes ?? 0)
         set("disk_reserve_held", space.isReserveHeld ? 1 : 0)
         set("disk_waiting", log.isWaitingForSpace || space.rowsAreWaiting ? 1 : 0)
     }

@@ -35,6 +35,7 @@ enum MetricHelp {
         "feed_checks_total": "How often this node compared its history with others.",
         "feed_tied": "1 while histories differ and no quorum can say which is right.",
         "disk_free_bytes": "Free space.",
+        "disk_used_bytes": "Space that the data directory takes.",
         "disk_full": "1 while the node refuses writes that need space.",
         "disk_reserve_held": "1 while the node has its reserve of space.",
         "disk_waiting": "1 while the node can write nothing until there is room.",

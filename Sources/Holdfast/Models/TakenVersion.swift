@@ -34,11 +34,7 @@ extension Store {
             return
         }
         guard model.version == version else { throw isAlias }
-        guard !model.retired else {
-            throw HoldfastError(
-                .alreadyExists,
-                "\(model.reference) was deleted, and its name is not used again. Choose another name for the version.")
-        }
+        guard !model.isDeleted else { throw HoldfastError(Refusal.wasDeleted(name, version)) }
         let taken = TakenVersion(model: model)
         let plan = try await ModelThreads.run { () throws(HoldfastError) in try PushPlan(path: path) }
         guard plan.totalBytes == model.bytes, plan.files.count == model.files else { throw taken.refusal }

@@ -123,7 +123,7 @@ final class BulkConnection: ConnectionHandler, @unchecked Sendable {
             do throws(HoldfastError) {
                 return .file(try await chunks.chunk(id))
             } catch {
-                // A member is told that it is not here, or retired: if each fetched for the other, two that both lack a
+                // A member is told that it is not here, or deleted: if each fetched for the other, two that both lack a
                 // chunk would wait for each other. For a client the chunk is fetched.
                 if isMember || error.code != .notFound { throw error }
             }

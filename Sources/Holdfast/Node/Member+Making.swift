@@ -30,6 +30,7 @@ extension Engine.Settings {
 extension ChunkOptions {
     init(_ configuration: NodeConfiguration, _ space: SpaceWatch) {
         self.init(roomRefusal: { space.refusal(ofChunk: $0) }, isFull: { space.report.isFull })
+        lookAtDisk = { space.measureNow() }
         uploadIdleMilliseconds = UInt64(max(configuration.uploadIdleMilliseconds, 0))
         sweepMilliseconds = UInt64(max(configuration.sweepMilliseconds, 1))
     }

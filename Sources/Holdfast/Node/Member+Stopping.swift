@@ -5,6 +5,7 @@ internal import Storage
 extension Member {
     /// Frees the space that a running node frees now and then. A local node may never live long enough for that.
     func tidyUp() async {
+        await housekeeping.round()
         replica.applyLane.finishSweep()
         do throws(HoldfastError) {
             try await chunks.sweepIfDue()
@@ -31,6 +32,7 @@ extension Member {
         parts.scrub?.cancel()
         parts.check?.cancel()
         parts.site?.cancel()
+        for task in parts.space { task.cancel() }
         parts.growth?.cancel()
         site.stop()
         damage.stop()

@@ -51,6 +51,7 @@ final class Member: Sendable {
     let quarantine: Quarantine
     let site: SiteService
     let rebuild: Rebuild
+    let housekeeping: Housekeeping
     let damage: RowsDamage
     private let scrub: Scrub
     let logger: Logger
@@ -65,6 +66,7 @@ final class Member: Sendable {
         var scrub: Task<Void, Never>?
         var check: Task<Void, Never>?
         var site: Task<Void, Never>?
+        var space: [Task<Void, Never>] = []
         var growth: Task<Void, Never>?
     }
 
@@ -241,6 +243,8 @@ final class Member: Sendable {
             directory: stores.directory, replica: replica, member: state, commands: commands, chunks: chunks,
             looks: looks, connections: SiteConnections(loops: loops, settings: settings, logger: logger), logger: logger
         )
+        housekeeping = Housekeeping(node: services, peers: peers, watches: watches, configuration: configuration)
+        let diskUse = DiskUse(services)
         site = SiteService(
             node: services,
             fork: SiteFork(directory: stores.directory, rows: stores.rows, chunks: chunks, logger: logger),
@@ -250,11 +254,11 @@ final class Member: Sendable {
         self.raiser = raiser
         let sampler = FigureSampler(
             factory: factory, log: stores.log, rows: stores.rows, state: state, transport: settings, chunks: chunks,
-            shelf: shelf, snapshots: snapshots, space: space, scrub: scrub, site: site)
+            shelf: shelf, snapshots: snapshots, space: space, diskUse: diskUse, scrub: scrub, site: site)
         parts = NodeParts(
             identity: identity, endpoint: "\(endpoint)", replica: replica, state: state, peers: peers, chunks: chunks,
             integrity: integrity, orphans: orphans, snapshots: shelf, seal: seal, versions: versions, space: space,
-            services: services, site: site,
+            diskUse: diskUse, services: services, site: site,
             metricsText: {
                 sampler.sample($0)
                 return registry.text()
@@ -340,6 +344,10 @@ final class Member: Sendable {
                 $0.scrub = Task { [scrub] in await scrub.run() }
                 $0.check = Task { [startCheck] in await startCheck.run() }
                 $0.site = Task { [site] in await site.run() }
+                $0.space = [
+                    Task { [housekeeping] in await housekeeping.run() },
+                    Task { [use = parts.diskUse] in await use.run() },
+                ]
                 $0.growth = Task { [services] in await Reconfiguration.keepGrowing(at: services) }
             }
             if replica.raft.confState.voters == [replica.raft.id] { replica.take(.campaign) }

@@ -35,6 +35,8 @@ final class SpaceWatch: Sendable {
     private let rowsWait: RoomWait
     private let logger: Logger
     private let state: Mutex<State>
+    /// One thread at a time takes or releases the reserve.
+    private let observing = Mutex(())
     private let onFault: @Sendable (HoldfastError) -> Void
     /// Looks at the disk. The watch submits itself, and one look serves all requests that gathered.
     private let lane = Lane<SpaceWatch>("hf-space") { $0.first?.look() }
@@ -152,7 +154,7 @@ final class SpaceWatch: Sendable {
         HoldfastError(
             .resourceExhausted,
             "the disk of node \(node) is full: \(free >> 20) MiB are free, and \(gate.lowBytes >> 20) MiB are kept for "
-                + "deletions; delete keys, retire models, or give the disk room, and it goes on by itself",
+                + "deletions; delete keys or models, or give the disk room, and it goes on by itself",
             details: ["node": String(node), "freeBytes": String(free)])
     }
 
@@ -172,10 +174,17 @@ final class SpaceWatch: Sendable {
         if let error = rows.backgroundError, error.cause != .noSpace {
             onFault(HoldfastError(error.cause == .corruption ? .corrupted : .unavailable, error.message))
         }
-        observe()
-        // A reserve that was just taken or given back changes what is free.
-        observe()
+        measureNow()
         compactIfDue()
+    }
+
+    /// Looks at the disk on the caller's thread. Blocks.
+    func measureNow() {
+        observing.withLock { _ in
+            observe()
+            // A reserve that was just taken or given back changes what is free.
+            observe()
+        }
     }
 
     private func compact() {

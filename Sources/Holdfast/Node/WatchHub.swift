@@ -34,13 +34,17 @@ final class WatchHub: @unchecked Sendable {
         var next: UInt64
         var isReading = false
         var isBlocked = false
-        var isNew = true
+        /// Where the client would go on at another node: `next` of the last frame. 0 while it is "from now on".
+        var told: UInt64
+        /// Whether the next page is sent even without an event.
+        var owesFrame = true
 
         init(number: UInt64, sink: Sink, request: WatchRequest) {
             self.number = number
             self.sink = sink
             self.request = request
             next = request.from
+            told = request.from
         }
     }
 
@@ -139,6 +143,18 @@ final class WatchHub: @unchecked Sendable {
         guard revision > self.revision else { return }
         self.revision = revision
         for watch in watches.values where !watch.isReading && !watch.isBlocked { read(watch) }
+    }
+
+    /// The oldest revision that a watch needs, here or after it has moved to another node; nil if there is none. Watches
+    /// of quiet keys are told how far they have come, so that they need less next time. Any task may call this.
+    func oldestNeeded() async -> UInt64? {
+        await loop.run { [self] in
+            for watch in watches.values where watch.told < watch.next {
+                watch.owesFrame = true
+                if !watch.isReading, !watch.isBlocked { read(watch) }
+            }
+            return watches.values.map(\.told).filter { $0 > 0 }.min()
+        }
     }
 
     /// History above `revision` is undone, or was left out up to there: what watches have delivered may not have happened, or is not all.
@@ -263,9 +279,12 @@ final class WatchHub: @unchecked Sendable {
             end(watch, error)
         case .success(let page):
             // The first frame says where the watch stands, even without an event.
-            if watch.isNew || !page.events.isEmpty, !send(page, to: watch) { break }
+            if watch.owesFrame || !page.events.isEmpty {
+                guard send(page, to: watch) else { break }
+                watch.told = page.next
+            }
             watch.next = page.next
-            watch.isNew = false
+            watch.owesFrame = false
             if page.next <= revision, !watch.isBlocked { read(watch) }
         }
         replies.flush()

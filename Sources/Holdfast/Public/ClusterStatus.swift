@@ -47,6 +47,8 @@ public struct ClusterStatus: Codable, Sendable, Hashable {
         public var full: Bool
         /// Bytes free on its disk, as it last saw them.
         public var freeBytes: UInt64
+        /// Bytes that its data directory takes; nil until it has measured them.
+        public var usedBytes: UInt64?
         /// Whether its vote does not count yet: it has just started and not heard the others, or they repair its log.
         public var voteWithheld = false
 

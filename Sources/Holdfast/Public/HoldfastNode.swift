@@ -454,7 +454,7 @@ extension NodeConfiguration {
     fileprivate func check() throws(HoldfastError) {
         let times = [
             heartbeatMilliseconds, electionMilliseconds, timeoutMilliseconds, uploadIdleMilliseconds, sweepMilliseconds,
-            scrubMilliseconds, absenceMilliseconds,
+            scrubMilliseconds, absenceMilliseconds, historyMilliseconds,
         ]
         guard times.allSatisfy({ $0 <= Self.millisecondsMax }) else {
             throw HoldfastError(

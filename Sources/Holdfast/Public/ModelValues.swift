@@ -53,8 +53,10 @@ public struct ModelVersion: Codable, Sendable, Hashable {
     public var chunks: Int
     /// When it was published, in milliseconds since 1970, by the leader's clock.
     public var publishedMilliseconds: UInt64
-    /// Whether it was retired: it is no longer found by name alone, and its bytes go when nothing needs them.
-    public var retired: Bool
+    /// Whether it is deleted.
+    public var isDeleted = false
+    /// Until when a deleted version can be undeleted, in milliseconds since 1970. Nil for all others.
+    public var freedAfterMilliseconds: UInt64?
 
     /// Names exactly this version.
     public var reference: ModelReference { ModelReference(name: name, version: version) }
@@ -62,7 +64,7 @@ public struct ModelVersion: Codable, Sendable, Hashable {
     /// A version as a test or a gateway builds it.
     public init(
         name: String, version: String, root: String, revision: Revision, bytes: UInt64, files: Int, chunks: Int,
-        publishedMilliseconds: UInt64, retired: Bool
+        publishedMilliseconds: UInt64
     ) {
         self.name = name
         self.version = version
@@ -72,7 +74,6 @@ public struct ModelVersion: Codable, Sendable, Hashable {
         self.files = files
         self.chunks = chunks
         self.publishedMilliseconds = publishedMilliseconds
-        self.retired = retired
     }
 }
 

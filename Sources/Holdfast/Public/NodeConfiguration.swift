@@ -44,6 +44,8 @@ public struct NodeConfiguration: Sendable {
     public var uploadIdleMilliseconds = 24 * 3_600_000
     /// How often a node looks for chunks that nothing names.
     public var sweepMilliseconds = 60_000
+    /// How long old values of keys are kept. The leader's setting counts.
+    public var historyMilliseconds = 24 * 3_600_000
     /// How often a node reads everything that it keeps at rest and compares it with its names and checksums: once a week.
     public var scrubMilliseconds = 7 * 24 * 3_600_000
     /// Bytes of chunks a second that such a scrub reads.

@@ -8,10 +8,10 @@ public struct SiteOrphan: Sendable, Equatable {
         case put(Key, [UInt8])
         /// All existing keys in scope were deleted.
         case delete(KeyScope)
-        /// A version of a model became visible. Its chunks are kept here: `Store.pull(_:into:force:progress:)` writes its files.
+        /// A version of a model was published or undeleted. Its chunks are kept here: `Store.pull(_:into:force:progress:)` writes its files.
         case published(ModelVersion)
-        /// A version was retired.
-        case retired(name: String, version: String)
+        /// A version was deleted.
+        case deleted(name: String, version: String)
     }
 
     /// Which rewind undid it; rises.
@@ -41,8 +41,8 @@ public struct SiteOrphan: Sendable, Equatable {
                 guard let found = ReplicaCore.ModelName.decode(key) else { continue }
                 let record = try ModelRecord(decoding: value)
                 changes.append(
-                    record.isRetired
-                        ? .retired(name: found.name, version: found.version)
+                    record.isDeleted
+                        ? .deleted(name: found.name, version: found.version)
                         : .published(
                             ModelVersion(
                                 ReplicaCore.ModelVersion(

@@ -57,7 +57,7 @@ extension Store {
         of name: String? = nil, consistency: ReadConsistency = .linearizable
     ) async throws(HoldfastError) -> [ModelAlias] {
         var aliases: [ModelAlias] = []
-        for model in try await models(named: name, consistency: consistency).reversed() where !model.retired {
+        for model in try await models(named: name, consistency: consistency).reversed() {
             let words = model.aliases + (aliases.last?.name == model.name ? [] : [AliasTable.latest])
             aliases += words.map { ModelAlias(name: model.name, alias: $0, version: model.version) }
         }

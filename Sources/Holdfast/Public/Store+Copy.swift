@@ -14,7 +14,6 @@ extension Store {
         _ source: ModelReference, to target: ModelReference, message: String? = nil, labels: [String: String] = [:]
     ) async throws(HoldfastError) -> PushResult {
         let model = try await resolve(source)
-        guard !model.retired else { throw HoldfastError(Refusal.noVersion(source.name, source.version)) }
         let notes = VersionNotes(
             message: message ?? "Copy of \(model.reference)", labels: model.labels.merging(labels) { $1 })
         if let refusal = notes.refusal { throw HoldfastError(refusal) }

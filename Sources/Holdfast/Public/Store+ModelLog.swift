@@ -137,7 +137,9 @@ public struct ModelVersionSequence: AsyncSequence, Sendable {
         }
 
         private mutating func give(_ model: ModelVersion) {
-            guard !model.retired, (model.version, model.root) != (last?.version ?? "", last?.root ?? "") else { return }
+            guard !model.isDeleted, (model.version, model.root) != (last?.version ?? "", last?.root ?? "") else {
+                return
+            }
             versions.append(model)
             last = model
         }

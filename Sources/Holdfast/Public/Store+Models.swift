@@ -82,15 +82,17 @@ extension Store {
         try await Puller.verify(try await resolve(reference), from: chunkSource, progress: progress)
     }
 
-    /// The published versions, retired ones included: of one model, or of all.
+    /// The versions of one model, or of all.
+    ///
+    /// - Parameter includingDeleted: adds the versions that can still be undeleted.
     public func models(
-        named name: String? = nil, consistency: ReadConsistency = .linearizable
+        named name: String? = nil, includingDeleted: Bool = false, consistency: ReadConsistency = .linearizable
     ) async throws(HoldfastError) -> [ModelVersion] {
         var filter = ModelFilter(name: name)
         var models: [ModelVersion] = []
         repeat {
             let page = try await router.call(ModelRequests.list, filter, consistency, deadline: deadline)
-            models += page.models
+            models += page.models.filter { includingDeleted || !$0.isDeleted }
             filter.after = page.next
         } while filter.after != nil
         return models.sorted {
@@ -103,14 +105,6 @@ extension Store {
         async throws(HoldfastError) -> Model
     {
         try await Model.load(try await resolve(reference, consistency: consistency), from: chunkSource)
-    }
-
-    /// Retires a version: it is no longer found by name alone, and its bytes go when nothing needs them. The version must be named.
-    public func retire(_ reference: ModelReference) async throws(HoldfastError) {
-        guard let version = reference.version else {
-            throw HoldfastError(.invalidArgument, "name the version to retire: \(reference.name)@VERSION")
-        }
-        _ = try await router.command(.retire(name: reference.name, version: version), deadline: deadline)
     }
 
     /// The uploads that have begun and are neither published nor aborted.

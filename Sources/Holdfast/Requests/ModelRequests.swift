@@ -3,10 +3,10 @@ internal import ReplicaCore
 
 /// Requests about models, uploads and chunks.
 enum ModelRequests {
-    /// The published versions, retired ones included.
+    /// The published versions, with the deleted ones that can be undeleted.
     static let list = Request(
         "model.list", ModelFilter.self, answers: ModelList.self, for: .anyone, isOfPrimary: true)
-    /// One version, or the newest one that is not retired.
+    /// One version, or the newest one that is not deleted.
     static let find = Request(
         "model.find", ModelQuestion.self, answers: ModelVersion.self, for: .anyone, isOfPrimary: true)
     /// The uploads that are neither published nor given up.
@@ -26,6 +26,10 @@ enum ModelRequests {
             .read(find) { (asked, view) throws(HoldfastError) in
                 let found = try RequestService.rows { () throws(RowError) in try view.model(asked.name, asked.version) }
                 guard let found else { throw HoldfastError(Refusal.noVersion(asked.name, asked.version)) }
+                guard !found.isDeleted else {
+                    throw HoldfastError(
+                        Refusal.isDeleted(found.name, found.version, isFreed: found.freedAfterMilliseconds == nil))
+                }
                 return found
             },
             .read(uploads) { (_, view) throws(HoldfastError) in
@@ -66,7 +70,7 @@ enum ModelRequests {
                 rows: view.rows)
             if view.isShared, found.next != nil { return nil }
             return ModelList(
-                models: try view.withAliases(found.versions, at: point.revision),
+                models: try view.withAliases(found.versions.filter { $0.record.state != .freed }, at: point.revision),
                 next: found.next.map { ModelList.Place(revision: point.revision, key: $0) })
         }
     }

@@ -34,6 +34,7 @@ extension NodeParts {
             quarantined: isQuarantined, feedHash: now.applied.feedHash.hex)
         node.full = isFull
         node.freeBytes = freeBytes
+        node.usedBytes = diskUse.bytes
         node.voteWithheld = now.hasNoVote || now.standing == .started
         node.protocolVersion = TransportLimits.protocolVersionMax
         node.featureVersion = seal.known
@@ -44,6 +45,8 @@ extension NodeParts {
 
     /// What all members say.
     func clusterStatus() async -> ClusterStatus {
+        // A short command has not looked yet.
+        if diskUse.bytes == nil, state.now.members.everyone.count == 1 { await diskUse.look() }
         let own = report
         let now = state.now
         let deadline = NIODeadline.now() + Self.statusPatience

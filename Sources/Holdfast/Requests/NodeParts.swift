@@ -18,6 +18,7 @@ final class NodeParts: Sendable {
     let seal: FeatureSeal
     let versions: PeerVersions
     let space: SpaceWatch
+    let diskUse: DiskUse
     let services: NodeServices
     let site: SiteService
     let metricsText: @Sendable ([Condition]) -> String
@@ -30,7 +31,8 @@ final class NodeParts: Sendable {
     init(
         identity: NodeIdentity, endpoint: String, replica: Replica, state: MemberState, peers: Peers,
         chunks: NodeChunks, integrity: IntegrityService, orphans: NodeOrphans, snapshots: SnapshotShelf,
-        seal: FeatureSeal, versions: PeerVersions, space: SpaceWatch, services: NodeServices, site: SiteService,
+        seal: FeatureSeal, versions: PeerVersions, space: SpaceWatch, diskUse: DiskUse, services: NodeServices,
+        site: SiteService,
         metricsText: @escaping @Sendable ([Condition]) -> String
     ) {
         self.identity = identity
@@ -45,6 +47,7 @@ final class NodeParts: Sendable {
         self.seal = seal
         self.versions = versions
         self.space = space
+        self.diskUse = diskUse
         self.services = services
         self.site = site
         self.metricsText = metricsText

@@ -28,7 +28,7 @@ struct RequestTable: Sendable {
 
     static var handlers: [Handler] {
         KeyRequests.handlers + ModelRequests.handlers + ClusterRequests.handlers + NodeRequests.handlers
-            + SiteRequests.handlers + LinkRequests.handlers + ModelLogRequests.handlers
+            + SiteRequests.handlers + LinkRequests.handlers + ModelLogRequests.handlers + SpaceRequests.handlers
     }
 
     /// The request with frames of this kind.

@@ -160,7 +160,7 @@ struct SiteFork: Sendable {
             checked += page.checked
             place = page.next
         }
-        let versions = try await node.store.models().filter { !$0.retired }
+        let versions = try await node.store.models()
         guard let newest = versions.max(by: { $0.revision < $1.revision }) else { return checked }
         let model = try await node.store.model(ModelReference(name: newest.name, version: newest.version))
         if let tensor = model.tensors.min(by: { $0.bytes < $1.bytes }) {

@@ -43,7 +43,7 @@ final class SiteRepair: Sendable {
         guard missingBytes > 0, leader.snapshot.link == .connected else { return }
         let versions = try await node.read { rows in
             try ModelReader.list(at: ReadPoint(AppliedState(loading: rows)), rows: rows).filter {
-                !$0.record.isRetired && $0.publishedRevision > whole
+                $0.record.state != .freed && $0.publishedRevision > whole
             }
         }
         for version in versions {

@@ -51,7 +51,7 @@ struct SiteVerifier: Sendable {
     func standing() async throws(HoldfastError) -> Comparison {
         try await read { rows in
             let state = try AppliedState(loading: rows)
-            let models = try ModelReader.list(at: ReadPoint(state), rows: rows).filter { !$0.record.isRetired }
+            let models = try ModelReader.list(at: ReadPoint(state), rows: rows).filter { !$0.record.isDeleted }
             return Comparison(
                 revision: state.revision, hash: state.feedHash, feedFloor: state.feedFloor,
                 chunks: models.reduce(0) { $0 + $1.record.chunks })
@@ -94,9 +94,9 @@ struct SiteVerifier: Sendable {
         var found: [ChunkID] = []
         // The rest of a stride goes over into the next version, so that small ones have their turn, too.
         var skip = place.ordinal
-        let models = try ModelReader.list(at: point, rows: rows).filter { !$0.record.isRetired }
+        let models = try ModelReader.list(at: point, rows: rows).filter { !$0.record.isDeleted }
         let begin = models.firstIndex { $0.name == place.name && $0.version == place.version }
-        // A version that was retired meanwhile: on from the next name.
+        // A version that was deleted meanwhile: on from the next name.
         let rest = begin.map { models[$0...] } ?? models.drop { $0.name < place.name }
         for model in rest {
             while skip < model.record.chunks {

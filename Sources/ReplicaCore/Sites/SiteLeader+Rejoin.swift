@@ -51,11 +51,11 @@ extension SiteLeader {
         let answer = try await node.poll(peer, as: view).answer
         if !answer.holds(all: view.record) {
             let common = try await common(view, answer, peer)
-            guard common >= view.state.feedFloor else {
+            guard common >= view.state.siteFloor else {
                 throw Refusal(
                     .reseedRequired,
                     "This site cannot rejoin: the sites parted at revision \(common), and its history only "
-                        + "goes back to \(view.state.feedFloor). Set up a new standby, but first save this one: "
+                        + "goes back to \(view.state.siteFloor). Set up a new standby, but first save this one: "
                         + "holdfast snapshot save FILE --stale")
             }
             if let command = SiteLink.rewind(on: answer, at: view.record, own: own, common: common) {

@@ -64,7 +64,11 @@ extension SiteLeader {
             of: spans, from: seed.next, revision: revision, bytesMax: settings.seedStepBytesMax)
         {
             try node.requireLeader()
-            step.durableOn = try await bring(try Self.publishes(of: step), from: peer)
+            let publishes = try Self.publishes(of: step)
+            let lacking = try await node.read { rows in
+                try publishes.filter { try !ModelReader.hasPublished($0.record, rows: rows) }
+            }
+            step.durableOn = try await bring(lacking, from: peer)
             try await node.propose(.seedStep(step))
         }
     }

@@ -172,11 +172,11 @@ package final class SiteLeader<Node: SiteServices>: Sendable {
         return missing
     }
 
-    /// The first versions that were published above a revision, and are not retired.
+    /// The first versions that were published above a revision, and are not deleted.
     package func versions(above revision: UInt64) async throws(Refusal) -> [String] {
         try await node.read { rows in
             try ModelReader.list(at: ReadPoint(AppliedState(loading: rows)), rows: rows)
-                .filter { !$0.record.isRetired && $0.publishedRevision > revision }
+                .filter { !$0.record.isDeleted && $0.publishedRevision > revision }
                 .prefix(Self.missingVersionsMax).map { "\($0.name)@\($0.version)" }
         }
     }

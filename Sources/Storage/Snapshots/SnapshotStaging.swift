@@ -132,8 +132,8 @@ package final class SnapshotStaging: Sendable {
         }
     }
 
-    /// The chunks that the gathered state needs, ascending: those of all versions that are not retired, or were retired
-    /// only recently. Chunks of open uploads are left out: no node may have them yet, and the client sends them again.
+    /// The chunks that the gathered state needs, ascending: those of all versions that are kept, deleted ones
+    /// included. Chunks of open uploads are left out: no node may have them yet, and the client sends them again.
     package func chunks(of manifest: SnapshotManifest) throws(SnapshotError) -> [ChunkID] {
         try view(manifest) { rows in
             let point = ReadPoint(manifest.head.state)

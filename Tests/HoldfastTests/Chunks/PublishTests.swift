@@ -178,7 +178,7 @@ import Testing
         await cluster.stop()
     }
 
-    @Test func aMissingChunkIsReadFromAPeerUnlessItsModelWasRetired() async throws {
+    @Test func aMissingChunkIsReadFromAPeerUnlessItsModelWasDeleted() async throws {
         let cluster = try ChunkCluster()
         let material = Material(seed: 18, count: 3)
         try await cluster.begin(material)
@@ -190,14 +190,14 @@ import Testing
         #expect(try await cluster.chunks(2).readChunk(material.ids[0]) == material.chunks[0])
         #expect(try cluster.count(material, at: 2) == 3)
 
-        try await cluster.propose(.retire(name: "m", version: "1"))
+        try await cluster.propose(.deletion(Deletion("m", ["1"], to: .freed)))
         let revision = model.publishedRevision + 1
         try await cluster.propose(.compact(revision: revision))
         for node in cluster.nodes { #expect(try await cluster.chunks(node).sweeper.sweep().chunks == 3) }
         let atPeer = await failure { try await cluster.chunks(1).chunk(material.ids[0]) }
-        #expect(atPeer?.code == .notFound && atPeer?.details["retiredAt"] == String(revision))
+        #expect(atPeer?.code == .notFound && atPeer?.details["freedAt"] == String(revision))
         let read = await failure { try await cluster.chunks(2).readChunk(material.ids[0]) }
-        #expect(read?.code == .notFound && read?.details["retiredAt"] == String(revision))
+        #expect(read?.code == .notFound && read?.details["freedAt"] == String(revision))
         #expect(try cluster.replica(2).isComplete)
         await cluster.stop()
     }

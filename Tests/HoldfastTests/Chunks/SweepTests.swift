@@ -56,11 +56,11 @@ private final class Answered: Sendable {
         let model = try await cluster.publish(material)
         let pin = try await cluster.chunks(1).pin(model)
         let one = try cluster.chunks(1).pin([material.ids[2]])
-        try await cluster.propose(.retire(name: "m", version: "1"))
+        try await cluster.propose(.deletion(Deletion("m", ["1"], to: .deleted)))
         let sweeper = try cluster.chunks(1).sweeper
-        // Above the feed floor a revision still names it, pinned or not.
+        // A deleted version is kept, pinned or not.
         #expect(try await sweeper.sweep().chunks == 0)
-        try await cluster.propose(.compact(revision: 2))
+        try await cluster.propose(.deletion(Deletion("m", ["1"], to: .freed)))
         #expect(try await sweeper.sweep().chunks == 0)
         #expect(try cluster.count(material, at: 1) == 4)
         pin.release()

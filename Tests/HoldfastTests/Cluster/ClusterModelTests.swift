@@ -213,8 +213,8 @@ extension ClusterTests {
             }
         }
 
-        @Test func aRetiredVersionIsNotFoundByNameAndItsBytesGo() async throws {
-            try await withCluster(configure: { $0.sweepMilliseconds = 100 }) { cluster in
+        @Test func aDeletedVersionIsNotFoundByNameAndItsBytesGo() async throws {
+            try await withCluster { cluster in
                 let client = try await cluster.client()
                 let first = try cluster.scratch.model("a", seed: 6, tensors: 2)
                 let second = try cluster.scratch.model("b", seed: 7, tensors: 2)
@@ -223,18 +223,19 @@ extension ClusterTests {
                 try await cluster.waitComplete()
                 let held = try cluster.ids.map { try cluster.chunkFiles($0) }
                 #expect(Set(held).count == 1 && held[0] > 0)
-                try await client.retire(ModelReference(parsing: "m@2"))
+                try await client.deleteModel(ModelReference(parsing: "m@2"))
                 #expect(try await client.model(ModelReference(name: "m")).version.version == "1")
-                let listed = try await client.models(named: "m")
-                #expect(listed.map(\.retired) == [false, true] || listed.map(\.retired) == [true, false])
-                let nameless = await refusal { try await client.retire(ModelReference(name: "m")) }
-                #expect(nameless?.code == .invalidArgument)
-                let unknown = await refusal { try await client.retire(ModelReference(parsing: "m@9")) }
+                #expect(try await client.models(named: "m").count == 1)
+                let hidden = await refusal { _ = try await client.resolve(ModelReference(parsing: "m@2")) }
+                #expect(hidden?.message.hasSuffix("holdfast model undelete m@2") == true)
+                #expect(try await client.undeleteModel(ModelReference(name: "m")) == ["2"])
+                #expect(try await client.verify(ModelReference(name: "m")).model.version == "2")
+                let unknown = await refusal { try await client.deleteModel(ModelReference(parsing: "m@9")) }
                 #expect(unknown?.code == .notFound)
-                // Once no revision names it any more its chunks go.
-                let revision = try await client.put("k", "v").revision
-                try await client.compact(through: revision)
-                try await eventually("the retired chunks are swept everywhere") {
+                let own = try await client.ownBytes(of: try await client.models())
+                let freed = try await client.deleteModel(ModelReference(parsing: "m@2"), now: true)
+                #expect(freed.bytes == own.last && freed.bytes ?? 0 > 100_000 && freed.freedAfterMilliseconds == nil)
+                try await eventually("the deleted chunks are swept everywhere") {
                     try cluster.ids.allSatisfy { try cluster.chunkFiles($0) < held[0] }
                 }
                 let target = cluster.scratch("pull")

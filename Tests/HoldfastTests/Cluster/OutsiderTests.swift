@@ -440,7 +440,7 @@ extension ClusterTests {
                 ModelRequests.list.name: ModelList(models: [
                     ModelVersion(
                         name: "m", version: "1", root: "", revision: .max, bytes: .max, files: .max, chunks: .max,
-                        publishedMilliseconds: .max, retired: false)
+                        publishedMilliseconds: .max)
                 ]),
                 ModelRequests.uploads.name: UploadList(uploads: [
                     UploadStatus(upload: "", name: "m", version: nil, chunks: .max, touchedMilliseconds: .max)

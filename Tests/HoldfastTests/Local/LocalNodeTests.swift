@@ -47,7 +47,7 @@ extension ClusterTests {
             _ = try await store.pull(ModelReference(parsing: "m"), into: scratch("out"))
             try expectSameFiles(source, scratch("out"))
             #expect(try await store.push(source, as: "m", options: PushOptions(version: "1")).newBytes == 0)
-            try await store.retire(ModelReference(parsing: "m@1"))
+            try await store.deleteModel(ModelReference(parsing: "m@1"))
             await node.stop()
             // A tensor keeps its bytes, whatever becomes of the node.
             #expect(tensor.withBytes { $0.count } == 400_000)

@@ -27,7 +27,7 @@ import Testing
         #expect(
             Set(names) == [
                 "cluster.forgetProgress", "node.compare", "node.differs", "node.feedHash", "node.forgetOrphans",
-                "node.look", "node.position", "node.seal",
+                "node.look", "node.needs", "node.position", "node.seal",
             ])
     }
 
@@ -35,7 +35,7 @@ import Testing
     @Test func `every request of the first release can be read`() throws {
         let zero = Digest.zero.hex
         let model =
-            #"{"aliases":["prod"],"bytes":9,"chunks":3,"files":1,"labels":{"a":"b"},"message":"t","name":"m","newBytes":4,"publishedMilliseconds":5,"retired":false,"revision":7,"root":"ab","version":"2"}"#
+            #"{"aliases":["prod"],"bytes":9,"chunks":3,"files":1,"isDeleted":false,"labels":{"a":"b"},"message":"t","name":"m","newBytes":4,"publishedMilliseconds":5,"revision":7,"root":"ab","version":"2"}"#
         let node =
             #"{"applied":4,"commit":5,"complete":true,"completeRevision":3,"endpoint":"h:1","featureVersion":2,"feedHash":"ab","freeBytes":9,"full":false,"id":1,"missingBytes":0,"protocolVersion":1,"quarantined":false,"revision":3,"role":"leader","voteWithheld":false}"#
         let condition = #"{"id":"no-vote","node":1,"severity":"warning","since":5,"text":"It has none."}"#
@@ -82,6 +82,10 @@ import Testing
                 #"{"conditions":[],"featureVersion":2,"node":\#(node),"publishedRevision":3}"#),
             try same(NodeRequests.metrics, "{}", #"{"text":"a 1\n"}"#),
             try same(NodeRequests.seal, #"{"featureVersion":2}"#, "{}"),
+            try same(SpaceRequests.needs, "{}", #"{"timeMilliseconds":2,"watchedRevision":3}"#),
+            try same(
+                SpaceRequests.cost, #"{"groups":[{"name":"m","versions":["1"]}],"isNow":true}"#,
+                #"{"bytes":[2],"hasSecondSite":false}"#),
             try same(NodeRequests.look, #"{"ageMilliseconds":2}"#, #"{"through":2}"#),
             try same(NodeRequests.snapshot, #"{"index":2}"#, #"{"manifest":"/w=="}"#),
             try same(NodeRequests.feedHash, place, #"{"hash":"\#(zero)"}"#),

@@ -114,11 +114,11 @@ extension World {
         if outcome.refusal == nil { checkHolders(process) }
     }
 
-    func checkPublished(_ changes: [ApplyOutput.ModelChange], _ process: Process) {
-        for change in changes {
-            switch change {
-            case .retired(let model): checks.published.retire(model)
-            case .published(let model):
+    func checkPublished(_ changes: [ModelVersion], _ process: Process) {
+        for model in changes {
+            switch model.record.state {
+            case .freed: checks.published.free(model)
+            case .published, .deleted, .undeleted:
                 let chunks = process.list(model.record.upload, model.record.uploadNumber, from: 0, limit: .max)
                 checks.published.publish(model, chunks: chunks.map(\.id))
             }
@@ -128,7 +128,7 @@ extension World {
 
     /// A site was seeded: its versions are those of the other now.
     func checkSeeded(_ process: Process) {
-        let live = process.models().filter { !$0.record.isRetired }
+        let live = process.models().filter { $0.record.state != .freed }
         checks.published.seed(live, at: process.applier.state.revision)
         for model in live {
             let chunks = process.list(model.record.upload, model.record.uploadNumber, from: 0, limit: .max)

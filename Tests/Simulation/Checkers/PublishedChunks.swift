@@ -7,9 +7,9 @@ struct PublishedChunks {
         var upload: UploadID
         var number: UInt64
         var chunks: [ChunkID]
-        /// The revisions that published it and, once it is, retired it.
+        /// The revisions that published it and, once it is, freed it.
         var published: UInt64
-        var retired: UInt64 = .max
+        var freed: UInt64 = .max
     }
 
     private struct Upload: Hashable {
@@ -29,35 +29,35 @@ struct PublishedChunks {
             Version(upload: upload.id, number: upload.number, chunks: chunks, published: model.publishedRevision))
     }
 
-    /// Everything above a revision was undone: versions published there are none, those retired there are live again.
+    /// Everything above a revision was undone: versions published there are none, those freed there are live again.
     mutating func rewind(through revision: UInt64) {
         for version in versions + gone where version.published > revision {
             closed.remove(Upload(id: version.upload, number: version.number))
         }
-        versions += gone.filter { $0.retired > revision }
+        versions += gone.filter { $0.freed > revision }
         versions.removeAll { $0.published > revision }
-        gone.removeAll { $0.retired > revision }
+        gone.removeAll { $0.freed > revision }
     }
 
-    /// A seed has brought a revision, at which these versions are live: all others were retired on the way, some of them under the name of another.
+    /// A seed has brought a revision, at which these versions are live: all others were freed on the way, some of them under the name of another.
     mutating func seed(_ live: [ModelVersion], at revision: UInt64) {
         let uploads = Set(live.map { Upload(id: $0.record.upload, number: $0.record.uploadNumber) })
         for var version in versions where !uploads.contains(Upload(id: version.upload, number: version.number)) {
-            version.retired = revision
+            version.freed = revision
             gone.append(version)
         }
         versions.removeAll { !uploads.contains(Upload(id: $0.upload, number: $0.number)) }
     }
 
-    /// A version was retired: its chunks may go.
-    mutating func retire(_ model: ModelVersion) {
+    /// A version was freed: its chunks may go.
+    mutating func free(_ model: ModelVersion) {
         guard
             let place = versions.firstIndex(where: {
                 $0.upload == model.record.upload && $0.number == model.record.uploadNumber
             })
         else { return }
         var version = versions.remove(at: place)
-        version.retired = model.modRevision
+        version.freed = model.modRevision
         gone.append(version)
     }
 

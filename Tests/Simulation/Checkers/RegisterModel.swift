@@ -179,7 +179,7 @@ struct RegisterModel {
             if case .refused = found.outcome { return nil }
             follow(command, found.outcome)
             return nil
-        case .publish, .retire:
+        case .publish, .deletion, .free:
             if case .model(let model) = found.outcome, model.modRevision == revision + 1 { revision += 1 }
             return nil
         default: return nil

@@ -39,7 +39,7 @@ struct SiteChecks {
                 missing: acknowledgements.missing[place], wasSetBack: prefix.wasSetBack)
         }
         records[place] = record
-        floors[place] = applier.state.feedFloor
+        floors[place] = applier.state.siteFloor
         if change.violation == nil { change.violation = prefix.check(records, floors: floors) }
         acknowledgements.feedChanged(place, isShorter: !change.undone.isEmpty, prefix)
         if change.violation == nil {
@@ -105,7 +105,7 @@ extension TwoSites {
         }
         let after = checks.records[place]
         tally.undone += change.undone.count
-        if after.role == .standby, output.models.contains(where: { if case .published = $0 { true } else { false } }) {
+        if after.role == .standby, output.models.contains(where: { $0.record.state == .published }) {
             tally.shippedVersions += 1
         }
         if after.role == .primary, after.epoch != before.epoch, after.epoch > 1 {

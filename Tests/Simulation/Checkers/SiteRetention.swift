@@ -22,6 +22,9 @@ enum SiteRetention {
         if let kept, kept > progress.heldBytes {
             return "\(kept) bytes are kept for the standby, and \(progress.heldBytes) are counted"
         }
+        if state.freedFloor > hold {
+            return "versions are freed through \(state.freedFloor), above \(hold), which is kept"
+        }
         if state.feedFloor > hold { return "the feed begins at \(state.feedFloor), above \(hold), which is kept" }
         return nil
     }

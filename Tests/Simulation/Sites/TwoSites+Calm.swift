@@ -34,7 +34,7 @@ extension TwoSites {
         if other.seed != nil, checks.prefix.wasSetBack { return true }
         guard checks.prefix.common < other.state.revision else { return false }
         let common = checks.prefix.common
-        return common < other.state.feedFloor || checks.prefix.wasSetBack && common < primary.state.feedFloor
+        return common < other.state.siteFloor || checks.prefix.wasSetBack && common < primary.state.siteFloor
     }
 
     /// Why the sites are not at rest; nil if they are.

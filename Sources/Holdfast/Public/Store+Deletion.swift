@@ -1,0 +1,133 @@
+internal import NIOCore
+internal import ReplicaCore
+
+/// What deleting versions of a model has done.
+public struct ModelDeletion: Sendable, Hashable {
+    /// The model's name.
+    public var name: String
+    /// The versions that are deleted.
+    public var versions: [String]
+    /// The aliases that were deleted with them.
+    public var aliases: [String]
+    /// The bytes that each node gets back: those that no other version has. Nil if counting them took too long.
+    public var bytes: UInt64?
+    /// Until when the versions can be undeleted, in milliseconds since 1970. Nil if they are deleted for good.
+    public var freedAfterMilliseconds: UInt64?
+    /// Whether there is a second site. Then both sites keep the bytes until the second one has the deletion.
+    public var hasSecondSite = false
+}
+
+extension Store {
+    /// Deletes a version, or all versions if the reference names none. They are hidden at once. Their bytes go after a
+    /// day, or earlier if a disk runs full; until then `undeleteModel` brings them back.
+    ///
+    /// Up to 32 versions are deleted in one step. If a call for more of them fails, call it again.
+    ///
+    /// - Parameters:
+    ///   - now: frees the bytes at once, also of versions that were deleted before. Pulls of them may then fail.
+    ///   - force: deletes the aliases of these versions too.
+    /// - Throws: `notFound`, or `preconditionFailed` if an alias names one of the versions.
+    @discardableResult
+    public func deleteModel(
+        _ reference: ModelReference, now: Bool = false, force: Bool = false
+    ) async throws(HoldfastError) -> ModelDeletion {
+        var chosen = try await models(named: reference.name, includingDeleted: true)
+        if let word = reference.version {
+            chosen = chosen.filter { $0.version == word }
+            if chosen.isEmpty { chosen = [try await resolve(reference)] }
+        }
+        guard !chosen.isEmpty else { throw HoldfastError(ReplicaCore.Refusal.noVersion(reference.name, nil)) }
+        // Versions that were deleted before keep their own day.
+        if !now, chosen.contains(where: { !$0.isDeleted }) { chosen.removeAll(where: \.isDeleted) }
+        return try await delete(chosen, of: reference.name, now: now, force: force)
+    }
+
+    /// Deletes the versions that were published before `newest`, as `deleteModel` does, so that `count` versions are left
+    /// up to and including it. Versions that an alias names stay as well, and so does the one that `latest` names.
+    ///
+    /// - Returns: nil if there was nothing to delete.
+    @discardableResult
+    public func deleteVersions(
+        before newest: ModelVersion, keeping count: Int
+    ) async throws(HoldfastError) -> ModelDeletion? {
+        guard count > 0 else { throw HoldfastError(.invalidArgument, "Keep 1 version or more.") }
+        let all = try await models(named: newest.name)
+        let old = all.filter { $0.revision <= newest.revision }.sorted { $0.revision < $1.revision }.dropLast(count)
+            .filter { $0.aliases.isEmpty && $0.version != all.last?.version }
+        return old.isEmpty ? nil : try await delete(old, of: newest.name, now: false, force: false)
+    }
+
+    /// Brings a deleted version back, or all of them if the reference names none. Deleted aliases do not come back.
+    ///
+    /// - Returns: the versions. A version that is named and was not deleted counts too.
+    /// - Throws: `notFound` if there is nothing to bring back, or the bytes were freed.
+    @discardableResult
+    public func undeleteModel(_ reference: ModelReference) async throws(HoldfastError) -> [String] {
+        var versions = reference.version.map { [$0] } ?? []
+        if versions.isEmpty {
+            versions = try await models(named: reference.name, includingDeleted: true).filter(\.isDeleted).map(
+                \.version)
+        }
+        guard !versions.isEmpty else {
+            throw HoldfastError(
+                .notFound,
+                "No version of \(reference.name) can be undeleted. List those that can with: holdfast model list --deleted"
+            )
+        }
+        _ = try await change(versions, of: reference.name, to: .undeleted, force: false)
+        return versions
+    }
+
+    /// For each version, the bytes that it takes on each node beyond what it shares with versions that are not deleted.
+    /// Nil where counting them took too long.
+    public func ownBytes(
+        of versions: [ModelVersion], consistency: ReadConsistency = .linearizable
+    ) async throws(HoldfastError) -> [UInt64?] {
+        var bytes: [UInt64?] = []
+        while bytes.count < versions.count {
+            let groups = versions[bytes.count...].prefix(CostQuestion.groupsMax).map {
+                CostQuestion.Group(name: $0.name, versions: [$0.version])
+            }
+            let answer = try await router.call(
+                SpaceRequests.cost, CostQuestion(groups: groups, isNow: false), consistency, deadline: deadline)
+            bytes += answer.bytes.prefix(groups.count).map { $0 }
+            if answer.bytes.count < groups.count { break }
+        }
+        return bytes + repeatElement(nil, count: versions.count - bytes.count)
+    }
+
+    private func delete(
+        _ models: [ModelVersion], of name: String, now: Bool, force: Bool
+    ) async throws(HoldfastError) -> ModelDeletion {
+        // The cluster checks each step. This check keeps the first steps from being done when a later one must fail.
+        for model in models where !force {
+            guard let alias = model.aliases.first else { continue }
+            throw HoldfastError(ReplicaCore.Refusal.isProtected(name, model.version, by: alias))
+        }
+        let versions = models.map(\.version)
+        let groups =
+            versions.count > CostQuestion.versionsMax ? [] : [CostQuestion.Group(name: name, versions: versions)]
+        let cost = try await router.call(
+            SpaceRequests.cost, CostQuestion(groups: groups, isNow: now), deadline: deadline)
+        let changed = try await change(versions, of: name, to: now ? .freed : .deleted, force: force)
+        return ModelDeletion(
+            name: name, versions: versions, aliases: models.flatMap(\.aliases), bytes: cost.bytes.first,
+            freedAfterMilliseconds: now ? nil : (changed + models).compactMap(\.freedAfterMilliseconds).min(),
+            hasSecondSite: cost.hasSecondSite)
+    }
+
+    /// Returns one version of each step.
+    private func change(
+        _ versions: [String], of name: String, to state: ModelRecord.State, force: Bool
+    ) async throws(HoldfastError) -> [ModelVersion] {
+        var changed: [ModelVersion] = []
+        for first in stride(from: 0, to: versions.count, by: Limits.deletionVersionsMax) {
+            let step = Deletion(
+                name, Array(versions[first...].prefix(Limits.deletionVersionsMax)), to: state, isForced: force)
+            let outcome = try await router.command(.deletion(step), deadline: deadline)
+            guard case .model(let model) = outcome else { throw Self.unexpected(outcome) }
+            changed.append(ModelVersion(model))
+        }
+        return changed
+    }
+}

@@ -1,0 +1,123 @@
+internal import ArgumentParser
+internal import Holdfast
+
+/// `model delete NAME[@VERSION] [--now] [--force]`.
+struct ModelDelete: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "delete",
+        abstract: "Delete a version, or all versions of a model.",
+        discussion: """
+            The version is hidden at once. Its bytes are freed after a day, or earlier if a disk runs full. Until then \
+            you can undelete it. Bytes that another version shares stay. A name without a version means all versions.
+
+            Example:
+              holdfast model delete all-minilm@1
+              holdfast model delete all-minilm --now
+            """)
+
+    @OptionGroup
+    var model: ModelArgument
+    @Flag(help: "Free the bytes at once. This cannot be undone.")
+    var now = false
+    @Flag(help: "Also delete the aliases that name the version.")
+    var force = false
+    @OptionGroup(title: "Global options")
+    var global: GlobalOptions
+
+    func run() async throws {
+        let reference = try model.reference()
+        let deletion = try await global.withStore { try await $0.deleteModel(reference, now: now, force: force) }
+        if global.json { StandardOutput.json(DeletionDocument(deletion)) } else { deletion.print() }
+    }
+}
+
+/// `model undelete NAME[@VERSION]`.
+struct ModelUndelete: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "undelete",
+        abstract: "Bring a deleted version back.",
+        discussion: """
+            This works until the bytes are freed, usually for a day. A name without a version means all its deleted \
+            versions. Deleted aliases do not come back.
+
+            Example:
+              holdfast model list --deleted
+              holdfast model undelete all-minilm@1
+            """)
+
+    private struct Document: Encodable {
+        var name: String
+        var versions: [String]
+    }
+
+    @OptionGroup
+    var model: ModelArgument
+    @OptionGroup(title: "Global options")
+    var global: GlobalOptions
+
+    func run() async throws {
+        let reference = try model.reference()
+        let versions = try await global.withStore { try await $0.undeleteModel(reference) }
+        if global.json { return StandardOutput.json(Document(name: reference.name, versions: versions)) }
+        StandardOutput.line("Undeleted \(words(for: versions, of: reference.name)).")
+    }
+}
+
+/// `model retire`: says which verb to use instead, and changes nothing.
+struct ModelRetire: ParsableCommand {
+    private static let advice = "The verb 'retire' was replaced. Use: holdfast model delete NAME@VERSION"
+    static let configuration = CommandConfiguration(commandName: "retire", discussion: advice, shouldDisplay: false)
+
+    @Argument(parsing: .allUnrecognized, help: .private)
+    var words: [String] = []
+
+    func run() throws { throw Failure.usage(Self.advice) }
+}
+
+/// The document of `model delete --json`.
+struct DeletionDocument: Encodable {
+    var name: String
+    var versions: [String]
+    var aliases: [String]
+    var bytes: UInt64?
+    var freedAfterMilliseconds: UInt64?
+    var secondSite: Bool
+
+    init(_ deletion: ModelDeletion) {
+        name = deletion.name
+        versions = deletion.versions
+        aliases = deletion.aliases
+        bytes = deletion.bytes
+        freedAfterMilliseconds = deletion.freedAfterMilliseconds
+        secondSite = deletion.hasSecondSite
+    }
+}
+
+extension ModelDeletion {
+    /// Says what is deleted, how many bytes go and when, and where copies remain.
+    func print() {
+        StandardOutput.line(
+            "Deleted \(words(for: versions, of: name))\(freedAfterMilliseconds == nil ? " for good" : "").")
+        for alias in aliases { StandardOutput.line("Deleted the alias \(name)@\(alias).") }
+        let when =
+            freedAfterMilliseconds.map { "after \(Units.time(milliseconds: $0)), or when a disk runs full" }
+            ?? (hasSecondSite ? "as soon as the second site has the deletion" : "now")
+        StandardOutput.line(
+            bytes == 0
+                ? "This frees no space: other versions have the same bytes."
+                : "Each node frees \(bytes.map(Units.bytes) ?? "the bytes") \(when).")
+        if hasSecondSite { StandardOutput.line("The second site deletes its copy too, once it has caught up.") }
+        StandardOutput.line("Copies remain in saved snapshots and in pulled directories.")
+        guard freedAfterMilliseconds != nil else { return }
+        let target = versions.count == 1 ? "\(name)@\(versions[0])" : name
+        let rest = [target] + GlobalOptions.placeWords(in: CommandLine.arguments)
+        StandardOutput.line("Undo it with: holdfast model undelete \(rest.map(Shell.word).joined(separator: " "))")
+    }
+}
+
+/// `llama@7`, or `3 versions of llama (5, 6, 7)`.
+private func words(for versions: [String], of name: String) -> String {
+    guard versions.count != 1 else { return "\(name)@\(versions[0])" }
+    let shown = versions.count > 8 ? Array(versions.prefix(3)) + ["…"] + versions.suffix(1) : versions
+    return "\(versions.count) versions of \(name) (\(shown.joined(separator: ", ")))"
+}

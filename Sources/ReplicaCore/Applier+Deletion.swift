@@ -1,0 +1,55 @@
+// Deleting versions (decision 53). Only the log decides whether chunks may go, and no clock does. So an undelete comes
+// either before the command that frees the version, and finds every chunk, or after it, and is refused.
+extension Applier {
+    mutating func perform(_ deletion: Deletion, _ group: inout ApplyGroup) throws(RowError) -> Outcome {
+        let (name, hides) = (deletion.name, deletion.state != .undeleted)
+        let table = try aliases(of: name, &group)
+        var changing: [ModelVersion] = []
+        var outcome = Outcome.done(revision: state.revision)
+        for version in deletion.versions {
+            guard let model = try model(name, version, &group) else { return .refused(.noVersion(name, version)) }
+            if hides, !deletion.isForced, let alias = table.naming(version).first {
+                return .refused(.isProtected(name, version, by: alias))
+            }
+            switch (model.record.state, deletion.state) {
+            case (.freed, .undeleted): return .refused(.isDeleted(name, version, isFreed: true))
+            case (.freed, _), (.deleted, .deleted), (.published, .undeleted), (.undeleted, .undeleted):
+                outcome = .model(model)
+            default: changing.append(model)
+            }
+        }
+        guard !changing.isEmpty else { return outcome }
+        begin(&group)
+        if hides { try dropAliases(of: name, naming: Set(deletion.versions), &group) }
+        for var model in changing {
+            if model.record.isDeleted != hides {
+                try log(hides ? .deleted : .undeleted, name, version: model.version, &group)
+            }
+            (model.record.state, model.modRevision, model.modTime) = (deletion.state, nextRevision, group.time)
+            try put(ModelName.key(name, model.version), model.record.encoded()[...], lease: 0, in: .system, &group)
+            tell(of: model, &group)
+            outcome = .model(model)
+        }
+        _ = commit(&group)
+        raiseFeedFloor(&group)
+        return outcome
+    }
+
+    /// Frees a deleted version, unless somebody has changed it since the proposer looked. Answers with the version.
+    mutating func free(
+        _ name: String, _ version: String, deletedAt revision: UInt64, _ group: inout ApplyGroup
+    ) throws(RowError) -> Outcome {
+        guard let model = try model(name, version, &group) else { return .refused(.noVersion(name, version)) }
+        guard model.record.state == .deleted, model.modRevision == revision else { return .model(model) }
+        return try perform(Deletion(name, [version], to: .freed), &group)
+    }
+
+    /// Lets the chunks of the versions go that were freed through this revision.
+    mutating func raiseFreedFloor(to revision: UInt64, _ group: inout ApplyGroup) {
+        let floor = min(revision, state.lastFreed)
+        guard floor > state.freedFloor else { return }
+        state.freedFloor = floor
+        group.output.compacted = state.compactRevision
+        group.output.hasFreed = true
+    }
+}

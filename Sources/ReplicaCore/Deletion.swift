@@ -1,0 +1,75 @@
+/// The command that deletes, undeletes or frees versions of one model: all of them, or none.
+package struct Deletion: Sendable, Hashable {
+    package var name: String
+    /// Versions, not aliases.
+    package var versions: [String]
+    /// The state that they get.
+    package var state: ModelRecord.State
+    /// Whether their aliases are deleted with them. Otherwise an alias makes the command fail.
+    package var isForced: Bool
+
+    package init(_ name: String, _ versions: [String], to state: ModelRecord.State, isForced: Bool = false) {
+        self.name = name
+        self.versions = versions
+        self.state = state
+        self.isForced = isForced
+    }
+
+    /// Why this command can never be applied, if so.
+    var refusal: Refusal? {
+        guard state != .published else { return Refusal(.invalidArgument, "Only a push can publish a version.") }
+        guard (1...Limits.deletionVersionsMax).contains(versions.count), Set(versions).count == versions.count else {
+            return Refusal(
+                .invalidArgument, "A deletion must name 1 to \(Limits.deletionVersionsMax) different versions.")
+        }
+        return nil
+    }
+}
+
+extension Deletion: Coded {
+    package static var codedName: String { "deletion" }
+
+    package func encode(into writer: inout ByteWriter) {
+        writer.text(name)
+        writer.varint(versions.count)
+        for version in versions { writer.text(version) }
+        writer.byte(state.rawValue)
+        writer.bool(isForced)
+    }
+
+    package static func decode(from reader: inout ByteReader) throws(DecodeError) -> Deletion {
+        let name = try reader.text()
+        let count = try reader.count(itemBytes: 1)
+        guard count <= Limits.deletionVersionsMax else { throw .invalid(what: "number of versions in a deletion") }
+        var versions: [String] = []
+        for _ in 0..<count { versions.append(try reader.text()) }
+        return Deletion(name, versions, to: try .decode(from: &reader), isForced: try reader.bool())
+    }
+}
+
+extension Refusal {
+    /// Somebody asks for a version that is hidden.
+    package static func isDeleted(_ name: String, _ version: String, isFreed: Bool) -> Refusal {
+        let label = "\(name)@\(version)"
+        return Refusal(
+            .notFound,
+            isFreed
+                ? "\(label) was deleted for good. See when with: holdfast model log \(name)"
+                : "\(label) is deleted. Bring it back with: holdfast model undelete \(label)")
+    }
+
+    /// A new version cannot have the name of a deleted one.
+    package static func wasDeleted(_ name: String, _ version: String) -> Refusal {
+        Refusal(
+            .alreadyExists,
+            "\(name)@\(version) was deleted, and its name cannot be used again. Choose another name for the version, "
+                + "or leave it out.")
+    }
+
+    /// An alias protects its version.
+    package static func isProtected(_ name: String, _ version: String, by alias: String) -> Refusal {
+        Refusal(
+            .preconditionFailed,
+            "The alias \(alias) protects \(name)@\(version). Move the alias first, or add --force to delete it too.")
+    }
+}
