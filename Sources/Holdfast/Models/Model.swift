@@ -11,8 +11,8 @@ public struct Model: Sendable {
     public let files: [ModelFile]
     /// The tensors of its safetensors and GGUF files, in order of files and of their data.
     public let tensors: [TensorInfo]
-    private let manifest: Manifest
-    private let chunks: VerifiedChunks
+    let manifest: Manifest
+    let chunks: VerifiedChunks
     private let indexes: [String: [Int]]
 
     /// Reads what is in a published version.
@@ -77,14 +77,15 @@ public struct Model: Sendable {
     }
 
     /// A chunk that holds a part of what is read.
-    private struct Piece: Sendable {
+    struct Piece: Sendable {
         var chunk: Manifest.Chunk
         /// Where the chunk begins in its file.
         var start: UInt64
         var end: UInt64 { start + UInt64(chunk.bytes) }
     }
 
-    private func pieces(of file: Manifest.File, covering range: Range<UInt64>) -> [Piece] {
+    /// The chunks that hold a range of a file.
+    func pieces(of file: Manifest.File, covering range: Range<UInt64>) -> [Piece] {
         var pieces: [Piece] = []
         var start: UInt64 = 0
         for chunk in manifest.chunks(of: file) where start < range.upperBound {
