@@ -88,6 +88,24 @@ extension FaultTests {
             }
         }
 
+        @Test func aModelThatDoesNotFitIsRefusedBeforeItIsSentAndSharedBytesDoNotCount() async throws {
+            let (disk, scratch) = (try SmallDisk(mebibytes: 48), try ScratchDirectory())
+            func run(_ words: String...) async throws -> Program.Outcome {
+                try await Program.run(["model"] + words + ["--json", "--local", disk.path + "/store"])
+            }
+            func write(_ name: String, from first: UInt8) throws {
+                for byte in first..<(first + 6) { try scratch.write("\(name)\(byte)", Array(repeating: byte, count: 4 << 20)) }
+            }
+            try write("a", from: 0)
+            #expect(try await run("push", "m", scratch.path).status == 0)
+            try scratch.write("note", [1])
+            #expect(try await run("push", "m", scratch.path).status == 0)
+            try write("b", from: 6)
+            let refused = try await run("push", "m", scratch.path)
+            #expect(try refused.failure.text("code") == "resourceExhausted" && refused.output.isEmpty)
+            #expect(try await run("uploads", "list").document.list("uploads")?.isEmpty == true)
+        }
+
         @Test func aFullLeaderRefusesAndAFullFollowerHoldsNobodyUp() async throws {
             try await withSmallDisks { cluster, disks in
                 let leader = try await cluster.leader()

@@ -193,6 +193,7 @@ MESSAGES = [
     named("model.log", name="hostile", after={"revision": 1, "subject": "1"}, isNewestFirst=False, resolving="prod"),
     named("model.newChunks", upload=UPLOAD.hex(), first=0),
     named("model.uploads"),
+    named("model.room"),
     named("model.publish", upload=UPLOAD.hex(), name="hostile", version="1", root=CHUNK.hex(), bytes=1, files=1,
           chunks=1),
     named("cluster.status"),

@@ -20,13 +20,15 @@ package struct Pusher<Plane: UploadPlane>: Sendable {
     let rate: SendRate?
 
     /// Pushes `path`. `began` is told the upload's ID before anything is sent; `progress` is told of bytes known at the node.
+    /// `admit` may refuse the files before the upload begins.
     ///
     /// Throws `invalidArgument` for a malformed file or name, `preconditionFailed` for a file that changed, and whatever the
     /// plane throws; details then hold the `upload` that resumes the push. Cancelling the task ends it with `unavailable`.
     package static func push(
         _ path: String, as name: String, version: String? = nil, upload: String? = nil,
         rateLimitBytesPerSecond: UInt64? = nil, plane: Plane, buffers: ChunkBuffers? = nil,
-        progress: (@Sendable (TransferProgress) -> Void)? = nil, began: (@Sendable (_ upload: String) -> Void)? = nil
+        progress: (@Sendable (TransferProgress) -> Void)? = nil, began: (@Sendable (_ upload: String) -> Void)? = nil,
+        admit: (PushPlan) async throws(HoldfastError) -> Void = { (_) in }
     ) async throws(HoldfastError) -> PushResult {
         try ModelName.check(name)
         if let version { try ModelName.check(version: version) }
@@ -35,6 +37,7 @@ package struct Pusher<Plane: UploadPlane>: Sendable {
         }
         let upload = try uploadID(upload)
         let plan = try await ModelThreads.run { () throws(HoldfastError) in try PushPlan(path: path) }
+        try await admit(plan)
         // Not before: a path that cannot be pushed leaves no upload that could be resumed.
         began?(upload.hex)
         let ledger = PushLedger(totalBytes: plan.totalBytes, progress: progress)

@@ -104,6 +104,9 @@ final class SpaceWatch: Sendable {
     /// Whether this node refuses what needs room, and the bytes free as last seen.
     var report: (isFull: Bool, freeBytes: UInt64) { state.withLock { ($0.gate.isFull, $0.freeBytes) } }
 
+    /// The bytes that chunks may still take, as last seen.
+    var roomBytes: UInt64 { state.withLock { $0.freeBytes - min($0.freeBytes, $0.gate.lowBytes) } }
+
     /// Whether the reserve's room is held.
     var isReserveHeld: Bool { directory.isReserveHeld }
 

@@ -49,6 +49,8 @@ public struct ClusterStatus: Codable, Sendable, Hashable {
         public var freeBytes: UInt64
         /// Bytes that its data directory takes; nil until it has measured them.
         public var usedBytes: UInt64?
+        /// Bytes of models that it can still take; nil if it did not answer.
+        public var roomBytes: UInt64?
         /// Whether its vote does not count yet: it has just started and not heard the others, or they repair its log.
         public var voteWithheld = false
 

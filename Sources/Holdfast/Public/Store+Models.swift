@@ -45,7 +45,8 @@ extension Store {
         return try await Pusher.push(
             path, as: name, version: options.version, upload: options.upload,
             rateLimitBytesPerSecond: options.rateLimitBytesPerSecond, plane: RoutedUploads(store: self, notes: notes),
-            progress: progress, began: began)
+            progress: progress, began: began,
+            admit: { (plan) async throws(HoldfastError) in try await checkRoom(for: plan, progress: progress) })
     }
 
     /// Updates a directory to a version. Files of earlier pulls are replaced or removed, and other files stay. Nothing

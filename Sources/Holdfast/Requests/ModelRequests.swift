@@ -12,6 +12,9 @@ enum ModelRequests {
     /// The uploads that are neither published nor given up.
     static let uploads = Request(
         "model.uploads", Nothing.self, answers: UploadList.self, for: .anyone, isOfPrimary: true)
+    /// How many new bytes a quorum can still store.
+    static let room = Request(
+        "model.room", Nothing.self, answers: PushRoom.self, for: .anyone, at: .leader, isOfPrimary: true)
     /// Makes an upload a version. Answered once a quorum has every chunk.
     static let publish = Request(
         "model.publish", PublishRequest.self, answers: ModelVersion.self, for: .anyone, at: .leader, isWrite: true,
@@ -37,6 +40,9 @@ enum ModelRequests {
                 }
                 if view.isShared, uploads.count > sharedItemsMax { return nil }
                 return UploadList(uploads: uploads.map(UploadStatus.init))
+            },
+            .task(room) { (_, call) async throws(HoldfastError) in
+                PushRoom(await call.parts.clusterStatus().nodes, isQuorum: call.parts.state.now.members.isQuorum)
             },
             .task(publish) { (asked, call) async throws(HoldfastError) in
                 ModelVersion(

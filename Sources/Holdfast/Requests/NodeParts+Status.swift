@@ -35,6 +35,7 @@ extension NodeParts {
         node.full = isFull
         node.freeBytes = freeBytes
         node.usedBytes = diskUse.bytes
+        node.roomBytes = space.roomBytes
         node.voteWithheld = now.hasNoVote || now.standing == .started
         node.protocolVersion = TransportLimits.protocolVersionMax
         node.featureVersion = seal.known

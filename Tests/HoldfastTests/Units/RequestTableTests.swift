@@ -55,6 +55,7 @@ import Testing
             ),
             try same(
                 ModelLogRequests.newChunks, #"{"first":0,"upload":"\#(UploadID(1, 2).hex)"}"#, #"{"ordinals":[1]}"#),
+            try same(ModelRequests.room, "{}", #"{"bytes":9,"node":2}"#),
             try same(ModelRequests.find, #"{"name":"m","version":"2"}"#, model),
             try same(
                 ModelRequests.uploads, "{}",

@@ -1,0 +1,65 @@
+internal import NIOCore
+internal import ReplicaCore
+internal import Storage
+
+/// How many new bytes a quorum can still store.
+struct PushRoom: Codable, Sendable, Equatable {
+    /// Nil if that is not known.
+    var bytes: UInt64?
+    /// The node whose disk sets this limit.
+    var node: UInt64?
+
+    /// A node that does not answer counts as one with room, so a push is refused only if it cannot succeed.
+    init(_ nodes: [ClusterStatus.Node], isQuorum: (Set<UInt64>) -> Bool) {
+        var roomiest: Set<UInt64> = []
+        for member in nodes.sorted(by: { $0.roomBytes ?? .max > $1.roomBytes ?? .max }) {
+            roomiest.insert(member.id)
+            guard isQuorum(roomiest) else { continue }
+            (bytes, node) = (member.roomBytes, member.id)
+            return
+        }
+    }
+}
+
+extension Store {
+    /// Throws before a push begins if its new bytes do not fit. The files are read only if the whole model does not fit.
+    func checkRoom(for plan: PushPlan, progress: (@Sendable (TransferProgress) -> Void)?) async throws(HoldfastError) {
+        // To ask all nodes can take longer than to send so little.
+        guard plan.totalBytes > ModelLimits.chunkBytesMax else { return }
+        let answer = try await router.call(ModelRequests.room, Nothing(), deadline: deadline)
+        guard let room = answer.bytes, let node = answer.node, plan.totalBytes > room else { return }
+        let meter = TransferMeter(totalBytes: plan.totalBytes, phase: .comparing, progress: progress)
+        var seen: Set<ChunkID> = []
+        var (needed, unread) = (UInt64(0), plan.totalBytes)
+        for file in plan.files {
+            var offset: UInt64 = 0
+            for length in file.chunks.map(UInt64.init) {
+                let id = try await ModelThreads.run { [offset] () throws(HoldfastError) in
+                    try plan.open(file).read(count: Int(length), at: offset).withUnsafeBytes { SHA256.digest(of: $0) }
+                }
+                if seen.insert(id).inserted, try await !leaderHolds(id) { needed += length }
+                offset += length
+                unread -= length
+                meter.add(length)
+                if needed + unread <= room { return }
+                guard needed > room else { continue }
+                throw HoldfastError(
+                    .resourceExhausted,
+                    "The model does not fit, so nothing was sent. It needs up to \((needed + unread) / 1_000_000 + 1) MB, and "
+                        + "the disk of node \(node) has room for \(room / 1_000_000) MB. Enlarge the disk, or delete "
+                        + "versions. See what they cost with: holdfast model list",
+                    details: ["node": "\(node)", "roomBytes": "\(room)"])
+            }
+        }
+    }
+
+    private func leaderHolds(_ id: ChunkID) async throws(HoldfastError) -> Bool {
+        let question = ByteBuffer(bytes: ChunkRequest.locate([id]).encoded())
+        switch try ChunkAnswer.decode(try await router.send(.chunkMessage, question, to: .leader, deadline: deadline)) {
+        case .bitmap(let bitmap) where bitmap.count == 1: return bitmap[0]
+        case .refused(let code, let message, let details):
+            throw HoldfastError(HoldfastError.Code(rawValue: code.rawValue) ?? .unavailable, message, details: details)
+        default: throw HoldfastError(.incompatible, "The node gave an answer of the wrong kind.")
+        }
+    }
+}
