@@ -8,23 +8,22 @@ struct ModelPush: AsyncParsableCommand {
         commandName: "push",
         abstract: "Publish a directory or a file as a version of a model.",
         discussion: """
-            Only bytes that the cluster lacks are sent. It ends when the version is published: a quorum then holds every byte.
-            Ctrl-C prints the upload's ID and the command that resumes it, and ends with status 130.
+            Only bytes that the cluster lacks are sent. When the command ends, a majority of the nodes has every byte \
+            on disk. Without a version, the next number is used. Links to files are followed. An interrupted push \
+            prints the command that resumes it.
 
             Example:
               holdfast model push all-minilm ./all-minilm
-              holdfast model push acme/llm ./llm --version 2026-01 --rate-limit 200000000
+              holdfast model push acme/llm@2026-01 ./llm --message 'More data'
             """)
 
-    @Argument(help: "The model's name, such as all-minilm or acme/llm.")
-    var name: String
+    @OptionGroup
+    var model: ModelArgument
     @Argument(help: "A directory or one file.", completion: .directory)
     var path: String
-    @Option(help: ArgumentHelp("The version to publish; without it the next number of this name.", valueName: "v"))
-    var version: String?
-    @Option(help: ArgumentHelp("Resume this upload.", valueName: "id"))
+    @Option(help: ArgumentHelp("Resume this interrupted push.", valueName: "id"))
     var upload: String?
-    @Option(help: ArgumentHelp("Send at most so many bytes a second.", valueName: "bytes-per-second"))
+    @Option(help: ArgumentHelp("Send at most so many bytes a second.", valueName: "bytes"))
     var rateLimit: UInt64?
     @OptionGroup
     var notes: NoteOptions
@@ -32,31 +31,37 @@ struct ModelPush: AsyncParsableCommand {
     var global: GlobalOptions
 
     func validate() throws {
-        if rateLimit == 0 { throw ValidationError("--rate-limit is 1 or more; leave it out for no limit") }
+        if rateLimit == 0 { throw ValidationError("--rate-limit must be 1 or more. Leave it out for no limit.") }
     }
 
     func run() async throws {
+        let reference = try model.reference()
+        let name = reference.name
         let options = PushOptions(
-            version: version, upload: upload, rateLimitBytesPerSecond: rateLimit, message: notes.message ?? "",
+            version: reference.version, upload: upload, rateLimitBytesPerSecond: rateLimit, message: notes.message ?? "",
             labels: try notes.labels())
         let progress = Progress("push \(name)", style: Progress.style(json: global.json, hasLines: true))
-        let begun = BegunUpload(upload)
+        defer { progress.finish() }
+        let begun = BegunUpload(typed: Shell.typed, isResumed: upload != nil)
         let result = try await Interrupt.guarding {
             try await global.withStore(creating: true) { store in
                 do throws(HoldfastError) {
                     let result = try await store.push(
-                        path, as: name, options: options, progress: { progress.update($0) },
+                        path, as: name, options: options, progress: {
+begun.note($0)
+progress.update($0)
+},
                         began: { begun.set($0) })
                     progress.finish()
                     return result
                 } catch {
                     progress.finish()
-                    throw begun.added(to: error)
+                    throw begun.explained(error)
                 }
             }
         } onInterrupt: {
             progress.finish()
-            StandardError.text(resumption(begun.id))
+            StandardError.text("The push was interrupted. What was sent is kept. Go on with:\n  \(begun.command)")
             return ExitStatus.interrupted
         }
         if global.json {
@@ -66,41 +71,52 @@ struct ModelPush: AsyncParsableCommand {
         } else {
             let model = result.model
             StandardOutput.line(
-                "published \(model.name)@\(model.version) at revision \(model.revision): \(Units.bytes(model.bytes)) in "
-                    + "\(model.files) \(model.files == 1 ? "file" : "files"), \(Units.bytes(result.newBytes)) new")
+                "published \(model.reference): \(Units.files(model.files, bytes: model.bytes)), "
+                    + "\(Units.bytes(result.newBytes)) new")
         }
-    }
-
-    /// What an interrupted push says.
-    func resumption(_ id: String?) -> String {
-        guard let id else { return "interrupted before an upload began; run the same command again" }
-        var command = "holdfast model push \(Shell.word(name)) \(Shell.word(path)) --upload \(id)" + notes.shellWords
-        if let version { command += " --version \(Shell.word(version))" }
-        for endpoint in global.endpoint { command += " --endpoint \(Shell.word(endpoint))" }
-        if let local = global.local { command += " --local \(Shell.word(local))" }
-        return "interrupted; upload \(id) is kept. Resume it with:\n  \(command)"
     }
 }
 
-/// The upload of a running push, for the message of its interruption.
+/// What a running push must know to tell its user how to go on.
 final class BegunUpload: Sendable {
-    private let value: Mutex<String?>
+    private let state = Mutex<(id: String?, hasSent: Bool)>((nil, false))
+    private let typed: [String]
+    private let isResumed: Bool
 
-    /// The upload to resume, or none yet.
-    init(_ id: String?) { value = Mutex(id) }
+    /// - Parameter isResumed: whether the arguments in `typed` name the upload.
+    init(typed: [String], isResumed: Bool) {
+        self.typed = typed
+        self.isResumed = isResumed
+    }
 
-    /// The upload's ID once it has begun.
-    var id: String? { value.withLock { $0 } }
+    /// Notes the upload's ID.
+    func set(_ id: String) { state.withLock { $0.id = id } }
 
-    /// Notes the ID.
-    func set(_ id: String) { value.withLock { $0 = id } }
+    /// Notes whether the cluster has some of the bytes.
+    func note(_ progress: TransferProgress) {
+        if progress.phase != .comparing, progress.doneBytes > 0 { state.withLock { $0.hasSent = true } }
+    }
 
-    /// `error` with the upload's ID among its details, so that a failed push can be resumed.
-    func added(to error: HoldfastError) -> HoldfastError {
-        guard let id, error.details["upload"] == nil else { return error }
-        var error = error
-        error.details["upload"] = id
-        return error
+    /// The command that resumes the push.
+    var command: String {
+        guard !isResumed, let id = state.withLock({ $0.id }) else { return Shell.command(typed) }
+        var words = typed
+        words.insert(contentsOf: ["--upload", id], at: words.firstIndex(of: "--") ?? words.count)
+        return Shell.command(words)
+    }
+
+    /// `error` with the command that resumes the push, if there is something to resume and that can help.
+    func explained(_ error: HoldfastError) -> HoldfastError {
+        let mayPass = ExitStatus.of(error.code) == ExitStatus.unavailable || error.code == .resourceExhausted
+        guard error.code == .outcomeUnknown || mayPass && state.withLock({ $0.hasSent }) else { return error }
+        var cause = error.message
+        // A message suggests only one command.
+        if let other = cause.firstRange(of: ": holdfast "), let end = cause[..<other.lowerBound].ranges(of: ". ").last {
+            cause = String(cause[...end.lowerBound])
+        }
+        if !cause.hasSuffix(".") { cause += "." }
+        return HoldfastError(
+            error.code, "\(cause) What was sent is kept, and it is safe to go on with: \(command)", details: error.details)
     }
 }
 

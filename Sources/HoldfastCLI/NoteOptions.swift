@@ -24,12 +24,6 @@ struct NoteOptions: ParsableArguments {
         return labels
     }
 
-    /// These options as the end of a command that a person copies.
-    var shellWords: String {
-        ((message.map { ["--message=\($0)"] } ?? []) + label.map { "--label=\($0)" }).map { " " + Shell.word($0) }
-            .joined()
-    }
-
     /// Says that no version was made, because this one has the same content.
     func printUnchanged(_ model: ModelVersion) {
         StandardOutput.line("nothing changed since \(model.reference)")

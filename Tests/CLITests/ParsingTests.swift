@@ -1,3 +1,4 @@
+import Holdfast
 import Testing
 
 @testable import HoldfastCLI
@@ -74,7 +75,7 @@ private func parse<Command>(_ type: Command.Type, _ arguments: String...) throws
         #expect(!HoldfastCommand.asksForVersion(["model", "push", "n", "p", "--version", "3"]))
         #expect(!HoldfastCommand.asksForVersion(["key", "put", "k", "--", "--version"]))
         let push = try parse(ModelPush.self, "model", "push", "n", "p", "--version", "3")
-        #expect(push.version == "3")
+        #expect(push.model.version == "3")
     }
 
     @Test func aVerbWithoutAPlaceIsAUsageError() async throws {
@@ -84,13 +85,16 @@ private func parse<Command>(_ type: Command.Type, _ arguments: String...) throws
         #expect(try options.place([:]) == .local("/d"))
     }
 
-    @Test func anInterruptedPushSaysHowToResumeIt() throws {
-        let push = try parse(
-            ModelPush.self, "model", "push", "n", "my model", "--endpoint", "h:1", "--version", "v1")
-        let text = push.resumption("abc")
-        #expect(text.contains("upload abc is kept"))
-        #expect(text.contains("holdfast model push n 'my model' --upload abc --version v1 --endpoint h:1"))
-        #expect(push.resumption(nil).contains("run the same command again"))
+    @Test func aPushSaysHowToResumeItOnlyIfThatCanHelp() {
+        let push = BegunUpload(typed: ["model", "push", "n@1", "--", "my model"], isResumed: false)
+        push.set("abc")
+        #expect(push.command == "holdfast model push n@1 --upload abc -- 'my model'")
+        let lost = HoldfastError(.unavailable, "No quorum. Look with: holdfast cluster status")
+        #expect(push.explained(lost) == lost)
+        push.note(TransferProgress(doneBytes: 1, totalBytes: 2))
+        #expect(push.explained(lost).message.hasPrefix("No quorum. What was sent is kept"))
+        #expect(push.explained(lost).message.hasSuffix(push.command))
+        #expect(push.explained(HoldfastError(.alreadyExists, "Taken.")).message == "Taken.")
     }
 
     @Test func aWordForTheShellIsQuotedWhereItMustBe() {

@@ -49,6 +49,11 @@ package struct Pusher<Plane: UploadPlane>: Sendable {
             return try await pusher.run()
         } catch {
             var failure = error
+            // Every step of a push may be repeated, so nobody has to check first.
+            failure.message.trimPrefix(Attempts.unansweredWrite)
+            if error.code == .outcomeUnknown {
+                failure.message = "It is not known whether the version was published. " + failure.message
+            }
             failure.details["upload"] = upload.hex
             throw failure
         }
