@@ -169,7 +169,7 @@ import Testing
         }
         #expect(error?.code == .corrupted)
         #expect(error?.message.contains("w.bin") == true)
-        #expect(error?.message.contains(error?.details["chunk"] ?? "none") == true)
+        #expect(error?.details["chunk"]?.count == 64)
         #expect(!target.exists("two/w.bin"))
     }
 

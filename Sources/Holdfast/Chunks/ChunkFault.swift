@@ -10,13 +10,13 @@ enum ChunkFault {
         case let known as RowError: rows(known)
         case QueryError.rows(let known): rows(known)
         case QueryError.refused(let refusal): refused(refusal)
-        default: HoldfastError(.unavailable, "the applied rows cannot be read: \(error)")
+        default: HoldfastError(.unavailable, "The node cannot read its data: \(error)")
         }
     }
 
     private static func rows(_ error: RowError) -> HoldfastError {
         HoldfastError(
-            error.isCorruption ? .corrupted : .unavailable, "the applied rows cannot be read: \(error.message)")
+            error.isCorruption ? .corrupted : .unavailable, "The node cannot read its data: \(error.message)")
     }
 
     /// A chunk file that cannot be written or read.
@@ -38,7 +38,7 @@ enum ChunkFault {
 
     static func noUpload(_ upload: UploadID) -> HoldfastError {
         HoldfastError(
-            .notFound, "upload \(upload) is not open here; begin it, or push again if it was aborted or has expired",
+            .notFound, "Upload \(upload) is not open: it was aborted or has expired. Push the model again.",
             details: ["upload": upload.hex])
     }
 
@@ -56,7 +56,7 @@ enum ChunkFault {
     /// A question that only rows that can be relied on answer.
     static func quarantined(_ node: UInt64) -> HoldfastError {
         HoldfastError(
-            .unavailable, "node \(node) is quarantined and vouches for nothing; ask another node",
+            .unavailable, "Node \(node) is quarantined, because its data may be wrong. Ask another node.",
             details: ["quarantined": String(node)])
     }
 
@@ -94,6 +94,6 @@ enum ChunkFault {
     private static let nowhere = "nowhere"
 
     static func missing(_ id: ChunkID) -> HoldfastError {
-        HoldfastError(.notFound, "chunk \(id) is not on this node; ask another")
+        HoldfastError(.notFound, "This node does not have chunk \(id). Ask another node.")
     }
 }

@@ -6,7 +6,7 @@ extension ChunkKeeper {
     /// Which chunks of the open upload from `first` on are here, fsynced; ordinals that are not named count as absent. Blocks.
     func have(_ upload: UploadID, first: UInt64, count: Int) throws(HoldfastError) -> ChunkBitmap {
         guard count >= 0, count <= ChunkLimits.haveMax else {
-            throw HoldfastError(.invalidArgument, "ask for at most \(ChunkLimits.haveMax) chunks at a time")
+            throw HoldfastError(.invalidArgument, "Ask for at most \(ChunkLimits.haveMax) chunks at a time.")
         }
         guard !commands.isQuarantined else { throw ChunkFault.quarantined(commands.node) }
         let number = try number(ofOpen: upload)

@@ -69,7 +69,7 @@ final class ChunkKeeper: Sendable {
     ) async throws(HoldfastError) {
         guard bytes.readableBytes <= ChunkLimits.chunkBytesMax else {
             throw HoldfastError(
-                .invalidArgument, "a chunk of \(bytes.readableBytes) bytes is longer than \(ChunkLimits.chunkBytesMax)")
+                .invalidArgument, "A chunk may have \(ChunkLimits.chunkBytesMax) bytes, and this one has \(bytes.readableBytes).")
         }
         guard !commands.isQuarantined else { throw ChunkFault.quarantined(commands.node) }
         let deadline = min(deadline, .now() + ChunkLimits.appliedWait)
@@ -82,7 +82,7 @@ final class ChunkKeeper: Sendable {
             } catch {
                 counters.count { $0.refusedNotNamed += 1 }
                 throw HoldfastError(
-                    .notFound, "upload \(upload) names no chunk \(ordinal) here; begin it and add the chunk first",
+                    .notFound, "Upload \(upload) has no chunk number \(ordinal). Add the chunk before you send it.",
                     details: ["upload": upload.hex])
             }
         }
@@ -125,7 +125,7 @@ final class ChunkKeeper: Sendable {
         defer { waiting.wrappingSubtract(1, ordering: .relaxed) }
         guard before < ChunkLimits.acceptWaitersMax else {
             counters.count { $0.refusedOverloaded += 1 }
-            throw HoldfastError(.overloaded, "\(before) chunks wait to be written here; send this one again later")
+            throw HoldfastError(.overloaded, "The node's disk is busy with \(before) other chunks. Try again later.")
         }
         try await budget.take(bytes)
     }
@@ -141,7 +141,7 @@ final class ChunkKeeper: Sendable {
         guard found == id else {
             counters.count { $0.refusedNotNamed += 1 }
             throw HoldfastError(
-                .invalidArgument, "upload \(upload) names \(found) as chunk \(ordinal), not \(id); send that one")
+                .invalidArgument, "Chunk number \(ordinal) of upload \(upload) is \(found), not \(id).")
         }
         return true
     }
@@ -175,7 +175,7 @@ final class ChunkKeeper: Sendable {
         } catch let error as HoldfastError {
             throw error
         } catch {
-            throw HoldfastError(.unavailable, "chunk \(id) cannot be written: \(error)")
+            throw HoldfastError(.unavailable, "The node cannot write chunk \(id): \(error)")
         }
     }
 
@@ -249,7 +249,7 @@ final class ChunkKeeper: Sendable {
                 if error.cause == .missing { return nil }
                 throw ChunkFault.store(error)
             } catch {
-                throw HoldfastError(.unavailable, "chunk \(id) cannot be read: \(error)")
+                throw HoldfastError(.unavailable, "The node cannot read chunk \(id): \(error)")
             }
         }
     }

@@ -145,7 +145,7 @@ extension ChunkKeeper {
 
     /// The length of each chunk's file; nil for a chunk that is not on this node.
     func sizes(of ids: [ChunkID]) async throws(HoldfastError) -> [Int?] {
-        if Task.isCancelled { throw HoldfastError(.unavailable, "the look at the chunks was cancelled") }
+        if Task.isCancelled { throw HoldfastError(.unavailable, "The check of the chunks was cancelled.") }
         return try await readers.run { () throws(HoldfastError) in
             var sizes: [Int?] = []
             for id in ids { sizes.append(try self.bytes(of: id)) }

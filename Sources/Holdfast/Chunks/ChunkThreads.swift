@@ -18,7 +18,7 @@ final class ChunkThreads: Sendable {
             pool.submit { state in
                 guard case .active = state else {
                     return continuation.resume(
-                        returning: .failure(HoldfastError(.unavailable, "this node is stopping; ask another")))
+                        returning: .failure(HoldfastError(.unavailable, "This node is stopping. Ask another node.")))
                 }
                 continuation.resume(returning: Result(catching: body))
             }

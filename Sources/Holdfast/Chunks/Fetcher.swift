@@ -100,11 +100,11 @@ final class Fetcher: Sendable {
     private func fetchNow(_ id: ChunkID, from sources: [NodeID]) async throws(HoldfastError) {
         if try await keeper.readers.run({ () throws(HoldfastError) in try self.keeper.holds(id) }) { return }
         var last = HoldfastError(
-            .unavailable, "no member of the cluster that has chunk \(id) can be reached; look at the other nodes")
+            .unavailable, "The nodes that answer lack a part of the model. Find the others with: holdfast cluster status")
         // Stays true if every other member was asked and answered that it does not have the chunk.
         var isNowhere = others.allSatisfy(sources.contains)
         for source in sources where source != commands.node {
-            if Task.isCancelled { throw HoldfastError(.unavailable, "the fetch of chunk \(id) was cancelled") }
+            if Task.isCancelled { throw HoldfastError(.unavailable, "The node stopped fetching chunk \(id).") }
             guard !isResting(source) else {
                 isNowhere = false
                 continue
@@ -153,7 +153,7 @@ final class Fetcher: Sendable {
             logger.warning("a peer sent a chunk with other bytes", metadata: ["chunk": "\(id)", "peer": "\(source)"])
             peers.tell(source, .suspect(id))
             throw HoldfastError(
-                .corrupted, "node \(source) sent other bytes than chunk \(id) names; its copy is checked")
+                .corrupted, "Node \(source) sent a damaged copy of chunk \(id), and is checking it. Try again.")
         }
     }
 

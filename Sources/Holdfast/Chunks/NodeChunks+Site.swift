@@ -19,7 +19,7 @@ extension NodeChunks {
         ) { [keeper] id in
             let pacer = node.pacer
             do throws(HoldfastError) {
-                if Task.isCancelled { throw HoldfastError(.unavailable, "the fetch of chunk \(id) was cancelled") }
+                if Task.isCancelled { throw HoldfastError(.unavailable, "The node stopped fetching chunk \(id).") }
                 try await node.answering { () throws(Refusal) in
                     try await pacer.turn(of: ChunkLimits.chunkBytesMax, at: node)
                 }

@@ -103,7 +103,7 @@ package final class NodeChunks: Sendable {
         deadline: NIODeadline = .now() + ChunkLimits.fetchWait
     ) async throws(HoldfastError) {
         guard ordinal < ReplicaCore.Limits.uploadChunksMax else {
-            throw HoldfastError(.invalidArgument, "\(ordinal) is not the ordinal of a chunk")
+            throw HoldfastError(.invalidArgument, "No upload has a chunk number \(ordinal).")
         }
         announcer.begin()
         do throws(HoldfastError) {
@@ -163,7 +163,7 @@ package final class NodeChunks: Sendable {
 
     private func locate(_ ids: [ChunkID]) async throws(HoldfastError) -> ChunkBitmap {
         guard ids.count <= ChunkLimits.locateMax else {
-            throw HoldfastError(.invalidArgument, "ask for at most \(ChunkLimits.locateMax) chunks at a time")
+            throw HoldfastError(.invalidArgument, "Ask for at most \(ChunkLimits.locateMax) chunks at a time.")
         }
         return try await keeper.readers.run { () throws(HoldfastError) in
             var answer = ChunkBitmap(count: ids.count)
@@ -202,7 +202,7 @@ package final class NodeChunks: Sendable {
             // After the pin: a sweep that missed it had found the root unnamed before, and so do we.
             guard !ids.isEmpty, try self.keeper.isNamed(record.root) else {
                 throw HoldfastError(
-                    .notFound, "\(model.name)@\(model.version) was deleted and its chunks are no longer kept")
+                    .notFound, "\(model.name)@\(model.version) was deleted, and its bytes are gone.")
             }
             return pin
         }

@@ -39,14 +39,14 @@ struct Publisher: Sendable {
                 case .refused(let refusal):
                     // The configuration changed while the receipts came in: gather them anew.
                     guard refusal.isTransient, NIODeadline.now() < deadline else { throw ChunkFault.refused(refusal) }
-                default: throw HoldfastError(.incompatible, "a publish was answered with something else than a version")
+                default: throw HoldfastError(.incompatible, "The leader gave an answer of the wrong kind.")
                 }
             } catch {
                 guard error.code == .outcomeUnknown, NIODeadline.now() < deadline else { throw error }
             }
             await pause.wait(until: deadline)
             if Task.isCancelled {
-                throw HoldfastError(.outcomeUnknown, "the publish of upload \(upload) was cancelled; publish again")
+                throw HoldfastError(.outcomeUnknown, "The node stopped publishing upload \(upload). Push again.")
             }
         }
     }
@@ -62,8 +62,8 @@ struct Publisher: Sendable {
         guard info.count == UInt64(totals.chunks), info.prefix == info.count else {
             throw HoldfastError(
                 .preconditionFailed,
-                "upload \(upload) names \(info.count) chunks (the first \(info.prefix) without a gap) where "
-                    + "\(totals.chunks) are to be published; add the rest first",
+                "Upload \(upload) names \(info.count) chunks (the first \(info.prefix) without a gap), but "
+                    + "the version has \(totals.chunks). Push again without --upload.",
                 details: ["upload": upload.hex])
         }
         return try await collector.collect(upload, count: info.count, deadline: deadline)

@@ -68,18 +68,18 @@ struct ReceiptCollector: Sendable {
                     .map { "node \($0) \(lacking[$0] ?? "did not answer")" }.joined(separator: "; ")
                 throw HoldfastError(
                     .unavailable,
-                    "upload \(upload) is not on a quorum yet: \(list); see to these nodes and publish again",
+                    "Too few nodes have stored the model: \(list). Look at them with: holdfast cluster status",
                     details: ["upload": upload.hex])
             }
         }
-        throw HoldfastError(.unavailable, "the publish of upload \(upload) was cancelled; publish again")
+        throw HoldfastError(.unavailable, "The node stopped publishing upload \(upload). Push again.")
     }
 
     /// Throws `notLeader` unless this node leads, as far as it knows.
     func requireLeader() throws(HoldfastError) {
         guard commands.leader != commands.node else { return }
         throw HoldfastError(
-            .notLeader, "this node does not lead; publish at the leader",
+            .notLeader, "This node is not the leader. Publish at the leader.",
             details: commands.leader.map { ["leader": String($0)] } ?? [:])
     }
 
@@ -164,7 +164,7 @@ extension ChunkAnswer {
         case .refused(let code, let message, let details):
             throw HoldfastError(
                 HoldfastError.Code(rawValue: code.rawValue) ?? .unavailable, message, details: details)
-        case .bitmap, .done: throw HoldfastError(.incompatible, "the node answered something else than a receipt")
+        case .bitmap, .done: throw HoldfastError(.incompatible, "The node gave an answer of the wrong kind.")
         }
     }
 }

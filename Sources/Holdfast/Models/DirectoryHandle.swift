@@ -18,7 +18,7 @@ package final class DirectoryHandle: Sendable {
     /// Opens the user's own directory: here symbolic links are followed.
     package convenience init(path: String) throws(HoldfastError) {
         let descriptor = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
-        guard descriptor >= 0 else { throw fileError("cannot open directory", path, errno) }
+        guard descriptor >= 0 else { throw fileError("open directory", path, errno) }
         self.init(owning: descriptor, path: path)
     }
 
@@ -31,7 +31,7 @@ package final class DirectoryHandle: Sendable {
                 let number = errno
                 // A parent that exists may refuse with another number (a read-only root).
                 var status = stat()
-                if stat(made, &status) != 0 { throw fileError("cannot make directory", made, number) }
+                if stat(made, &status) != 0 { throw fileError("make directory", made, number) }
             }
         }
         return try DirectoryHandle(path: path)
@@ -41,14 +41,14 @@ package final class DirectoryHandle: Sendable {
     package func directory(_ name: String, creating: Bool = false) throws(HoldfastError) -> DirectoryHandle {
         let below = "\(path)/\(name)"
         if creating, mkdirat(descriptor, name, 0o777) != 0, errno != EEXIST {
-            throw fileError("cannot make directory", below, errno)
+            throw fileError("make directory", below, errno)
         }
         let opened = openat(descriptor, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)
         guard opened >= 0 else {
             // Linux answers ENOTDIR for a link here, so what stands there is looked at once more.
             let number = errno
             if try status(name).map(DirectoryHandle.isLink) == true { throw Self.linkRefused(below) }
-            throw fileError("cannot open directory", below, number)
+            throw fileError("open directory", below, number)
         }
         return DirectoryHandle(owning: opened, path: below)
     }
@@ -59,7 +59,7 @@ package final class DirectoryHandle: Sendable {
         let opened = openat(descriptor, name, flags | (following ? 0 : O_NOFOLLOW) | O_CLOEXEC | O_NONBLOCK, 0o666)
         guard opened >= 0 else {
             if errno == ELOOP { throw Self.linkRefused(below) }
-            throw fileError("cannot open", below, errno)
+            throw fileError("open", below, errno)
         }
         return OpenFile(owning: opened, path: below)
     }
@@ -69,7 +69,7 @@ package final class DirectoryHandle: Sendable {
         var status = stat()
         if fstatat(descriptor, name, &status, following ? 0 : AT_SYMLINK_NOFOLLOW) == 0 { return status }
         if errno == ENOENT { return nil }
-        throw fileError("cannot look at", "\(path)/\(name)", errno)
+        throw fileError("look at", "\(path)/\(name)", errno)
     }
 
     /// Moves a file to `name` in `target`: fails with `alreadyExists` if that is taken and `replacing` is false.
@@ -84,12 +84,12 @@ package final class DirectoryHandle: Sendable {
                 return
             }
             guard errno == EPERM || errno == EOPNOTSUPP || errno == EMLINK || errno == ENOSYS else {
-                throw fileError("cannot write", place, errno)
+                throw fileError("write", place, errno)
             }
-            if try target.status(name) != nil { throw fileError("cannot write", place, EEXIST) }
+            if try target.status(name) != nil { throw fileError("write", place, EEXIST) }
         }
         guard renameat(descriptor, from, target.descriptor, name) == 0 else {
-            throw fileError("cannot write", place, errno)
+            throw fileError("write", place, errno)
         }
     }
 
@@ -97,7 +97,7 @@ package final class DirectoryHandle: Sendable {
     package func lock() throws(HoldfastError) {
         let number = chf_lock_exclusive(descriptor)
         if number == 0 { return }
-        guard number == EWOULDBLOCK else { throw fileError("cannot lock", path, number) }
+        guard number == EWOULDBLOCK else { throw fileError("lock", path, number) }
         throw HoldfastError(
             .preconditionFailed, "Another pull is writing into '\(path)'. Wait until it ends.", details: ["file": path])
     }
@@ -108,25 +108,25 @@ package final class DirectoryHandle: Sendable {
     /// Removes a directory unless something is in it.
     package func removeIfEmpty(_ name: String) throws(HoldfastError) {
         guard unlinkat(descriptor, name, AT_REMOVEDIR) == 0 || errno == ENOTEMPTY || errno == EEXIST else {
-            throw fileError("cannot remove", "\(path)/\(name)", errno)
+            throw fileError("remove", "\(path)/\(name)", errno)
         }
     }
 
     /// Removes a file; one that is absent is no error.
     package func unlink(_ name: String) throws(HoldfastError) {
         guard unlinkat(descriptor, name, 0) == 0 || errno == ENOENT else {
-            throw fileError("cannot remove", "\(path)/\(name)", errno)
+            throw fileError("remove", "\(path)/\(name)", errno)
         }
     }
 
     /// The names in this directory in the order of their bytes, without `.` and `..`.
     package func names() throws(HoldfastError) -> [String] {
         let copy = openat(descriptor, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC)
-        guard copy >= 0 else { throw fileError("cannot open directory", path, errno) }
+        guard copy >= 0 else { throw fileError("open directory", path, errno) }
         guard let stream = fdopendir(copy) else {
             let number = errno
             _ = close(copy)
-            throw fileError("cannot read directory", path, number)
+            throw fileError("read directory", path, number)
         }
         defer { closedir(stream) }
         var names: [String] = []
@@ -137,11 +137,11 @@ package final class DirectoryHandle: Sendable {
                 field.withMemoryRebound(to: CChar.self, capacity: 256) { String(validatingCString: $0) }
             }
             guard let name else {
-                throw HoldfastError(.invalidArgument, "directory '\(path)' holds a name that is not UTF-8; rename it")
+                throw HoldfastError(.invalidArgument, "A file name in '\(path)' is not UTF-8. Rename that file.")
             }
             if name != ".", name != ".." { names.append(name) }
         }
-        guard errno == 0 else { throw fileError("cannot read directory", path, errno) }
+        guard errno == 0 else { throw fileError("read directory", path, errno) }
         return names.sorted { $0.utf8.lexicographicallyPrecedes($1.utf8) }
     }
 

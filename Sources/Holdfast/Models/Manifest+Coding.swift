@@ -51,16 +51,16 @@ extension Manifest {
         } catch {
             throw Self.refusal(error, what: "manifest")
         }
-        if let fault = fault() { throw HoldfastError(.corrupted, "the model's manifest is wrong: \(fault)") }
+        if let fault = fault() { throw HoldfastError(.corrupted, "The model's list of files is wrong: \(fault). Push the model again.") }
     }
 
     /// What a failed decoding is to a caller.
     static func refusal(_ error: DecodeError, what: String) -> HoldfastError {
         if case .unknownVersion(_, let version) = error {
             return HoldfastError(
-                .incompatible, "the model's \(what) has format version \(version); this program reads \(Self.version)")
+                .incompatible, "The model's \(what) has format version \(version), and this program reads \(Self.version). Upgrade Holdfast.")
         }
-        return HoldfastError(.corrupted, "the model's \(what) cannot be decoded: \(error)")
+        return HoldfastError(.corrupted, "The model's \(what) is damaged: \(error). Push the model again.")
     }
 
     private static func decode(_ bytes: [UInt8]) throws(DecodeError) -> Manifest {

@@ -30,7 +30,7 @@ package final class MappedBytes: Sendable {
     /// Fresh zero pages for at least `count` bytes.
     package static func pages(_ count: Int) throws(HoldfastError) -> MappedBytes {
         guard let mapped = reserve(count, protection: PROT_READ | PROT_WRITE) else {
-            throw HoldfastError(.resourceExhausted, "no memory for \(count) bytes of a tensor")
+            throw HoldfastError(.resourceExhausted, "There is not enough memory for a tensor of \(count) bytes.")
         }
         return mapped
     }

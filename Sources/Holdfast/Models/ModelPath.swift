@@ -66,8 +66,8 @@ package enum ModelName {
         guard name.utf8.count <= 96, parts.count <= 2, parts.allSatisfy({ isWord($0) }) else {
             throw HoldfastError(
                 .invalidArgument,
-                "'\(name)' is not a model name; use letters, digits, '.', '_' and '-' (first a letter or digit), "
-                    + "optionally ORG/NAME, at most 96 bytes")
+                "'\(name)' is not a model name. Write NAME or ORG/NAME with up to 96 letters, digits, '.', '_' "
+                    + "and '-', and begin with a letter or digit.")
         }
     }
 
@@ -76,8 +76,8 @@ package enum ModelName {
         guard version.utf8.count <= 64, isWord(version.utf8) else {
             throw HoldfastError(
                 .invalidArgument,
-                "'\(version)' is not a version; use letters, digits, '.', '_' and '-' (first a letter or digit), "
-                    + "at most 64 bytes")
+                "'\(version)' is not a version. Use up to 64 letters, digits, '.', '_' and '-', "
+                    + "and begin with a letter or digit.")
         }
     }
 

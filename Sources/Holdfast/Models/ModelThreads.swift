@@ -39,9 +39,9 @@ extension HoldfastError {
         if let known = error as? HoldfastError {
             self = known
         } else if error is CancellationError {
-            self.init(.unavailable, "the transfer was cancelled")
+            self.init(.unavailable, "The transfer was cancelled.")
         } else {
-            self.init(.unavailable, "the transfer failed: \(error)")
+            self.init(.unavailable, "The transfer failed: \(error)")
         }
     }
 }

@@ -40,7 +40,7 @@ package final class OpenFile: Sendable {
     /// What the file is now.
     package func status() throws(HoldfastError) -> stat {
         var status = stat()
-        guard fstat(descriptor, &status) == 0 else { throw fileError("cannot look at", path, errno) }
+        guard fstat(descriptor, &status) == 0 else { throw fileError("look at", path, errno) }
         return status
     }
 
@@ -51,7 +51,7 @@ package final class OpenFile: Sendable {
             let count = pread(descriptor, base + done, buffer.count - done, off_t(offset) + off_t(done))
             if count < 0 {
                 if errno == EINTR { continue }
-                throw fileError("cannot read", path, errno)
+                throw fileError("read", path, errno)
             }
             if count == 0 { break }
             done += count
@@ -80,7 +80,7 @@ package final class OpenFile: Sendable {
             let count = pwrite(descriptor, base + done, bytes.count - done, off_t(offset) + off_t(done))
             if count < 0 {
                 if errno == EINTR { continue }
-                throw fileError("cannot write", path, errno)
+                throw fileError("write", path, errno)
             }
             done += count
         }
@@ -99,6 +99,15 @@ package func fileError(_ action: String, _ path: String, _ number: Int32) -> Hol
         case ENAMETOOLONG, EINVAL, EISDIR, ELOOP: .invalidArgument
         default: .unavailable
         }
+    let advice =
+        switch number {
+        case ENOENT, ENOTDIR: " Check the path."
+        case EACCES, EPERM: " Check its permissions."
+        case EROFS: " Choose a directory on another disk."
+        case ENOSPC, EDQUOT: " Make room, and run the command again. What has arrived is kept."
+        case EXDEV: " Pull into a directory that has no mount point inside."
+        default: ""
+        }
     return HoldfastError(
-        code, "\(action) '\(path)': \(String(cString: strerror(number)))", details: ["file": path])
+        code, "Cannot \(action) '\(path)': \(String(cString: strerror(number))).\(advice)", details: ["file": path])
 }

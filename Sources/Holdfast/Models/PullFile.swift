@@ -28,7 +28,7 @@ package final class PullFile: Sendable {
         guard DirectoryHandle.isFile(status), status.st_nlink == 1 else { throw StandingFile.inTheWay(self.file.path) }
         isResumed = status.st_size > 0
         guard ftruncate(self.file.descriptor, off_t(file.bytes)) == 0 else {
-            throw fileError("cannot write", self.file.path, errno)
+            throw fileError("write", self.file.path, errno)
         }
     }
 

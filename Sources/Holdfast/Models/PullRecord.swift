@@ -39,7 +39,7 @@ struct PullRecord: Sendable, Equatable {
         try encoded().withUnsafeBufferPointer { (bytes) throws(HoldfastError) in
             try file.write(UnsafeRawBufferPointer(bytes), at: 0)
         }
-        guard fsync(file.descriptor) == 0 else { throw fileError("cannot write", file.path, errno) }
+        guard fsync(file.descriptor) == 0 else { throw fileError("write", file.path, errno) }
         try staging.move(ModelPath.recordName, to: ModelPath.recordName, in: root, replacing: true)
     }
 

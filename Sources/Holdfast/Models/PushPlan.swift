@@ -30,7 +30,7 @@ package struct PushPlan: Sendable {
     /// Plans the push of a directory, or of one file. Blocks on the disk.
     package init(path: String) throws(HoldfastError) {
         var status = stat()
-        guard stat(path, &status) == 0 else { throw fileError("cannot push", path, errno) }
+        guard stat(path, &status) == 0 else { throw fileError("push", path, errno) }
         if DirectoryHandle.isFile(status) {
             let slash = path.utf8.lastIndex(of: UInt8(ascii: "/"))
             let parent = slash.map { $0 == path.startIndex ? "/" : String(path[..<$0]) } ?? "."
@@ -42,7 +42,7 @@ package struct PushPlan: Sendable {
         try walk(root, prefix: "", depth: 0)
         files.sort { ModelPath.precedes($0.path, $1.path) }  // Keeps (1).
         guard !files.isEmpty else {
-            throw HoldfastError(.invalidArgument, "directory '\(path)' holds no files; there is nothing to push")
+            throw HoldfastError(.invalidArgument, "There is nothing to push: '\(path)' holds no files.")
         }
     }
 
@@ -60,7 +60,7 @@ package struct PushPlan: Sendable {
         let (directory, name) = try root.parent(of: file.path)
         guard let status = try directory.status(name, following: true) else {
             throw HoldfastError(
-                .notFound, "'\(file.path)' vanished while it was pushed; push again when the files are still",
+                .notFound, "'\(file.path)' vanished while it was pushed. Push again when no program writes to it.",
                 details: ["file": file.path])
         }
         guard FileIdentity(status) == file.identity else { throw Self.changed(file) }
@@ -69,13 +69,13 @@ package struct PushPlan: Sendable {
     /// The error of a file that is not the one that was planned.
     package static func changed(_ file: File) -> HoldfastError {
         HoldfastError(
-            .preconditionFailed, "'\(file.path)' changed while it was pushed; push again when the files are still",
+            .preconditionFailed, "'\(file.path)' changed while it was pushed. Push again when no program writes to it.",
             details: ["file": file.path])
     }
 
     private mutating func walk(_ directory: DirectoryHandle, prefix: String, depth: Int) throws(HoldfastError) {
         guard depth < 64 else {
-            throw HoldfastError(.invalidArgument, "directory '\(directory.path)' is nested deeper than 64")
+            throw HoldfastError(.invalidArgument, "'\(directory.path)' lies more than 64 directories deep. Move it up.")
         }
         for name in try directory.names() where name != ModelPath.recordName {
             guard name != ModelPath.stagingName else {
@@ -97,7 +97,7 @@ package struct PushPlan: Sendable {
     ) throws(HoldfastError) {
         let path = prefix + name
         if let fault = ModelPath.fault(in: path) {
-            throw HoldfastError(.invalidArgument, "the file name '\(path)' \(fault)", details: ["file": path])
+            throw HoldfastError(.invalidArgument, "The file name '\(path)' \(fault). Rename the file.", details: ["file": path])
         }
         // Looked at before it is opened, because opening a device can have effects.
         guard let status = try directory.status(name, following: true) else {
@@ -115,7 +115,7 @@ package struct PushPlan: Sendable {
         }
         let opened = try directory.file(name, flags: O_RDONLY, following: true)
         guard files.count < ModelLimits.filesMax else {
-            throw HoldfastError(.invalidArgument, "the model has more than \(ModelLimits.filesMax) files")
+            throw HoldfastError(.invalidArgument, "The model has more than \(ModelLimits.filesMax) files. Split it.")
         }
         let identity = FileIdentity(status)
         files.append(try Self.file(opened, path, identity))

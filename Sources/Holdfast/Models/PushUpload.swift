@@ -72,7 +72,7 @@ final class PushUpload<Plane: UploadPlane>: Sendable {
             return try await plane.have(id, firstOrdinal: firstOrdinal, count: count)
         }
         guard present.count == count else {
-            throw HoldfastError(.incompatible, "the node answered for \(present.count) chunks, not \(count)")
+            throw HoldfastError(.incompatible, "The node answered for \(present.count) chunks instead of \(count).")
         }
         return present
     }
@@ -158,8 +158,8 @@ final class PushUpload<Plane: UploadPlane>: Sendable {
                 try await plane.abort(id)  // Keeps (2).
                 throw HoldfastError(
                     .preconditionFailed,
-                    "somebody aborted upload \(id) while it was being pushed. To publish the model all the same, push "
-                        + "it again")
+                    "Somebody aborted upload \(id) while it was being pushed. To publish the model all the same, push "
+                        + "it again.")
             }
         }
         state.withLock { state in

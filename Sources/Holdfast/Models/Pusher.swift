@@ -33,7 +33,7 @@ package struct Pusher<Plane: UploadPlane>: Sendable {
         try ModelName.check(name)
         if let version { try ModelName.check(version: version) }
         if rateLimitBytesPerSecond == 0 {
-            throw HoldfastError(.invalidArgument, "the rate limit is 0 bytes per second; give at least 1, or none")
+            throw HoldfastError(.invalidArgument, "The rate limit must be at least 1 byte per second.")
         }
         let upload = try uploadID(upload)
         let plan = try await ModelThreads.run { () throws(HoldfastError) in try PushPlan(path: path) }
@@ -62,14 +62,14 @@ package struct Pusher<Plane: UploadPlane>: Sendable {
     private static func uploadID(_ text: String?) throws(HoldfastError) -> UploadID {
         if let text {
             guard text.utf8.count == 32, let id = UploadID(hex: text) else {
-                throw HoldfastError(.invalidArgument, "'\(text)' is not an upload ID; it has 32 hex digits")
+                throw HoldfastError(.invalidArgument, "'\(text)' is not an upload ID. List the IDs with: holdfast model uploads list")
             }
             return id
         }
         var high: UInt64 = 0
         var low: UInt64 = 0
         guard chf_random(&high, 8) == 0, chf_random(&low, 8) == 0 else {
-            throw HoldfastError(.unavailable, "the system gives no random bytes for an upload ID")
+            throw HoldfastError(.unavailable, "The system gives no random bytes for an upload ID.")
         }
         return UploadID(high, low)
     }
@@ -79,7 +79,7 @@ package struct Pusher<Plane: UploadPlane>: Sendable {
         let manifest = try await transferFiles()
         let encoded = manifest.encoded()
         guard encoded.count <= ModelLimits.manifestBytesMax else {
-            throw HoldfastError(.invalidArgument, "the model has too many chunks or tensors for one manifest")
+            throw HoldfastError(.invalidArgument, "The model has too many bytes or tensors. Split it into several models.")
         }
         let tail = ManifestChunks(encoded)
         try await place(tail)
@@ -120,7 +120,7 @@ package struct Pusher<Plane: UploadPlane>: Sendable {
                 }
             }
         }
-        throw unknown ?? refusal ?? HoldfastError(.unavailable, "the model could not be published")
+        throw unknown ?? refusal ?? HoldfastError(.unavailable, "The model could not be published. Push it again.")
     }
 }
 

@@ -32,7 +32,7 @@ package struct VerifiedChunks: Sendable {
             await source.doubt(id)
         }
         throw HoldfastError(
-            .corrupted, "chunk \(id.hex) of '\(owner)' does not match its name, read twice; check the nodes' disks",
+            .corrupted, "A part of '\(owner)' arrived damaged twice. Check the nodes' data with: holdfast cluster scrub",
             details: ["file": owner, "chunk": id.hex])
     }
 
@@ -46,7 +46,7 @@ package struct VerifiedChunks: Sendable {
         manifest: Manifest, root: ChunkID, parts: [ChunkID]
     ) {
         guard let root = ChunkID(hex: model.root) else {
-            throw HoldfastError(.corrupted, "the root of '\(model.name)@\(model.version)' is not a chunk's name")
+            throw HoldfastError(.corrupted, "The node gave a damaged description of \(model.reference).")
         }
         let what = "the manifest of \(model.name)@\(model.version)"
         let description = try await read(root, bytes: nil, of: what) { (chunk) throws(HoldfastError) in
@@ -63,7 +63,7 @@ package struct VerifiedChunks: Sendable {
         let complete = encoded
         let manifest = try await ModelThreads.run { () throws(HoldfastError) in try Manifest(decoding: complete) }
         guard manifest.totalBytes == model.bytes, manifest.files.count == model.files else {
-            throw HoldfastError(.corrupted, "\(what) does not have the files and bytes that were published")
+            throw HoldfastError(.corrupted, "\(model.reference) does not have the files and bytes that were published. Push it again.")
         }
         return (manifest, root, description.parts)
     }
