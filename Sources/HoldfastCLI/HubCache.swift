@@ -20,7 +20,8 @@ struct HubCache {
     init(_ path: String?, environment: [String: String] = ProcessInfo.processInfo.environment) {
         let home = environment["HOME"] ?? NSHomeDirectory()
         let places = [
-            ("HF_HUB_CACHE", ""), ("HUGGINGFACE_HUB_CACHE", ""), ("HF_HOME", "/hub"), ("XDG_CACHE_HOME", "/huggingface/hub"),
+            ("HF_HUB_CACHE", ""), ("HUGGINGFACE_HUB_CACHE", ""), ("HF_HOME", "/hub"),
+            ("XDG_CACHE_HOME", "/huggingface/hub"),
         ].compactMap { name, rest in environment[name].flatMap { $0.isEmpty ? nil : $0 + rest } }
         let chosen = path ?? places.first ?? "~/.cache/huggingface/hub"
         self.path = chosen.hasPrefix("~/") ? home + chosen.dropFirst() : chosen

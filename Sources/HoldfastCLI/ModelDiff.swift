@@ -86,13 +86,16 @@ struct ModelDiff: AsyncParsableCommand {
             tensors.print()
             StandardOutput.line("")
         }
-        StandardOutput.line("\(document.to) stores \(Units.bytes(document.newBytes)) that \(document.from) does not have.")
+        StandardOutput.line(
+            "\(document.to) stores \(Units.bytes(document.newBytes)) that \(document.from) does not have.")
     }
 
     private static func amount(_ tensor: Change<TensorDocument>) -> String {
         if let changed = tensor.changedBytes, let bytes = tensor.after?.bytes {
             return "\(Units.bytes(changed)) of \(Units.bytes(bytes))"
         }
-        return tensor.sides { tensor.change == "changed" ? "\($0.dtype) \(TensorShape.text($0.shape))" : Units.bytes($0.bytes) }
+        return tensor.sides {
+            tensor.change == "changed" ? "\($0.dtype) \(TensorShape.text($0.shape))" : Units.bytes($0.bytes)
+        }
     }
 }

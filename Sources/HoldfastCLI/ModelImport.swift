@@ -20,7 +20,8 @@ struct ModelImport: AsyncParsableCommand {
     @Flag(help: "Import every model in the cache.")
     var all = false
     @Option(
-        help: ArgumentHelp("The cache (default: HF_HUB_CACHE, HF_HOME/hub or ~/.cache/huggingface/hub).", valueName: "dir"),
+        help: ArgumentHelp(
+            "The cache (default: HF_HUB_CACHE, HF_HOME/hub or ~/.cache/huggingface/hub).", valueName: "dir"),
         completion: .directory)
     var cache: String?
     @OptionGroup(title: "Global options")
@@ -35,7 +36,8 @@ struct ModelImport: AsyncParsableCommand {
         let models = try hub.models(named: names)
         if let unknown = names.first(where: { name in !models.contains { $0.name == name } }) {
             let list = Shell.command(["model", "import"] + (cache.map { ["--cache", $0] } ?? []))
-            throw HoldfastError(.notFound, "The cache '\(hub.path)' has no model \(unknown). List its models with: \(list)")
+            throw HoldfastError(
+                .notFound, "The cache '\(hub.path)' has no model \(unknown). List its models with: \(list)")
         }
         guard !models.isEmpty else {
             throw HoldfastError(.notFound, "There are no models in '\(hub.path)'. Name another cache with --cache DIR.")
@@ -75,7 +77,8 @@ struct ModelImport: AsyncParsableCommand {
 
     private func list(_ models: [HubCache.Entry]) {
         if global.json { return StandardOutput.json(["models": models]) }
-        var table = Table([("MODEL", .left), ("SIZE", .right), ("FILES", .right), ("COMMIT", .left)], wideOnly: ["COMMIT"])
+        var table = Table(
+            [("MODEL", .left), ("SIZE", .right), ("FILES", .right), ("COMMIT", .left)], wideOnly: ["COMMIT"])
         for model in models { table.add([model.name, Units.bytes(model.bytes), "\(model.files)", model.commit]) }
         table.print()
         StandardError.text(

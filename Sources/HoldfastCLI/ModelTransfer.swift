@@ -38,7 +38,8 @@ struct ModelPush: AsyncParsableCommand {
         let reference = try model.reference()
         let name = reference.name
         let options = PushOptions(
-            version: reference.version, upload: upload, rateLimitBytesPerSecond: rateLimit, message: notes.message ?? "",
+            version: reference.version, upload: upload, rateLimitBytesPerSecond: rateLimit,
+            message: notes.message ?? "",
             labels: try notes.labels())
         let progress = Progress("push \(name)", style: Progress.style(json: global.json, hasLines: true))
         defer { progress.finish() }
@@ -47,10 +48,11 @@ struct ModelPush: AsyncParsableCommand {
             try await global.withStore(creating: true) { store in
                 do throws(HoldfastError) {
                     let result = try await store.push(
-                        path, as: name, options: options, progress: {
-begun.note($0)
-progress.update($0)
-},
+                        path, as: name, options: options,
+                        progress: {
+                            begun.note($0)
+                            progress.update($0)
+                        },
                         began: { begun.set($0) })
                     progress.finish()
                     return result
@@ -116,7 +118,8 @@ final class BegunUpload: Sendable {
         }
         if !cause.hasSuffix(".") { cause += "." }
         return HoldfastError(
-            error.code, "\(cause) What was sent is kept, and it is safe to go on with: \(command)", details: error.details)
+            error.code, "\(cause) What was sent is kept, and it is safe to go on with: \(command)",
+            details: error.details)
     }
 }
 

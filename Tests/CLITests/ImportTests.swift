@@ -16,7 +16,8 @@ import Testing
         try scratch.write("hub/models--bad/snapshots/c/m.gguf", [0])
         try scratch.write("hub/datasets--d/snapshots/c/x", [0])
         let files: [String: [UInt8]] = [
-            "refs/main": Array("b".utf8), "blobs/1": [7], "snapshots/a/x": [1], "snapshots/b/x": [2], "snapshots/c/x": [3],
+            "refs/main": Array("b".utf8), "blobs/1": [7], "snapshots/a/x": [1], "snapshots/b/x": [2],
+            "snapshots/c/x": [3],
         ]
         for (path, bytes) in files { try scratch.write("hub/models--org--m/\(path)", bytes) }
         #expect(symlink("../../blobs/1", scratch.path + "/hub/models--org--m/snapshots/b/w") == 0)

@@ -94,7 +94,9 @@ extension FaultTests {
                 try await Program.run(["model"] + words + ["--json", "--local", disk.path + "/store"])
             }
             func write(_ name: String, from first: UInt8) throws {
-                for byte in first..<(first + 6) { try scratch.write("\(name)\(byte)", Array(repeating: byte, count: 4 << 20)) }
+                for byte in first..<(first + 6) {
+                    try scratch.write("\(name)\(byte)", Array(repeating: byte, count: 4 << 20))
+                }
             }
             try write("a", from: 0)
             #expect(try await run("push", "m", scratch.path).status == 0)

@@ -15,7 +15,9 @@ import Testing
     @Test func `only tensors with other values have changed, whatever chunk or file they are in`() async throws {
         let old = try await model([
             "same": [1], "gone": [2],
-            "a.safetensors": safetensors([("out", [1]), ("kept", [2, 3]), ("moved", [4]), ("w", [5, 6, 7]), ("grown", [8])]),
+            "a.safetensors": safetensors([
+                ("out", [1]), ("kept", [2, 3]), ("moved", [4]), ("w", [5, 6, 7]), ("grown", [8]),
+            ]),
         ])
         let new = try await model([
             "same": [1], "a.safetensors": safetensors([("kept", [2, 3]), ("w", [0, 6, 0]), ("grown", [8, 8])]),

@@ -69,7 +69,8 @@ final class ChunkKeeper: Sendable {
     ) async throws(HoldfastError) {
         guard bytes.readableBytes <= ChunkLimits.chunkBytesMax else {
             throw HoldfastError(
-                .invalidArgument, "A chunk may have \(ChunkLimits.chunkBytesMax) bytes, and this one has \(bytes.readableBytes).")
+                .invalidArgument,
+                "A chunk may have \(ChunkLimits.chunkBytesMax) bytes, and this one has \(bytes.readableBytes).")
         }
         guard !commands.isQuarantined else { throw ChunkFault.quarantined(commands.node) }
         let deadline = min(deadline, .now() + ChunkLimits.appliedWait)

@@ -100,7 +100,8 @@ final class Fetcher: Sendable {
     private func fetchNow(_ id: ChunkID, from sources: [NodeID]) async throws(HoldfastError) {
         if try await keeper.readers.run({ () throws(HoldfastError) in try self.keeper.holds(id) }) { return }
         var last = HoldfastError(
-            .unavailable, "The nodes that answer lack a part of the model. Find the others with: holdfast cluster status")
+            .unavailable,
+            "The nodes that answer lack a part of the model. Find the others with: holdfast cluster status")
         // Stays true if every other member was asked and answered that it does not have the chunk.
         var isNowhere = others.allSatisfy(sources.contains)
         for source in sources where source != commands.node {

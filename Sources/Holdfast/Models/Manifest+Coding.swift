@@ -51,14 +51,18 @@ extension Manifest {
         } catch {
             throw Self.refusal(error, what: "manifest")
         }
-        if let fault = fault() { throw HoldfastError(.corrupted, "The model's list of files is wrong: \(fault). Push the model again.") }
+        if let fault = fault() {
+            throw HoldfastError(.corrupted, "The model's list of files is wrong: \(fault). Push the model again.")
+        }
     }
 
     /// What a failed decoding is to a caller.
     static func refusal(_ error: DecodeError, what: String) -> HoldfastError {
         if case .unknownVersion(_, let version) = error {
             return HoldfastError(
-                .incompatible, "The model's \(what) has format version \(version), and this program reads \(Self.version). Upgrade Holdfast.")
+                .incompatible,
+                "The model's \(what) has format version \(version), and this program reads \(Self.version). Upgrade Holdfast."
+            )
         }
         return HoldfastError(.corrupted, "The model's \(what) is damaged: \(error). Push the model again.")
     }

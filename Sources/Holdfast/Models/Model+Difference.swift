@@ -104,8 +104,11 @@ private struct TensorCursor {
         return bytes.readableBytesView.dropFirst(Int(offset - piece.start)).prefix(Int(count))
     }
 
-    private static func differing(_ left: UnsafeRawBufferPointer, _ right: UnsafeRawBufferPointer, width: Int) -> UInt64 {
-        guard let one = left.baseAddress, let two = right.baseAddress, memcmp(one, two, left.count) != 0 else { return 0 }
+    private static func differing(_ left: UnsafeRawBufferPointer, _ right: UnsafeRawBufferPointer, width: Int) -> UInt64
+    {
+        guard let one = left.baseAddress, let two = right.baseAddress, memcmp(one, two, left.count) != 0 else {
+            return 0
+        }
         var (place, changed) = (0, 0)
         while place < left.count {
             let length = min(width, left.count - place)

@@ -144,7 +144,8 @@ package struct Puller: Sendable {
                 }
                 if file.chunkCount != 1, hash.finish() != file.sha256 {
                     throw HoldfastError(
-                        .corrupted, "'\(file.path)' does not have the SHA-256 that was published. Push the model again.",
+                        .corrupted,
+                        "'\(file.path)' does not have the SHA-256 that was published. Push the model again.",
                         details: ["file": file.path])
                 }
             }

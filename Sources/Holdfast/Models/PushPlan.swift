@@ -97,7 +97,8 @@ package struct PushPlan: Sendable {
     ) throws(HoldfastError) {
         let path = prefix + name
         if let fault = ModelPath.fault(in: path) {
-            throw HoldfastError(.invalidArgument, "The file name '\(path)' \(fault). Rename the file.", details: ["file": path])
+            throw HoldfastError(
+                .invalidArgument, "The file name '\(path)' \(fault). Rename the file.", details: ["file": path])
         }
         // Looked at before it is opened, because opening a device can have effects.
         guard let status = try directory.status(name, following: true) else {

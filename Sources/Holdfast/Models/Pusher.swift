@@ -62,7 +62,8 @@ package struct Pusher<Plane: UploadPlane>: Sendable {
     private static func uploadID(_ text: String?) throws(HoldfastError) -> UploadID {
         if let text {
             guard text.utf8.count == 32, let id = UploadID(hex: text) else {
-                throw HoldfastError(.invalidArgument, "'\(text)' is not an upload ID. List the IDs with: holdfast model uploads list")
+                throw HoldfastError(
+                    .invalidArgument, "'\(text)' is not an upload ID. List the IDs with: holdfast model uploads list")
             }
             return id
         }
@@ -79,7 +80,8 @@ package struct Pusher<Plane: UploadPlane>: Sendable {
         let manifest = try await transferFiles()
         let encoded = manifest.encoded()
         guard encoded.count <= ModelLimits.manifestBytesMax else {
-            throw HoldfastError(.invalidArgument, "The model has too many bytes or tensors. Split it into several models.")
+            throw HoldfastError(
+                .invalidArgument, "The model has too many bytes or tensors. Split it into several models.")
         }
         let tail = ManifestChunks(encoded)
         try await place(tail)

@@ -89,7 +89,8 @@ package struct SafetensorsHeader: Sendable, Hashable {
 
     private static func malformed(_ file: String, _ reason: String) -> HoldfastError {
         HoldfastError(
-            .invalidArgument, "'\(file)' is not a valid safetensors file: \(reason). Download or export it again.", details: ["file": file])
+            .invalidArgument, "'\(file)' is not a valid safetensors file: \(reason). Download or export it again.",
+            details: ["file": file])
     }
 
     private static func checked(

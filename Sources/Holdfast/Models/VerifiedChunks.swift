@@ -32,7 +32,8 @@ package struct VerifiedChunks: Sendable {
             await source.doubt(id)
         }
         throw HoldfastError(
-            .corrupted, "A part of '\(owner)' arrived damaged twice. Check the nodes' data with: holdfast cluster scrub",
+            .corrupted,
+            "A part of '\(owner)' arrived damaged twice. Check the nodes' data with: holdfast cluster scrub",
             details: ["file": owner, "chunk": id.hex])
     }
 
@@ -63,7 +64,8 @@ package struct VerifiedChunks: Sendable {
         let complete = encoded
         let manifest = try await ModelThreads.run { () throws(HoldfastError) in try Manifest(decoding: complete) }
         guard manifest.totalBytes == model.bytes, manifest.files.count == model.files else {
-            throw HoldfastError(.corrupted, "\(model.reference) does not have the files and bytes that were published. Push it again.")
+            throw HoldfastError(
+                .corrupted, "\(model.reference) does not have the files and bytes that were published. Push it again.")
         }
         return (manifest, root, description.parts)
     }
