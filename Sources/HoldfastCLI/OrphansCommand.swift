@@ -145,6 +145,7 @@ struct OrphanDocument: Encodable {
                 let text = EncodedBytes(value)
                 return Change(type: "put", name: "\(key)", value: text.text, encoding: text.encoding)
             case .delete(let keys): return Change(type: "delete", name: keys.words)
+            case .alias(let move): return Change(type: "alias", name: "\(move.name)@\(move.alias)", value: move.version)
             case .published(let model): return Change(type: "published", name: "\(model.name)@\(model.version)")
             case .deleted(let name, let version): return Change(type: "deleted", name: "\(name)@\(version)")
             }

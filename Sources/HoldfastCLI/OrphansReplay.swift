@@ -12,7 +12,7 @@ extension OrphansCommand {
                 has changed since the failover.
 
                 Models are pulled into a temporary directory, and pushed to the primary under the same name and \
-                version.
+                version. Aliases get the version that they named here, unless the primary has moved them.
 
                 The command names everything that it skips, with the reason. You can run it again: it does nothing \
                 twice.
@@ -55,7 +55,10 @@ extension OrphansCommand {
                     try await global.withStore { store in
                         try await KeyReplay(branch: branch, later: later, store: store).run()
                     })
-                try await replayModels(branch, &document)
+                // An alias needs its new version, and protects its old one.
+                try await replayModels(branch, deletions: false, &document)
+                document.add(try await global.withStore { try await AliasReplay(branch: branch, store: $0).run() })
+                try await replayModels(branch, deletions: true, &document)
             }
             SiteNote.forget()
             show(document)
@@ -73,6 +76,9 @@ extension OrphansCommand {
             StandardOutput.line(
                 "Repeated the changes to \(document.keysWritten) of \(document.keys) keys and "
                     + "\(document.modelsPushed) of \(document.models) versions of models.")
+            if document.aliases > 0 {
+                StandardOutput.line("Repeated the changes to \(document.aliasesMoved) of \(document.aliases) aliases.")
+            }
             if document.keysUnknown > 0 {
                 StandardOutput.line(
                     "Skipped \(Report.count(document.keysUnknown, "key")) that the primary may have "
@@ -175,8 +181,11 @@ extension ReplayPlan.KeyStep {
 }
 
 extension OrphansCommand.Replay {
-    fileprivate func replayModels(_ branch: ReplayPlan.Branch, _ document: inout ReplayDocument) async throws {
-        for (reference, step) in branch.models.sorted(by: { "\($0.key)" < "\($1.key)" }) {
+    fileprivate func replayModels(_ branch: ReplayPlan.Branch, deletions: Bool, _ document: inout ReplayDocument)
+        async throws
+    {
+        for (reference, step) in branch.models.sorted(by: { "\($0.key)" < "\($1.key)" })
+        where (step == .delete) == deletions {
             document.models += 1
             // The read is linearizable, so the primary answers it.
             let known = try await global.withStore { store in
@@ -223,7 +232,9 @@ extension OrphansCommand.Replay {
         // This takes two clients: a client that has gone to the primary would not find the chunks.
         _ = try await global.withStore { store in try await store.pull(model, into: place.path) }
         let result = try await global.withStore { store in
-            try await store.push(place.path, as: model.name, options: PushOptions(version: model.version))
+            try await store.push(
+                place.path, as: model.name,
+                options: PushOptions(version: model.version, message: model.message, labels: model.labels))
         }
         if result.model.root != model.root {
             StandardError.line(
@@ -243,6 +254,8 @@ struct ReplayDocument: Encodable {
     var modelsPushed = 0
     /// Versions whose bytes no node here has.
     var modelsLacking: [String] = []
+    var aliases = 0
+    var aliasesMoved = 0
 
     mutating func add(_ other: ReplayDocument) {
         keys += other.keys
@@ -251,5 +264,7 @@ struct ReplayDocument: Encodable {
         models += other.models
         modelsPushed += other.modelsPushed
         modelsLacking += other.modelsLacking
+        aliases += other.aliases
+        aliasesMoved += other.aliasesMoved
     }
 }

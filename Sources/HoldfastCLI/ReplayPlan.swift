@@ -28,6 +28,8 @@ struct ReplayPlan {
         /// Ranges of keys that were deleted. A key that was written again afterwards is in `keys`.
         fileprivate(set) var cleared: [KeyScope] = []
         fileprivate(set) var models: [ModelReference: ModelStep] = [:]
+        /// The last change of each alias.
+        fileprivate(set) var aliases: [ModelReference: SiteOrphan.AliasMove] = [:]
 
         /// Whether this branch changed a key.
         func decides(_ key: Key) -> Bool { keys[key] != nil || cleared.contains { $0.contains(key) } }
@@ -42,6 +44,9 @@ struct ReplayPlan {
                 case .delete(let scope): cleared.append(scope)
                 case .published(let model): take(.publish(model), model.name, model.version)
                 case .deleted(let name, let version): take(.delete, name, version)
+                case .alias(let move):
+                    let reference = ModelReference(name: move.name, version: move.alias)
+                    if aliases[reference] == nil { aliases[reference] = move }
                 }
             }
         }

@@ -43,7 +43,11 @@ extension EndToEndTests {
                 let scratch = try ScratchDirectory()
                 for (name, bytes) in [("lacking", 5_000), ("whole", 6_000)] {
                     let file = try scratch.write(name, noise(bytes, seed: 3))
-                    #expect(try await old.run("model", "push", name, file).status == 0)
+                    #expect(try await old.run("model", "push", name, file, "--message", "kept").status == 0)
+                }
+                #expect(try await old.run("model", "copy", "whole", "both@v").status == 0)
+                for (alias, version) in [("whole@prod", "1"), ("whole@moved", "1"), ("both@prod", "v")] {
+                    #expect(try await old.run("model", "alias", "set", alias, version).status == 0)
                 }
                 let clear = #"{"then":[{"op":"delete","prefix":"d/"}]}"#
                 #expect(try await old.run("key", "transaction", "-", input: Array(clear.utf8)).status == 0)
@@ -54,6 +58,11 @@ extension EndToEndTests {
                 }
                 for key in ["changed", "d/b"] { try await new.run("key", "put", key, "3") }
                 try await new.run("key", "delete", "removed")
+                let other = try scratch.write("other", [1])
+                for name in ["whole@v", "both@v"] {
+                    #expect(try await new.run("model", "push", name, other).status == 0)
+                }
+                #expect(try await new.run("model", "alias", "set", "whole@moved", "v").status == 0)
                 try await old.start(1)
                 try await until("the old primary follows") {
                     try await old.run("site", "rejoin").status == 0
@@ -64,6 +73,8 @@ extension EndToEndTests {
                 #expect(
                     try replayed.document.number("keysWritten") == 4, "\(replayed.text) \(replayed.error)")
                 #expect(try replayed.document.number("modelsPushed") == 1)
+                #expect(try replayed.document.number("aliases") == 3 && replayed.document.number("aliasesMoved") == 1)
+                #expect(try await new.run("model", "show", "whole@prod", "--json").document.text("message") == "kept")
                 let expected = [
                     "updated": "2", "changed": "3", "removed": nil, "deleted": nil, "d/a": nil, "d/b": "3",
                     "fresh": "2",

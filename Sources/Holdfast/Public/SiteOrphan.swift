@@ -12,6 +12,18 @@ public struct SiteOrphan: Sendable, Equatable {
         case published(ModelVersion)
         /// A version was deleted.
         case deleted(name: String, version: String)
+        /// An alias was made, moved or deleted.
+        case alias(AliasMove)
+    }
+
+    /// What became of an alias.
+    public struct AliasMove: Sendable, Equatable {
+        /// The model's name.
+        public var name: String
+        /// The name of the alias.
+        public var alias: String
+        /// The version that it named afterwards; nil if the alias was deleted.
+        public var version: String?
     }
 
     /// Which rewind undid it; rises.
@@ -38,6 +50,9 @@ public struct SiteOrphan: Sendable, Equatable {
             switch effect {
             case .put(.user, let key, let value, _): changes.append(.put(Key(Array(key)), Array(value)))
             case .put(.system, let key, let value, _):
+                if let (name, entry) = try ModelLog.entry(key: key, value: value), let alias = entry.alias {
+                    changes.append(.alias(AliasMove(name: name, alias: alias, version: entry.version)))
+                }
                 guard let found = ReplicaCore.ModelName.decode(key) else { continue }
                 let record = try ModelRecord(decoding: value)
                 changes.append(

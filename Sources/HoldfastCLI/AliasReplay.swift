@@ -1,0 +1,48 @@
+internal import Holdfast
+
+/// Repeats the last change of each alias of one branch at the primary.
+struct AliasReplay {
+    let branch: ReplayPlan.Branch
+    let store: Store
+
+    func run() async throws(HoldfastError) -> ReplayDocument {
+        var document = ReplayDocument()
+        for (reference, move) in branch.aliases.sorted(by: { "\($0.key)" < "\($1.key)" }) {
+            document.aliases += 1
+            let obstacle: String?
+            do throws(HoldfastError) {
+                obstacle = try await replay(move)
+            } catch {
+                guard [.notFound, .preconditionFailed, .alreadyExists, .resourceExhausted].contains(error.code) else {
+                    throw error
+                }
+                obstacle = error.message
+            }
+            if let obstacle {
+                StandardError.line("Skipped the alias \(reference). \(obstacle)")
+            } else {
+                document.aliasesMoved += 1
+            }
+        }
+        return document
+    }
+
+    /// Returns why the alias stays as it is; nil if it was changed.
+    private func replay(_ move: SiteOrphan.AliasMove) async throws(HoldfastError) -> String? {
+        let last = try await store.log(of: move.name).first { $0.alias == move.alias }
+        if last?.version == move.version { return "The primary has it in this state already." }
+        if let last, last.revision > branch.parted { return "The primary has changed it meanwhile." }
+        let condition: ModelAlias.Condition = last?.version.map { .names($0) } ?? .absent
+        guard let version = move.version else {
+            try await store.deleteAlias(move.alias, of: move.name, if: condition)
+            return nil
+        }
+        // Both sites may have given this name to a version, each with its own files.
+        let target = ModelReference(name: move.name, version: version)
+        if case .publish(let own) = branch.models[target], try await store.resolve(target).root != own.root {
+            return "The primary has other files under the name \(target)."
+        }
+        try await store.setAlias(move.alias, of: move.name, to: version, if: condition)
+        return nil
+    }
+}
