@@ -11,7 +11,8 @@ final class DaemonLog: Sendable {
     private struct State {
         var waiting: [UInt8] = []
         var dropped = 0
-        var repeated = RepeatedLines()
+        /// Each level by itself, so that a flood of small things hides no error.
+        var repeated: [Logger.Level: RepeatedLines] = [:]
         var isClosed = false
     }
 
@@ -36,9 +37,7 @@ final class DaemonLog: Sendable {
     }
 
     /// A handler for `LoggingSystem.bootstrap`.
-    func handler(label: String) -> any LogHandler {
-        Handler(log: self, lines: StreamLogHandler(label: label, stream: Lines(log: self)))
-    }
+    var handler: LineLog { LineLog { if self.takes($0) { self.append($0.text()) } } }
 
     /// Waits a moment until the last lines are written, and ends the thread.
     func close() {
@@ -47,12 +46,15 @@ final class DaemonLog: Sendable {
         _ = isDone.wait(timeout: .now() + Self.patience)
     }
 
-    /// Whether to write a line with this message.
-    fileprivate func takes(_ message: String) -> Bool {
-        state.withLock { $0.repeated.takes(message, now: Clock.nanoseconds()) }
+    /// Whether to write this line.
+    private func takes(_ line: LogLine) -> Bool {
+        let fields = line.level >= .warning ? line.fields : nil
+        return state.withLock {
+            $0.repeated[line.level, default: RepeatedLines()].takes(line.sentence, fields, now: Clock.nanoseconds())
+        }
     }
 
-    fileprivate func append(_ line: String) {
+    private func append(_ line: String) {
         let wakes = state.withLock { state in
             guard state.waiting.count + line.utf8.count <= Self.bytesMax else {
                 state.dropped += 1
@@ -69,10 +71,11 @@ final class DaemonLog: Sendable {
     private func write() {
         while true {
             _ = hasMore.wait(timeout: .now() + Self.lookPause)
-            tellWhatIsMissing()
-            let (bytes, isClosed) = state.withLock { state in
+            let isClosed = state.withLock { $0.isClosed }
+            tellWhatIsMissing(now: isClosed ? .max : Clock.nanoseconds())
+            let bytes = state.withLock { state in
                 defer { state.waiting = [] }
-                return (state.waiting, state.isClosed)
+                return state.waiting
             }
             // If standard error fails, there is no other place to report it.
             _ = bytes.withUnsafeBytes { Descriptor.writeAll(descriptor, $0) }
@@ -84,59 +87,23 @@ final class DaemonLog: Sendable {
     }
 
     /// Logs how many lines were dropped or left out.
-    private func tellWhatIsMissing() {
-        let (dropped, repeated) = state.withLock { state in
-            defer { state.dropped = 0 }
-            return (state.dropped, state.repeated.ended(now: Clock.nanoseconds()))
+    private func tellWhatIsMissing(now: UInt64) {
+        let lines = state.withLock { state in
+            var lines: [LogLine] = []
+            if state.dropped > 0 {
+                let sentence = "Some log lines were dropped, because nobody read standard error."
+                lines.append(LogLine(.warning, sentence, ["lines": "\(state.dropped)"]))
+                state.dropped = 0
+            }
+            for level in Logger.Level.allCases {
+                for (message, count) in state.repeated[level]?.ended(now: now) ?? [] {
+                    let times = count == 1 ? "once more" : "\(count) more times"
+                    let sentence = message.isEmpty ? "The log left out \(count) other lines." : "This happened \(times): \(message)"
+                    lines.append(LogLine(level, sentence))
+                }
+            }
+            return lines
         }
-        let lines = StreamLogHandler(label: "holdfast", stream: Lines(log: self))
-        func tell(_ message: Logger.Message, _ metadata: Logger.Metadata) {
-            lines.log(
-                event: LogEvent(
-                    level: .warning, message: message, metadata: metadata, source: "HoldfastCLI", file: #fileID,
-                    function: #function, line: #line))
-        }
-        if dropped > 0 { tell("log lines were dropped, because nobody read standard error", ["lines": "\(dropped)"]) }
-        for (message, lines) in repeated {
-            tell("more lines like this one were left out", ["lines": "\(lines)", "like": "\(message)"])
-        }
-    }
-
-    /// Puts the lines of swift-log into the queue. They may contain text from peers and clients, so control characters
-    /// are written out: see `Visible`.
-    private struct Lines: TextOutputStream, Sendable {
-        let log: DaemonLog
-
-        mutating func write(_ line: String) {
-            log.append(Visible.line(line.hasSuffix("\n") ? String(line.dropLast()) : line) + "\n")
-        }
-    }
-
-    /// Leaves out messages that repeat too often.
-    private struct Handler: LogHandler {
-        let log: DaemonLog
-        var lines: StreamLogHandler
-
-        var logLevel: Logger.Level {
-            get { lines.logLevel }
-            set { lines.logLevel = newValue }
-        }
-        var metadata: Logger.Metadata {
-            get { lines.metadata }
-            set { lines.metadata = newValue }
-        }
-        var metadataProvider: Logger.MetadataProvider? {
-            get { lines.metadataProvider }
-            set { lines.metadataProvider = newValue }
-        }
-
-        subscript(metadataKey key: String) -> Logger.Metadata.Value? {
-            get { lines[metadataKey: key] }
-            set { lines[metadataKey: key] = newValue }
-        }
-
-        func log(event: LogEvent) {
-            if log.takes("\(event.message)") { lines.log(event: event) }
-        }
+        for line in lines { append(line.text()) }
     }
 }

@@ -71,7 +71,7 @@ extension GlobalOptions {
             }
             chosen = named
         }
-        var logger = Logger(label: "holdfast") { VisibleLog(label: $0) }
+        var logger = Logger(label: "holdfast") { _ in LineLog.standardError }
         logger.logLevel = chosen
         return logger
     }

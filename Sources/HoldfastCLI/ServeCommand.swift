@@ -86,7 +86,7 @@ struct ServeCommand: AsyncParsableCommand {
             // Only the last error is still to be written. If nobody reads it, the process must end all the same.
             StandardError.waitsForReader = false
         }
-        LoggingSystem.bootstrap { log.handler(label: $0) }
+        LoggingSystem.bootstrap { _ in log.handler }
         var logger = Logger(label: "holdfast")
         logger.logLevel = level
         do {

@@ -51,6 +51,8 @@ package struct ApplyOutput: Sendable {
     package var models: [ModelVersion] = []
     /// The chunks of some freed versions may go.
     package var hasFreed = false
+    /// What was added to the histories of models, for the node's log.
+    package var modelLog: [(name: String, entry: ModelLogEntry)] = []
     /// One for each configuration entry, in log order.
     package var configurations: [ConfigurationOutcome] = []
     /// History before this revision was given up: a compaction sweep has work.
@@ -66,6 +68,7 @@ package struct ApplyOutput: Sendable {
         chain.removeAll(keepingCapacity: true)
         uploads.removeAll()
         models.removeAll()
+        modelLog.removeAll()
         configurations.removeAll()
         compacted = nil
         hasFreed = false

@@ -62,7 +62,7 @@ final class AcceptHandshake: HandshakeStage {
                 try core.moveToBulkLoop(id, driver, context, adopted)
             } catch {
                 core.settings.meter.addHandshakeFailed()
-                core.settings.logger.warning("moving a bulk connection failed", metadata: ["error": "\(error)"])
+                core.settings.logger.warning("This node could not set up a connection for chunks.", metadata: ["error": "\(error)"])
                 driver.end(context, .failed("\(error)"))
             }
         }
@@ -73,7 +73,7 @@ final class AcceptHandshake: HandshakeStage {
         finish()
         if case .shutdown = reason { return }
         core.settings.meter.addHandshakeFailed()
-        core.settings.logger.debug("handshake not completed", metadata: ["reason": "\(reason)"])
+        core.settings.logger.debug("A connection ended during its handshake.", metadata: ["reason": "\(reason)"])
     }
 
     private func finish() {
@@ -86,7 +86,7 @@ final class AcceptHandshake: HandshakeStage {
     ) {
         core.settings.meter.addRefused()
         core.settings.logger.debug(
-            "refused a connection", metadata: ["code": "\(code.rawValue)", "sentence": "\(sentence)"])
+            "This node refused a connection.", metadata: ["code": "\(code.rawValue)", "sentence": "\(sentence)"])
         var frame = ByteBuffer()
         frame.writeFrame(kind: HandshakeKind.refusal, id: 0) { Refusal(code, sentence).encode(into: &$0) }
         let written = context.eventLoop.makePromise(of: Void.self)

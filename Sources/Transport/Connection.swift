@@ -357,7 +357,7 @@ package final class Connection: @unchecked Sendable {
 
     private func isAccepted(_ kind: UInt8, _ oversize: Int?) -> Bool {
         guard let oversize else { return true }
-        logger.error("frame over the limit was not sent", metadata: ["kind": "\(kind)", "bytes": "\(oversize)"])
+        logger.error("A message was too large to send.", metadata: ["kind": "\(kind)", "bytes": "\(oversize)"])
         return false
     }
 
@@ -402,7 +402,7 @@ package final class Connection: @unchecked Sendable {
         do {
             try file.close()
         } catch {
-            logger.warning("closing a sent file failed", metadata: ["error": "\(error)"])
+            logger.warning("This node could not close a file that it had sent.", metadata: ["error": "\(error)"])
         }
     }
 }

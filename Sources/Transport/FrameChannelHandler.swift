@@ -211,7 +211,7 @@ final class FrameChannelHandler: ChannelDuplexHandler {
         guard failure == nil else { return }
         meter.addBadFrame()
         logger.warning(
-            "closing a connection whose bytes are not frames",
+            "The other end of a connection sent invalid data, so the connection was closed.",
             metadata: [
                 "fault": "\(fault)", "peer": "\(context.remoteAddress.map { String(describing: $0) } ?? "unknown")",
             ])

@@ -60,7 +60,7 @@ package final class Listener: Sendable {
                 throw .plaintextRefused(endpoint: "\(endpoint)", address: "\(address.ipAddress ?? "?")")
             }
             settings.logger.warning(
-                "listening beyond loopback without encryption: anyone on the network can read and write",
+                "This node listens without encryption. Anyone on the network can read and write.",
                 metadata: ["endpoint": "\(endpoint)"])
         }
         let core = ListenerCore(controlLoop: controlLoop, bulkLoop: bulkLoop, settings: settings, admit: admit)

@@ -101,7 +101,7 @@ final class ListenerCore: @unchecked Sendable {
         guard entries[id]?.isClosing == false else { return }
         entries[id]?.isClosing = true
         settings.meter.addGivenUp()
-        settings.logger.debug("closing a connection", metadata: ["reason": "\(reason)"])
+        settings.logger.debug("This node closes a connection.", metadata: ["reason": "\(reason)"])
         entries[id]?.channel?.pipeline.fireErrorCaught(reason)
     }
 
@@ -120,7 +120,7 @@ final class ListenerCore: @unchecked Sendable {
                 try await channel.closeFuture.get()
             }
         } catch {
-            settings.logger.debug("closing connections", metadata: ["error": "\(error)"])
+            settings.logger.debug("This node could not close all connections cleanly.", metadata: ["error": "\(error)"])
         }
     }
 
@@ -200,7 +200,7 @@ final class ListenerCore: @unchecked Sendable {
                 case .failure(let error):
                     self.ended(id)
                     settings.meter.addHandshakeFailed()
-                    settings.logger.warning("moving a bulk connection failed", metadata: ["error": "\(error)"])
+                    settings.logger.warning("This node could not set up a connection for chunks.", metadata: ["error": "\(error)"])
                 }
             }
     }

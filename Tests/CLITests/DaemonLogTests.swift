@@ -6,6 +6,20 @@ import Testing
 @testable import HoldfastCLI
 
 @Suite struct DaemonLogTests {
+    @Test func theSentenceComesFirstAndNoFieldCanForgeAnother() {
+        let line = LogLine(.info, "Node 1 asks for votes.", ["term": "2", "reason": "a\" term=9\n"])
+        #expect(
+            line.text(at: timespec(tv_sec: 86_401, tv_nsec: 7_000_000))
+                == #"1970-01-02T00:00:01.007Z info     Node 1 asks for votes.  reason="a\" term=9\n" term=2"# + "\n")
+    }
+
+    @Test func theSameWarningIsWrittenOnceAndCounted() {
+        var lines = RepeatedLines()
+        let taken = ["node=1", "node=1", "node=2", "node=1"].map { lines.takes("Refused.", $0, now: 5) }
+        let counts = lines.ended(now: .max).map(\.lines)
+        #expect(taken == [true, false, true, false] && counts == [2])
+    }
+
     @Test func oneMessageIsWrittenSoOftenInAPeriodAndTheRestIsCounted() {
         var lines = RepeatedLines()
         let taken = (0..<1_000).filter { _ in lines.takes("refused", now: 5) }
@@ -29,7 +43,7 @@ import Testing
         var ends: [Int32] = [0, 0]
         try #require(pipe(&ends) == 0)
         let log = DaemonLog(to: ends[1])
-        let logger = Logger(label: "test") { log.handler(label: $0) }
+        let logger = Logger(label: "test") { _ in log.handler }
         let long = String(repeating: "x", count: 8_000)
         // This is far more than the queue and the pipe can hold together.
         for number in 0..<RepeatedLines.messagesMax { logger.warning("\(number) \(long)") }
@@ -39,7 +53,7 @@ import Testing
         while !text.contains("log lines were dropped") {
             text += String(decoding: reader.availableData, as: UTF8.self)
         }
-        #expect(text.contains("warning test: [CLITests] 0 xxx"))
+        #expect(text.contains("warning  0 xxx"))
         log.close()
         close(ends[1])
     }

@@ -129,7 +129,7 @@ struct CampaignRun {
                 + "(\(figures.failedPulls) failed)")
         let faults = nemesis.counts
         for (name, count) in faults.sorted(by: { $0.key < $1.key }) { Console.line("  fault \(name): \(count)") }
-        Console.line("  state snapshots installed: \(said("state snapshot installed"))")
+        Console.line("  state snapshots installed: \(said("caught up from a snapshot"))")
         Console.line("  nodes that ended of a disk that failed, and were started again: \(nemesis.ended)")
         for text in violations.texts { Console.line(text) }
         let all = total.done + total.failed + total.unknown

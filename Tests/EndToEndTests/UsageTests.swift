@@ -110,6 +110,19 @@ extension EndToEndTests {
             _ = try await guest.line("of the third value") { $0.contains("third") }
         }
 
+        @Test func theLogSaysWhatPeopleDidToAModel() async throws {
+            let file = try scratch.write("weights.bin", [1, 2, 3])
+            let options = ["--local", scratch.path + "/store", "--log-level", "info"]
+            for (line, sentence) in [
+                (["push", "m", file], "Model m@1 was published."),
+                (["alias", "set", "m", "prod", "1"], "Alias m@prod was set to version 1."),
+                (["delete", "m@1", "--force"], "Model m@1 was deleted."),
+            ] {
+                let outcome = try await Program.run(["model"] + line + options)
+                #expect(outcome.error.contains(sentence), "\(outcome.error)")
+            }
+        }
+
         @Test func aVerbThatReadsMakesNoStore() async throws {
             let outcome = try await Program.run(["model", "list", "--local", scratch.path + "/typo"])
             #expect(outcome.status == 1)

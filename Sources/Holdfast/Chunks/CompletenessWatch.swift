@@ -96,11 +96,11 @@ final class CompletenessWatch: Sendable {
             }
             guard isNews else { return }
             logger.warning(
-                "a published chunk is missing or damaged: looking for all of them", metadata: ["chunk": "\(id)"])
+                "A chunk of a model is missing or damaged. This node checks all the others.", metadata: ["chunk": "\(id)"])
             everythingDoubted()
         } catch {
             logger.warning(
-                "the node could not check a missing chunk", metadata: ["chunk": "\(id)", "error": "\(error)"])
+                "This node could not check a missing chunk.", metadata: ["chunk": "\(id)", "error": "\(error)"])
         }
     }
 
@@ -117,7 +117,7 @@ final class CompletenessWatch: Sendable {
         let lost = survey.lacks.filter { before.whole[$0.version] != nil }
         guard !lost.isEmpty else { return survey }
         logger.warning(
-            "published chunks have disappeared from this disk; the node fetches them from its peers",
+            "Chunks of models have disappeared from this disk. This node fetches them from the others.",
             metadata: ["versions": "\(lost.count)", "chunks": "\(lost.reduce(0) { $0 + $1.chunks })"])
         bell.yield()
         return survey
@@ -136,7 +136,7 @@ final class CompletenessWatch: Sendable {
             do throws(HoldfastError) {
                 if state.withLock({ $0.hasSurveyed }), !commands.isQuarantined { _ = try await look(since: began) }
             } catch {
-                logger.notice("the node could not look for the published chunks", metadata: ["error": "\(error)"])
+                logger.notice("This node could not check whether it has all chunks.", metadata: ["error": "\(error)"])
             }
             let taken = UInt64(max((NIODeadline.now() - began).nanoseconds, 0) / 1_000_000)
             pause = max(interval, taken * ChunkLimits.lookShare)
@@ -200,7 +200,7 @@ final class CompletenessWatch: Sendable {
             try await tell(after)
             return after.lacks.isEmpty && state.withLock { !$0.isStale }
         } catch {
-            logger.warning("this node cannot be completed now", metadata: ["error": "\(error)"])
+            logger.warning("This node cannot fetch its missing chunks now. It will try again.", metadata: ["error": "\(error)"])
             return false
         }
     }

@@ -147,11 +147,11 @@ final class Fetcher: Sendable {
             }
         } catch {
             guard error.code == .invalidArgument else {
-                logger.warning("a chunk that a peer sent was not kept", metadata: ["reason": "\(error.message)"])
+                logger.warning("This node could not store a chunk from another node.", metadata: ["reason": "\(error.message)"])
                 throw error
             }
             keeper.counters.count { $0.mismatchedFetches += 1 }
-            logger.warning("a peer sent a chunk with other bytes", metadata: ["chunk": "\(id)", "peer": "\(source)"])
+            logger.warning("Another node sent a damaged chunk.", metadata: ["chunk": "\(id)", "peer": "\(source)"])
             peers.tell(source, .suspect(id))
             throw HoldfastError(
                 .corrupted, "Node \(source) sent a damaged copy of chunk \(id), and is checking it. Try again.")
@@ -204,12 +204,12 @@ final class Fetcher: Sendable {
                 if result.missing == 0 { return true }
                 if result.fetched > 0 { pause.reset() }
                 logger.debug(
-                    "chunks are still missing",
+                    "Some chunks are still missing.",
                     metadata: [
                         "upload": "\(upload)", "missing": "\(result.missing)", "last": "\(result.error?.message ?? "")",
                     ])
             } catch {
-                logger.warning("a list of chunks cannot be completed now", metadata: ["error": "\(error)"])
+                logger.warning("This node cannot fetch all chunks of a model now.", metadata: ["error": "\(error)"])
             }
             if NIODeadline.now() >= deadline { return false }
             holders = []
@@ -310,7 +310,7 @@ extension Fetcher {
                     } catch {
                         // Whoever needs the chunk asks for it again: the publish, or the completeness after it.
                         self.logger.debug(
-                            "an announced chunk was not fetched", metadata: ["chunk": "\(id)", "error": "\(error)"])
+                            "This node could not fetch a chunk that another node announced.", metadata: ["chunk": "\(id)", "error": "\(error)"])
                     }
                 }
             }
@@ -346,7 +346,7 @@ extension Fetcher {
             } catch {
                 // Closed or not begun here: nothing to fetch.
                 guard error.code == .notFound else {
-                    logger.warning("an announcement cannot be read", metadata: ["error": "\(error)"])
+                    logger.warning("This node could not look up the chunks that another node announced.", metadata: ["error": "\(error)"])
                     return []
                 }
                 do throws(HoldfastError) {

@@ -239,7 +239,7 @@ package final class NodeChunks: Sendable {
             _ = try await verify(id)
         } catch {
             fetcher.logger.warning(
-                "a chunk that a peer doubts is not whole here", metadata: ["chunk": "\(id)", "error": "\(error)"])
+                "A reader reported a damaged chunk, and this node has no good copy.", metadata: ["chunk": "\(id)", "error": "\(error)"])
         }
     }
 

@@ -45,11 +45,11 @@ struct Sweeper: Sendable {
                 let report = try await sweep()
                 if report.chunks > 0 {
                     logger.info(
-                        "swept chunks that nothing names",
+                        "This node removed chunks that no model needs.",
                         metadata: ["chunks": "\(report.chunks)", "bytes": "\(report.bytes)"])
                 }
             } catch {
-                logger.error("a sweep was given up and removed nothing more", metadata: ["error": "\(error)"])
+                logger.error("This node could not remove all unused chunks. It will try again.", metadata: ["error": "\(error)"])
             }
         }
     }
@@ -141,7 +141,7 @@ struct Sweeper: Sendable {
                 .uploadExpire(before: before), deadline: .now() + ChunkLimits.fetchWait)
             if case .refused(let refusal) = outcome { throw ChunkFault.refused(refusal) }
         } catch {
-            logger.warning("idle uploads were not expired now", metadata: ["error": "\(error)"])
+            logger.warning("The leader could not remove abandoned uploads. It will try again.", metadata: ["error": "\(error)"])
         }
     }
 }

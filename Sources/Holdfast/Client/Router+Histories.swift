@@ -30,7 +30,7 @@ extension Router {
         guard let left else { return false }
         if !left.isEmpty {
             logger.warning(
-                "the cluster was recovered or restored; going on with it",
+                "The cluster was recovered or restored. This client goes on with the new one.",
                 metadata: ["lineage": "\(next.lineage?.hex ?? "")", "before": "\(history.lineage?.hex ?? "")"])
         }
         for target in left { (target as? RemoteNode)?.close() }

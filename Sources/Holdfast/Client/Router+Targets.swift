@@ -156,7 +156,7 @@ extension Router {
             return true
         } catch {
             // The node may have just gone. The addresses that are known stay in use.
-            logger.debug("the members' addresses are not known", metadata: ["reason": "\(error)"])
+            logger.debug("This client could not learn the addresses of the nodes.", metadata: ["reason": "\(error)"])
             return false
         }
     }

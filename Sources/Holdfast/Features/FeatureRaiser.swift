@@ -72,7 +72,7 @@ final class FeatureRaiser: @unchecked Sendable {
             return node
         } catch {
             logger.notice(
-                "a member did not seal its directory; the feature version waits",
+                "A node is not ready for the new feature version, so the cluster waits.",
                 metadata: ["node": "\(node)", "version": "\(version)", "reason": "\(error)"])
             return nil
         }
@@ -93,9 +93,9 @@ final class FeatureRaiser: @unchecked Sendable {
             reply: .local { [self] result in
                 switch result {
                 case .success:
-                    logger.notice("the feature version rose", metadata: ["version": "\(version)"])
+                    logger.notice("The cluster now uses a newer feature version.", metadata: ["version": "\(version)"])
                 case .failure(let error):
-                    logger.notice("the feature version did not rise yet", metadata: ["reason": "\(error.message)"])
+                    logger.notice("The cluster could not switch to the newer feature version yet.", metadata: ["reason": "\(error.message)"])
                 }
                 replica.loop.execute { self.isRaising = false }
             })

@@ -27,6 +27,9 @@ extension Member {
         state.update { [facts] in $0.take(facts) }
         chunks.applied(output)
         state.update { $0.take(now) }
+        for (name, entry) in output.modelLog {
+            logger.info("\(entry.sentence(of: name))", metadata: ["revision": "\(entry.revision)"])
+        }
         let applied = Engine.Applied(
             state: now, outcomes: output.outcomes, configurations: output.configurations)
         let hasRewound = output.rewound != nil
@@ -108,10 +111,7 @@ extension Member {
         state.update { $0.leadership = leadership }
         raiser.check()
         logger.info(
-            "leadership",
-            metadata: [
-                "role": "\(leadership.role)", "leader": "\(leadership.leader)", "term": "\(leadership.term)",
-            ])
+            "\(leadership.sentence(of: replica.raft.id))", metadata: ["term": "\(leadership.term)"])
         guard leadership.role == .leader, state.now.lineage == nil else { return }
         Task { [state, router, logger] in
             let lineage = Lineage(UInt64.random(in: 1...(.max)), UInt64.random(in: 0...(.max)))
@@ -121,7 +121,7 @@ extension Member {
                 do throws(HoldfastError) {
                     _ = try await router.proposeHere(.lineage(lineage), deadline: .now() + .seconds(10))
                 } catch {
-                    logger.debug("lineage not set", metadata: ["reason": "\(error)"])
+                    logger.debug("The leader could not set the cluster ID yet.", metadata: ["reason": "\(error)"])
                 }
                 await pause.wait()
             }
@@ -139,7 +139,7 @@ extension Member {
             + "\(remembered.entry.index) of term \(remembered.entry.term), which it now lacks: an older copy of its "
             + "disk was put back"
         logger.critical(
-            "an older copy of this node's disk was put back; its vote does not count until its peers have repaired it",
+            "This node runs on an older copy of its disk. It does not vote until the other nodes have repaired it.",
             metadata: ["found": "\(found)", "last-index": "\(replica.raft.lastIndex)"])
         state.update { $0.hasNoVote = true }
         let mark = RepairMark(.log, found, milliseconds: WallClock.milliseconds)
@@ -153,7 +153,7 @@ extension Member {
                 if let mark { try await LaneThread.run("hf-repair") { try services.directory.record(mark) } }
             } catch {
                 // The other members still know this, and will tell the node at its next start.
-                logger.error("the node could not record that it must be repaired", metadata: ["error": "\(error)"])
+                logger.error("This node could not record that it needs a repair.", metadata: ["error": "\(error)"])
             }
             // The repair throws only if the node stops.
             guard (try? await LogRepair(node: services).run()) != nil else { return }
@@ -169,12 +169,12 @@ extension Member {
             if let refusal = outcome.refusal {
                 replica.figures.configurationsRefused.increment()
                 logger.notice(
-                    "a configuration change did nothing",
+                    "A change of the members had no effect.",
                     metadata: ["index": "\(outcome.index)", "reason": "\(refusal.message)"])
             } else {
                 replica.figures.configurations.increment()
                 logger.notice(
-                    "configuration", metadata: ["index": "\(outcome.index)", "members": "\(outcome.members)"])
+                    "The members of the cluster have changed.", metadata: ["index": "\(outcome.index)", "members": "\(outcome.members)"])
             }
         }
         configured()

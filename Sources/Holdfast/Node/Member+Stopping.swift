@@ -71,7 +71,7 @@ extension Member {
             do throws(RowStoreError) {
                 try stores.rows.flush()
             } catch {
-                logger.error("rows could not be flushed at the end", metadata: ["error": "\(error)"])
+                logger.error("This node could not save its database before it stopped. The next start catches up from the log.", metadata: ["error": "\(error)"])
             }
         }
     }

@@ -315,7 +315,7 @@ final class Member: Sendable {
             let now = state.now
             if !now.members.contains(replica.raft.id), !joinsByItself {
                 logger.notice(
-                    "this node is no member yet and waits to be added",
+                    "This node is not a member yet and waits to be added.",
                     metadata: [
                         "command": "holdfast cluster add-learner \(replica.raft.id)=\(endpoint)",
                         "members": "\(now.members.everyone.compactMap { now.endpoint(of: $0) }.joined(separator: ","))",
@@ -402,7 +402,7 @@ final class Member: Sendable {
             do throws(HoldfastError) {
                 if try await shelf.expire() { inbox.post { $0.replica.take(.checkpointGone) } }
             } catch {
-                logger.debug("checkpoints were not looked at", metadata: ["reason": "\(error.message)"])
+                logger.debug("This node could not remove old snapshots.", metadata: ["reason": "\(error.message)"])
             }
         }
     }

@@ -87,11 +87,11 @@ struct MemberStores: Sendable {
         let rows = try openRows(directory, rowOptions, logger)
         let (log, recovered) = try openLog(directory, rows, logger)
         if recovered.repairedCopies {
-            logger.notice("a copy of term and vote, or of the log's start, was bad or old and was written again")
+            logger.notice("This node repaired a small file of its log from the second copy.")
         }
         if recovered.tornBytes > 0 {
             logger.notice(
-                "the end of the log was torn by a crash and cut off", metadata: ["bytes": "\(recovered.tornBytes)"])
+                "A crash left half a write in the log. This node removed it; it was never confirmed.", metadata: ["bytes": "\(recovered.tornBytes)"])
         }
         let first = Members(voters: directory.identity.members.map(\.node))
         var state = try AppliedState(loading: rows)
@@ -124,7 +124,7 @@ struct MemberStores: Sendable {
             let found =
                 "the recorded vote is from term \(recovered.hardState.term), but the node has entries of term "
                 + "\(newestTerm). So its directory was copied while the node ran"
-            logger.critical("the disk has lost some of this node's votes", metadata: ["found": "\(found)"])
+            logger.critical("The disk has lost some of this node's votes.", metadata: ["found": "\(found)"])
             try directory.record(RepairMark(.log, found, milliseconds: WallClock.milliseconds))
         }
         if let lineage = applier.lineage, !recovers {
@@ -143,13 +143,13 @@ struct MemberStores: Sendable {
         _ path: String, _ directory: DataDirectory, _ options: RowStoreOptions, _ logger: Logger
     ) throws -> RowStore {
         if try directory.space().free < UInt64(directory.reserveBytes) / 2, try directory.releaseReserve() {
-            logger.warning("the disk is nearly at its end; the rows are opened with the reserve's room")
+            logger.warning("The disk is almost full. This node uses its reserved space to start.")
         }
         do throws(RowStoreError) {
             return try RowStore(path: path, options: options)
         } catch {
             guard error.cause == .noSpace, try directory.releaseReserve() else { throw error }
-            logger.warning("the disk is full; the rows are opened with the reserve's room")
+            logger.warning("The disk is full. This node uses its reserved space to start.")
             return try RowStore(path: path, options: options)
         }
     }

@@ -151,7 +151,7 @@ final class Peers: @unchecked Sendable {
             guard let silent = visitors.first(where: { $0.value.found == nil })?.key else { return }
             drop(silent)
         }
-        logger.info("a member of a newer configuration", metadata: ["node": "\(node)", "endpoint": "\(endpoint)"])
+        logger.info("This node met a member that it did not know yet.", metadata: ["node": "\(node)", "endpoint": "\(endpoint)"])
         add(node, endpoint, .visitor)
     }
 
@@ -198,7 +198,7 @@ final class Peers: @unchecked Sendable {
             guard handler != nil, let endpoint = Endpoint(member.endpoint), endpoint.port > 0,
                 peers.values.count(where: { $0.standing == .named }) < Self.visitorsMax
             else { continue }
-            logger.info("a member that joined", metadata: ["node": "\(member.node)", "endpoint": "\(endpoint)"])
+            logger.info("This node learned the address of a new member.", metadata: ["node": "\(member.node)", "endpoint": "\(endpoint)"])
             add(member.node, endpoint, .named)
         }
     }
@@ -338,7 +338,7 @@ final class PeerEvents: LinkHandler {
         guard let node = peers.node(of: link) else { return }
         if let refusal = check(node, connection.peer) {
             logger.log(
-                level: refusals.isNews(node, refusal.message, now: .now()) ? .error : .debug, "peer refused",
+                level: refusals.isNews(node, refusal.message, now: .now()) ? .error : .debug, "This node refused another node.",
                 metadata: ["node": "\(node)", "reason": "\(refusal.message)"])
             return connection.close(.local(refusal.message))
         }
@@ -347,7 +347,7 @@ final class PeerEvents: LinkHandler {
         recollection.connected(node)
         versions.connected(node, connection)
         logger.info(
-            "peer connected", metadata: ["node": "\(node)", "features": "\(connection.peer.featureVersion)"])
+            "This node is connected to node \(node).", metadata: ["features": "\(connection.peer.featureVersion)"])
         onUp(node)
     }
 
@@ -355,7 +355,7 @@ final class PeerEvents: LinkHandler {
         guard let node = peers.node(of: link) else { return }
         versions.disconnected(node)
         recollection.missed(node)
-        logger.info("peer disconnected", metadata: ["node": "\(node)", "reason": "\(reason)"])
+        logger.info("This node lost the connection to node \(node).", metadata: ["reason": "\(reason)"])
         replica.take(.unreachable(node, isGone: false))
     }
 
@@ -380,7 +380,7 @@ final class PeerEvents: LinkHandler {
 
     func received(_ link: Link, _ header: FrameHeader, _ payload: ByteBuffer) {
         // Peers answer on their own connections; nothing is expected here.
-        logger.debug("frame on an outgoing consensus link", metadata: ["kind": "\(header.kind)"])
+        logger.debug("Another node sent a message on the wrong connection.", metadata: ["kind": "\(header.kind)"])
     }
 }
 

@@ -80,7 +80,7 @@ final class Replica: @unchecked Sendable {
                 try rows.flush()
                 flushed = newest
             } catch {
-                logger.error("rows could not be flushed", metadata: ["error": "\(error)"])
+                logger.error("This node could not save its database to disk.", metadata: ["error": "\(error)"])
             }
             inbox.post { [flushed] in $0.replica.take(.flushed(through: flushed)) }
         }
@@ -203,7 +203,7 @@ final class Replica: @unchecked Sendable {
             do {
                 entries = try log.read(from: first, to: last, bytesMax: bytesMax)
             } catch {
-                logger.error("log read failed", metadata: ["index": "\(first)", "error": "\(error)"])
+                logger.error("This node could not read its log.", metadata: ["index": "\(first)", "error": "\(error)"])
             }
             inbox.post { [entries] in $0.replica.take(.logRead(for: node, first: first, entries)) }
         }
@@ -223,21 +223,21 @@ final class Replica: @unchecked Sendable {
         case .prefers(let node):
             figures.handOvers.increment()
             logger.notice(
-                "this leader lacks published chunks and hands over to a node that has them",
+                "This leader lacks chunks of models, so it hands over to a node that has them.",
                 metadata: ["to": "\(node)"])
         case .snapshotRefused(let node, let index, let isBad):
             logger.notice(
-                "a follower could not take a state snapshot",
+                "A follower could not install a snapshot.",
                 metadata: ["node": "\(node)", "index": "\(index)", "bad": "\(isBad)"])
         case .installed(let state, let time):
             logger.notice(
-                "state snapshot installed",
+                "This node caught up from a snapshot.",
                 metadata: [
                     "index": "\(state.index)", "revision": "\(state.revision)", "milliseconds": "\(time / 1_000_000)",
                 ])
-        case .compacted(let index): logger.debug("log compacted", metadata: ["through": "\(index)"])
+        case .compacted(let index): logger.debug("This node removed old entries from its log.", metadata: ["through": "\(index)"])
         case .absent(let nodes):
-            logger.notice("members that no longer hold the log back", metadata: ["nodes": "\(nodes)"])
+            logger.notice("The leader stops keeping old log entries for some nodes. They will catch up from a snapshot.", metadata: ["nodes": "\(nodes)"])
         }
     }
 
@@ -250,7 +250,7 @@ final class Replica: @unchecked Sendable {
         if let last = lastImpossible[sender], now - last < .minutes(1) { return }
         lastImpossible[sender] = now
         logger.error(
-            "ignoring messages from a member that no sound member would send",
+            "Another node sends invalid messages. This node ignores them.",
             metadata: [
                 "node": "\(message.from)", "kind": "\(message.kind)", "term": "\(message.term)",
                 "index": "\(message.index)", "reason": "\(why)",

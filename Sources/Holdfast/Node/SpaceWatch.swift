@@ -168,7 +168,7 @@ final class SpaceWatch: Sendable {
             return try directory.space().free
         } catch {
             // What cannot be measured is not taken for full: a write that finds no room says so itself.
-            logger.warning("the disk cannot be measured", metadata: ["error": "\(error)"])
+            logger.warning("This node cannot measure its free disk space.", metadata: ["error": "\(error)"])
             return .max
         }
     }
@@ -193,9 +193,9 @@ final class SpaceWatch: Sendable {
     private func compact() {
         do throws(RowStoreError) {
             try rows.compactAll()
-            logger.notice("the rows' tables were written anew to make room")
+            logger.notice("This node compacted its database to free space.")
         } catch {
-            logger.warning("the rows' tables could not be written anew", metadata: ["error": "\(error)"])
+            logger.warning("This node could not compact its database.", metadata: ["error": "\(error)"])
             state.withLock { $0.isCompactionDue = true }
         }
         check()
@@ -220,22 +220,22 @@ final class SpaceWatch: Sendable {
                     for: log.usedBytes + rows.numbers.tableBytes, spareBytes: look.freeBytes - gate.highBytes)
             case .release:
                 if try directory.releaseReserve() {
-                    logger.warning("the reserve was released: the disk is nearly at its end")
+                    logger.warning("The disk is almost full. This node now uses its reserved space.")
                 }
             case .restore: try directory.restoreReserve()
             }
         } catch {
             // Somebody else was faster; the next look decides anew.
-            logger.warning("the reserve could not be changed", metadata: ["error": "\(error)"])
+            logger.warning("This node could not change its reserved space.", metadata: ["error": "\(error)"])
         }
     }
 
     private func tell(_ isFull: Bool, _ look: SpaceGate.Look, _ low: UInt64) {
         let metadata: Logger.Metadata = ["free-bytes": "\(look.freeBytes)", "low-bytes": "\(low)"]
         if isFull {
-            logger.warning("the disk is full: what needs room is refused", metadata: metadata)
+            logger.warning("The disk is full. This node refuses new data, but deleting still works.", metadata: metadata)
         } else {
-            logger.notice("the disk has room again", metadata: metadata)
+            logger.notice("The disk has room again.", metadata: metadata)
         }
     }
 

@@ -144,7 +144,7 @@ public final class HoldfastNode: Sendable {
         do {
             try await taken.group.shutdownGracefully()
         } catch {
-            logger.error("event loops did not end in order", metadata: ["error": "\(error)"])
+            logger.error("The network threads did not stop cleanly.", metadata: ["error": "\(error)"])
         }
         return taken.member.map { HeldStores($0.stores) }
     }
@@ -292,7 +292,7 @@ public final class HoldfastNode: Sendable {
             // This comes only now: if the directory was refused, standard error must show nothing but the refusal.
             if !isLocal {
                 logger.info(
-                    "room for connections",
+                    "This node has set its limits for connections.",
                     metadata: [
                         "clients": "\(budget.clientConnections)", "bulk": "\(budget.bulkConnections)",
                         "members": "\(budget.memberConnections)", "megabytes": "\(budget.connectionBytes >> 20)",

@@ -43,7 +43,7 @@ final class RequestService: @unchecked Sendable {
     func receive(_ message: Message, from node: NodeID) {
         guard message.from == node || message.kind == .transferLeadership, message.to == replica.raft.id else {
             logger.warning(
-                "consensus message ignored",
+                "This node ignored a message from another node.",
                 metadata: ["kind": "\(message.kind)", "from": "\(message.from)", "connection-of": "\(node)"])
             return
         }

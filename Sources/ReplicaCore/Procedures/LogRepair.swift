@@ -20,7 +20,8 @@ package struct LogRepair<Node: MemberServices>: Sendable {
     package func run() async throws(Refusal) {
         node.log(
             .warning,
-            "this node may have lost entries that it acknowledged; it votes again once its peers have repaired its log",
+            "This node may have lost writes that it confirmed. "
+ + "It votes again once the others have repaired its log.",
             [:])
         var index: LogIndex?
         // Without this node's vote there may be no leader that names an index.
@@ -30,7 +31,7 @@ package struct LogRepair<Node: MemberServices>: Sendable {
         }
         while await !removesMark() { try await node.sleep(patience) }
         await node.tell(.allowVotes)
-        node.log(.notice, "the log is repaired: this node votes again", [:])
+        node.log(.notice, "The log is repaired. This node votes again.", [:])
     }
 
     /// Runs at the leader, which forgets what a member has acknowledged. Returns the index through which the member must
@@ -59,7 +60,7 @@ package struct LogRepair<Node: MemberServices>: Sendable {
             do {
                 return try await node.askToForget(at: member, patience: patience)
             } catch {
-                node.log(.debug, "a member cannot begin the repair", ["node": "\(member)", "reason": error.message])
+                node.log(.debug, "Another node cannot begin the repair yet.", ["node": "\(member)", "reason": error.message])
             }
         }
         return nil
@@ -70,7 +71,7 @@ package struct LogRepair<Node: MemberServices>: Sendable {
             try await node.removeRepairMark()
             return true
         } catch {
-            node.log(.error, "the mark of the repair could not be removed", ["error": error.message])
+            node.log(.error, "This node could not record that its repair is done.", ["error": error.message])
             return false
         }
     }
