@@ -51,16 +51,14 @@ package struct ResourceBudget: Sendable, Equatable {
         guard files >= least else {
             throw HoldfastError(
                 .resourceExhausted,
-                "this process may have \(files) open files, and a node needs \(least) at least, better 65536; raise the hard "
-                    + "limit: 'ulimit -n 65536' in the shell that starts it, LimitNOFILE=65536 in its systemd unit; "
-                    + "nothing was opened")
+                "This process may have \(files) open files, and a node needs \(least) at least. "
+ + "Run 'ulimit -n 65536' first, or set LimitNOFILE=65536 in the systemd unit.")
         }
         guard mappings >= Self.ownMappings + Self.chunkMappingsMin else {
             throw HoldfastError(
                 .resourceExhausted,
-                "this process may have \(mappings) mappings, and a node needs \(Self.ownMappings + Self.chunkMappingsMin) at "
-                    + "least, better 1048576; run: sysctl -w vm.max_map_count=1048576, and write it to /etc/sysctl.d; "
-                    + "nothing was opened")
+                "This process may have \(mappings) memory mappings, too few for a node. "
+ + "Raise the limit with: sysctl -w vm.max_map_count=1048576")
         }
         let rest = files - fixed
         let tables = min(max(rest / 4, Self.tablesMin), Self.tablesMax)

@@ -35,8 +35,8 @@ struct MemberStores: Sendable {
             }
             throw HoldfastError(
                 .incompatible,
-                "\(path) is at feature version \(found) already, and featureVersionMax holds this node back to "
-                    + "\(configuration.featureVersionKnown): there is no way back; remove the setting; nothing was changed"
+                "\(path) is at feature version \(found) already, and there is no way back. "
+ + "Remove the setting featureVersionMax."
             )
         } catch {
             throw HoldfastError(opening: error, at: path)
@@ -50,7 +50,7 @@ struct MemberStores: Sendable {
                 do throws(LogError) {
                     try LogStore.format(directory: layout.log, identity: identity.incarnation.low)
                 } catch {
-                    throw DirectoryError(.inputOutput, "the log of \(layout.root) could not be made: \(error)")
+                    throw DirectoryError(.inputOutput, "The log of \(layout.root) could not be made: \(error)")
                 }
             }
             return identity.bootstrap.hex
@@ -66,7 +66,7 @@ struct MemberStores: Sendable {
                 do throws(LogError) {
                     try LogStore.format(directory: layout.log, identity: identity.incarnation.low)
                 } catch {
-                    throw DirectoryError(.inputOutput, "the log of \(layout.root) could not be made: \(error)")
+                    throw DirectoryError(.inputOutput, "The log of \(layout.root) could not be made: \(error)")
                 }
             }
         } catch {
@@ -210,7 +210,7 @@ extension HoldfastError {
         case let error as LogError:
             self.init(log: error, at: path)
         default:
-            self.init(.unavailable, "the data directory \(path) could not be opened: \(error)")
+            self.init(.unavailable, "The data directory \(path) could not be opened: \(error)")
         }
     }
 

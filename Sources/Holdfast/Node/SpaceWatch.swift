@@ -131,8 +131,8 @@ final class SpaceWatch: Sendable {
         let names = full.map { String($0) }.joined(separator: ", ")
         return HoldfastError(
             .resourceExhausted,
-            "the disks of nodes \(names) are full, and without them there is no quorum: what needs room is refused; delete "
-                + "what is not needed, or give those disks room, and it goes on by itself", details: ["nodes": names])
+            "The disks of nodes \(names) are full, and the others are no quorum. Enlarge those disks, or "
+                + "delete keys or models.", details: ["nodes": names])
     }
 
     /// The voters whose disks are full, if the others are no quorum; empty otherwise. Only the leader knows them.
@@ -156,8 +156,8 @@ final class SpaceWatch: Sendable {
     private func refusal(_ free: UInt64, _ gate: SpaceGate) -> HoldfastError {
         HoldfastError(
             .resourceExhausted,
-            "the disk of node \(node) is full: \(free >> 20) MiB are free, and \(gate.lowBytes >> 20) MiB are kept for "
-                + "deletions; delete keys or models, or give the disk room, and it goes on by itself",
+            "The disk of node \(node) is full: \(free >> 20) MiB are free, and it needs \(gate.lowBytes >> 20) MiB "
+                + "for itself. Enlarge the disk, or delete keys or models.",
             details: ["node": String(node), "freeBytes": String(free)])
     }
 

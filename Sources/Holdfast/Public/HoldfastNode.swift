@@ -423,8 +423,8 @@ public final class HoldfastNode: Sendable {
         stores.log.close()
         throw HoldfastError(
             .incompatible,
-            "\(directory) belongs to node \(identity.node) of cluster '\(identity.cluster)', which has \(members.count) "
-                + "members and works only with a quorum of them; run: holdfast serve --data \(directory)")
+            "\(directory) belongs to one of \(members.count) nodes of a cluster, and that node is not running. "
+ + "Start it with: holdfast serve --data \(directory)")
     }
 }
 

@@ -27,18 +27,10 @@ package struct ChunkError: Error, Sendable, Equatable, CustomStringConvertible {
     }
 
     init(_ error: FileError, doing action: String) {
-        let advice =
-            if error.isNoSpace {
-                "free space on that disk"
-            } else if error.isInTheWay {
-                "move away what lies there"
-            } else {
-                "check the disk and its permissions"
-            }
-        self.init(error.isNoSpace ? .noSpace : .inputOutput, "cannot \(action): \(error); \(advice)")
+        self.init(error.isNoSpace ? .noSpace : .inputOutput, error.sentence(doing: action))
     }
 
     static func missing(_ path: String) -> ChunkError {
-        ChunkError(.missing, "there is no chunk at \(path); fetch it from a peer")
+        ChunkError(.missing, "There is no chunk at \(path).")
     }
 }

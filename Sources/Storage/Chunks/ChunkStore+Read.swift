@@ -33,7 +33,7 @@ extension ChunkStore {
         let count = try size(of: file)
         guard count <= buffer.count else {
             throw ChunkError(
-                .bufferTooSmall, "chunk \(id.hex) has \(count) bytes and the buffer \(buffer.count); give a larger one")
+                .bufferTooSmall, "Chunk \(id.hex) has \(count) bytes, but only \(buffer.count) were expected.")
         }
         do {
             return try file.read(into: UnsafeMutableRawBufferPointer(rebasing: buffer.prefix(count)), at: 0)

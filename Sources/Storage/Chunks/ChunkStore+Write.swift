@@ -38,8 +38,7 @@ extension ChunkStore {
             guard found == chunk.id else {
                 throw ChunkError(
                     .nameMismatch,
-                    "the bytes of chunk \(chunk.id.hex) have the digest \(found.hex); they were not "
-                        + "kept; read or fetch them again")
+                    "Chunk \(chunk.id.hex) arrived damaged: its hash is \(found.hex). Send it again.")
             }
         }
         do throws(FileError) {

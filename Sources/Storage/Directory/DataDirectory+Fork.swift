@@ -42,7 +42,7 @@ extension DataDirectory {
             } catch let error as DirectoryError {
                 throw error
             } catch {
-                throw DirectoryError(.inputOutput, "no fork of \(layout.root) can be made: \(error)")
+                throw DirectoryError(.inputOutput, "The drill cannot copy \(layout.root): \(error)")
             }
         }
         try DataDirectory.open(at: path, reserveBytes: 0).seal(Int(version))

@@ -102,7 +102,7 @@ extension DataDirectory {
         do {
             try RowStore(path: layout.rows).flush()
         } catch {
-            throw DirectoryError(.inputOutput, "cannot format \(layout.root): \(error.message)")
+            throw DirectoryError(error.cause == .noSpace ? .noSpace : .inputOutput, error.message)
         }
         try prepare(layout, identity)
         do {
@@ -130,18 +130,16 @@ extension DataDirectory {
         if names.contains("identity") {
             throw DirectoryError(
                 .alreadyFormatted,
-                "\(layout.root) is formatted already and was not touched; give another path, or "
-                    + "remove it if its data is no longer needed")
+                "\(layout.root) is formatted already and was not touched. Choose another directory.")
         }
         if names.contains("formatting") {
             throw DirectoryError(
-                .halfFormatted, "formatting of \(layout.root) was interrupted; remove what is in it and try again")
+                .halfFormatted, "The formatting of \(layout.root) was interrupted. Empty the directory, and try again.")
         }
         guard names.isEmpty else {
             throw DirectoryError(
                 .notEmpty,
-                "\(layout.root) is not empty (it holds \(names[0])) and was not touched; give an empty or "
-                    + "a new directory")
+                "\(layout.root) is not empty: it holds \(names[0]). Choose an empty or a new directory.")
         }
     }
 }
@@ -152,27 +150,27 @@ extension FormatRequest {
             DirectoryError(.invalidArgument, sentence)
         }
         for id in [node] + members.map(\.node) where !(1...Limits.nodeIDMax).contains(id) {
-            throw refuse("node ID \(id) is not valid; give a number from 1 to \(Limits.nodeIDMax)")
+            throw refuse("The node ID \(id) is not valid. Use a number from 1 to \(Limits.nodeIDMax).")
         }
         guard FormatRequest.isName(cluster) else {
             throw refuse(
-                "the cluster name '\(cluster)' is not valid; use letters, digits, '.', '_' and '-', at most 64")
+                "The cluster name '\(cluster)' is not valid. Use up to 64 letters, digits, '.', '_' and '-'.")
         }
-        guard token.utf8.count <= 1024 else { throw refuse("the token is longer than 1,024 bytes; shorten it") }
+        guard token.utf8.count <= 1024 else { throw refuse("The token is longer than 1,024 bytes. Shorten it.") }
         guard !members.isEmpty, members.count <= 64 else {
-            throw refuse("there are \(members.count) members; give 1 to 64")
+            throw refuse("The list has \(members.count) members. Name 1 to 64.")
         }
         for member in members where !NodeIdentity.Member.isEndpoint(member.endpoint) {
-            throw refuse("the member '\(member.node)=\(member.endpoint)' is not valid; write it as ID=HOST:PORT")
+            throw refuse("The member '\(member.node)=\(member.endpoint)' is not valid. Write it as ID=HOST:PORT.")
         }
         guard Set(members.map(\.node)).count == members.count else {
-            throw refuse("two members have the same ID; give each its own")
+            throw refuse("Two members have the same ID. Give each its own.")
         }
         guard Set(members.map(\.endpoint)).count == members.count else {
-            throw refuse("two members have the same endpoint; give each its own")
+            throw refuse("Two members have the same address. Give each its own.")
         }
         guard members.contains(where: { $0.node == node }) else {
-            throw refuse("node \(node) is not among the members; add it or correct its ID")
+            throw refuse("Node \(node) is not among the members. Add it, or correct its ID.")
         }
     }
 

@@ -15,7 +15,7 @@ extension DataDirectory {
         guard let values = text.values("endpoint"), NodeIdentity.Member.isEndpoint(values[0]) else {
             throw DirectoryError(
                 .corrupted,
-                "\(layout.address) is damaged; remove it and give 'holdfast serve' the address with --listen")
+                "\(layout.address) is damaged. Remove that file, and start the node with --listen HOST:PORT.")
         }
         return values[0]
     }

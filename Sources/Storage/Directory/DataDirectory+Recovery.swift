@@ -25,7 +25,7 @@ extension DataDirectory {
         guard try exists(layout.recovering) else { return nil }
         let text = try SealedText.read(layout.recovering, kind: recoveryKind, version: 1)
         guard let values = text.values("lineage", "endpoint"), let lineage = Lineage(hex: values[0]) else {
-            throw DirectoryError(.corrupted, "\(layout.recovering) is damaged; restore the directory from a copy")
+            throw DirectoryError(.corrupted, "\(layout.recovering) is damaged. Restore the directory from a copy.")
         }
         return RecoveryMark(lineage: lineage, endpoint: values[1])
     }
@@ -35,7 +35,8 @@ extension DataDirectory {
         guard try exists(layout.recovering) else { return }
         throw DirectoryError(
             .halfFormatted,
-            "the recovery of \(layout.root) was interrupted; finish it with: holdfast cluster recover --from-survivors --data "
+            "The recovery of \(layout.root) was interrupted. "
+ + "Finish it with: holdfast cluster recover --from-survivors --data "
                 + layout.root)
     }
 

@@ -107,7 +107,7 @@ package final class DataDirectory: Sendable {
         guard formatVersions.contains(version) else {
             throw DirectoryError(
                 .version(found: version, reads: formatVersions.upperBound),
-                "this node does not know feature version \(version); nothing was changed")
+                "This node does not know feature version \(version). Upgrade it first.")
         }
         let failure = sealedVersion.withLock { (sealed) -> DirectoryError? in
             guard version > sealed else { return nil }
@@ -134,8 +134,8 @@ package final class DataDirectory: Sendable {
                 if recorded == lineage { return nil }
                 return DirectoryError(
                     .lineageDiffers,
-                    "\(layout.root) belongs to lineage \(recorded.hex) and met lineage \(lineage.hex); "
-                        + "check that the members and the data directory are of one cluster")
+                    "\(layout.root) belongs to the cluster with ID \(recorded.hex), not \(lineage.hex). "
+ + "Check the path of the data directory.")
             }
             do throws(FileError) {
                 try FileTree.replace(layout.lineage, with: DataDirectory.text(lineage).bytes)
@@ -225,7 +225,7 @@ extension DataDirectory {
         let text = try SealedText.read(layout.identity, kind: NodeIdentity.kind, versions: versions)
         guard let identity = NodeIdentity(text) else {
             throw DirectoryError(
-                .corrupted, "\(layout.identity) is damaged; restore it, or format this node anew under a new ID")
+                .corrupted, "\(layout.identity) is damaged. Replace this node, or restore a backup.")
         }
         return (identity, text.version)
     }
@@ -238,7 +238,7 @@ extension DataDirectory {
         }
         let text = try SealedText.read(layout.lineage, kind: lineageKind, version: 1)
         guard let value = text.values("lineage"), let lineage = Lineage(hex: value[0]) else {
-            throw DirectoryError(.corrupted, "\(layout.lineage) is damaged; restore it, or format this node anew")
+            throw DirectoryError(.corrupted, "\(layout.lineage) is damaged. Replace this node, or restore a backup.")
         }
         return lineage
     }
@@ -270,7 +270,7 @@ extension DataDirectory {
         }
         throw DirectoryError(
             .notEmpty,
-            "\(layout.root) is not a Holdfast data directory (it holds \(names[0]) and no identity); "
-                + "give the path of a formatted one; nothing was changed")
+            "\(layout.root) is not a Holdfast data directory: it holds \(names[0]). "
+ + "Check the path, or choose an empty directory.")
     }
 }

@@ -40,10 +40,7 @@ package struct DirectoryError: Error, Sendable, Equatable, CustomStringConvertib
     }
 
     /// A failed call, with what it was for and what to do.
-    init(_ error: FileError, doing action: String, advice: String = "check the path, its permissions and the disk") {
-        let isFull = error.isNoSpace
-        self.init(
-            isFull ? .noSpace : .inputOutput,
-            "cannot \(action): \(error); \(isFull ? "free space on that disk and try again" : advice)")
+    init(_ error: FileError, doing action: String) {
+        self.init(error.isNoSpace ? .noSpace : .inputOutput, error.sentence(doing: action))
     }
 }

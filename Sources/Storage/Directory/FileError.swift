@@ -21,6 +21,23 @@ package struct FileError: Error, Sendable, Equatable, CustomStringConvertible {
 
     package var description: String { "cannot \(action) \(path): \(String(cString: strerror(number)))" }
 
+    /// What failed and what to do, for a person. `purpose` says what the call was for.
+    func sentence(doing purpose: String) -> String {
+        if isNoSpace { return "The disk of \(path) is full. Free some space on it, and try again." }
+        let advice =
+            if number == EACCES || number == EPERM {
+                "Run the command as the user who owns the directory."
+            } else if number == EROFS {
+                "Mount the disk for writing."
+            } else if isInTheWay {
+                "Check the path, or move away what lies there."
+            } else {
+                "Check the path and the disk."
+            }
+        let place = purpose.hasSuffix(path) ? "" : " (\(path))"
+        return "Cannot \(purpose): \(String(cString: strerror(number)))\(place). \(advice)"
+    }
+
     /// The failure that errno(3) tells of now.
     static func now(_ action: String, _ path: String) -> FileError {
         FileError(action: action, path: path, number: errno)

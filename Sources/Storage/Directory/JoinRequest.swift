@@ -36,7 +36,7 @@ package struct JoinRequest: Sendable {
     func validate() throws(DirectoryError) {
         guard (1...Limits.nodeIDMax).contains(node) else {
             throw DirectoryError(
-                .invalidArgument, "node ID \(node) is not valid; give a number from 1 to \(Limits.nodeIDMax)")
+                .invalidArgument, "The node ID \(node) is not valid. Use a number from 1 to \(Limits.nodeIDMax).")
         }
         // All this comes from the node that was asked, and the directory would keep it for good.
         guard FormatRequest.isName(cluster), (1...Limits.membersMax).contains(members.count),
@@ -45,21 +45,20 @@ package struct JoinRequest: Sendable {
         else {
             throw DirectoryError(
                 .invalidArgument,
-                "the node that was asked described its cluster wrongly: the cluster's name or its first members are "
-                    + "not valid. Ask another node of the cluster")
+                "The node answered with a cluster name or members that are not valid. Ask another node.")
         }
         guard !members.contains(where: { $0.node == node }) else {
             throw DirectoryError(
-                .invalidArgument, "node \(node) is a first member of the cluster; a node that joins needs a new ID")
+                .invalidArgument, "Node \(node) is a first member of the cluster. A node that joins needs a new ID.")
         }
         guard NodeIdentity.formatVersions.contains(formatVersion) else {
             throw DirectoryError(
                 .version(found: formatVersion, reads: NodeIdentity.formatVersions.upperBound),
-                "the cluster uses feature version \(formatVersion), and this build knows \(NodeIdentity.formatVersions.upperBound); "
-                    + "format the node with the release that the others run")
+                "The cluster uses feature version \(formatVersion), which this build does not know. "
+ + "Use the release that the others run.")
         }
         if let address, !NodeIdentity.Member.isEndpoint(address) {
-            throw DirectoryError(.invalidArgument, "'\(address)' is not an address; write HOST:PORT")
+            throw DirectoryError(.invalidArgument, "'\(address)' is not an address. Write HOST:PORT.")
         }
     }
 

@@ -30,7 +30,7 @@ final class PeerPins: Sendable {
         var pins: [UInt64: Incarnation] = [:]
         for field in text.fields {
             guard let node = UInt64(field.name), let incarnation = Incarnation(hex: field.value) else {
-                throw DirectoryError(.corrupted, "\(path) is damaged; format this node anew under a new ID")
+                throw DirectoryError(.corrupted, "\(path) is damaged. Replace this node, or restore a backup.")
             }
             pins[node] = incarnation
         }
@@ -86,8 +86,7 @@ extension SealedText {
         guard let found else {
             throw DirectoryError(
                 .corrupted,
-                "\(path) is missing from a formatted data directory; restore it, or format this node anew "
-                    + "under a new ID")
+                "\(path) is missing. Replace this node, or restore a backup.")
         }
         do {
             return try SealedText(found, kind: kind, versions: versions)
@@ -96,25 +95,22 @@ extension SealedText {
             case .foreign:
                 throw DirectoryError(
                     .foreign,
-                    "\(path) is not a Holdfast \(kind) file; check the path of the data "
-                        + "directory; nothing was changed")
+                    "\(path) is not a Holdfast \(kind) file. Check the path of the data directory.")
             case .damaged:
                 throw DirectoryError(
                     .corrupted,
-                    "\(path) is damaged; restore it, or format this node anew under a new ID; nothing was "
-                        + "changed")
+                    "\(path) is damaged. Replace this node, or restore a backup.")
             case .version(let other):
                 let isNewer = other > versions.upperBound
                 throw DirectoryError(
                     .version(found: other, reads: versions.upperBound),
                     "\(path) has format version \(other), and this build reads "
                         + (versions.count == 1
-                            ? "version \(versions.lowerBound); "
-                            : "versions \(versions.lowerBound) to \(versions.upperBound); ")
+                            ? "version \(versions.lowerBound). "
+                            : "versions \(versions.lowerBound) to \(versions.upperBound). ")
                         + (isNewer
-                            ? "its cluster has gone on to features that this build does not know, so it may not go back: "
-                                + "use the newer build of Holdfast; nothing was changed"
-                            : "use an older build to upgrade it first; nothing was changed"))
+                            ? "A node may not go back, so use the newer build of Holdfast."
+                            : "Upgrade the directory with an older build first."))
             }
         }
     }

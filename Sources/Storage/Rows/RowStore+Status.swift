@@ -6,8 +6,10 @@ extension RowStoreError {
         defer { hfr_status_clear(&status) }
         let text = status.message.map { String(cString: $0) } ?? "no reason given"
         let cause = Cause(code: status.code, subcode: status.subcode, text: text)
+        let what =
+            cause == .noSpace ? "The disk of \(path) is full" : "The database at \(path) cannot \(action): \(text)"
         return RowStoreError(
-            cause: cause, message: "rows: cannot \(action) at \(path): \(text); \(cause.advice)",
+            cause: cause, message: "\(what). \(cause.advice)",
             code: status.code, subcode: status.subcode, severity: status.severity)
     }
 }
@@ -30,12 +32,12 @@ extension RowStoreError.Cause {
 
     fileprivate var advice: String {
         switch self {
-        case .noSpace: "free space on that disk. A running node then goes on by itself; start it again if it has ended"
-        case .corruption: "check the disk, then fetch this node's state anew from its peers"
-        case .inputOutput: "check the disk and the permissions of that directory"
-        case .locked: "stop the process that has it open"
-        case .missing: "format a data directory first"
-        case .malformedBatch, .other: "report this with the log of the node"
+        case .noSpace: "Free some space on that disk."
+        case .corruption: "Check the disk, then rebuild this node or restore a backup."
+        case .inputOutput: "Check the disk and the permissions of that directory."
+        case .locked: "Stop the process that has it open."
+        case .missing: "Check the path of the data directory."
+        case .malformedBatch, .other: "Please report this with the node's log."
         }
     }
 }

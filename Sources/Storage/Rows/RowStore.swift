@@ -61,8 +61,8 @@ package final class RowStore: Sendable {
         guard hfr_version_compiled() / 100 == hfr_version_linked() / 100 else {
             throw RowStoreError(
                 cause: .other,
-                message: "rows: built for RocksDB \(versionText(hfr_version_compiled())) but "
-                    + "\(versionText(hfr_version_linked())) is installed; install the first or rebuild")
+                message: "This program needs RocksDB \(versionText(hfr_version_compiled())), but "
+                    + "\(versionText(hfr_version_linked())) is installed. Build the program again.")
         }
         var status = hfr_status()
         var given = options.shimOptions
@@ -115,7 +115,7 @@ package final class RowStore: Sendable {
         if let fault {
             throw RowStoreError(
                 cause: .malformedBatch,
-                message: "rows: a batch of \(bytes.count) bytes is malformed (\(fault)) and was not applied")
+                message: "The database refused a malformed write of \(bytes.count) bytes (\(fault)).")
         }
         try resuming { () throws(RowStoreError) in
             try run("write") { pointer, status in hfr_write(pointer, bytes, bytes.count, &status) }

@@ -73,7 +73,7 @@ package struct RowsPlace: Sendable {
         } catch let error as DirectoryError {
             throw error
         } catch {
-            throw DirectoryError(.inputOutput, "rows that are not in force could not be put aside: \(error)")
+            throw DirectoryError(.inputOutput, "An old database could not be moved away: \(error)")
         }
     }
 
@@ -107,7 +107,7 @@ package struct RowsPlace: Sendable {
         }
         let text = try SealedText.read(layout.rowsPointer, kind: Self.kind, version: Self.version)
         guard let name = text.values("directory")?.first, Self.number(of: name) != nil else {
-            throw DirectoryError(.corrupted, "\(layout.rowsPointer) is damaged; rebuild this node from its peers")
+            throw DirectoryError(.corrupted, "\(layout.rowsPointer) is damaged. Replace this node, or restore a backup.")
         }
         return name
     }

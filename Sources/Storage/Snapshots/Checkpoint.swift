@@ -131,7 +131,7 @@ package struct Checkpoint: Sendable {
     /// Bytes of one file from `offset` on, at most `count`; fewer only at its end.
     package func read(file: Int, offset: UInt64, count: Int) throws(SnapshotError) -> [UInt8] {
         guard manifest.files.indices.contains(file), offset <= manifest.files[file].bytes else {
-            throw SnapshotError(.missing, "the state snapshot has no file \(file) with a byte \(offset)")
+            throw SnapshotError(.missing, "The snapshot has no file \(file) with a byte \(offset).")
         }
         do {
             let opened = try OpenFile(path + "/rows/" + manifest.files[file].name, O_RDONLY)
@@ -140,7 +140,7 @@ package struct Checkpoint: Sendable {
             defer { buffer.deallocate() }
             return Array(buffer.prefix(try opened.read(into: buffer, at: Int(offset))))
         } catch {
-            if error.isMissing { throw SnapshotError(.missing, "the state snapshot \(id) is not kept any more") }
+            if error.isMissing { throw SnapshotError(.missing, "The node no longer has the snapshot \(id).") }
             throw SnapshotError(error)
         }
     }

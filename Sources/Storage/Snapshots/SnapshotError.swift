@@ -34,14 +34,14 @@ package struct SnapshotError: Error, Sendable, Equatable, CustomStringConvertibl
         case let error as RowStoreError: self.init(error)
         case let error as DirectoryError: self.init(error)
         case let error as RowError: self.init(error.isCorruption ? .corrupted : .inputOutput, error.message)
-        default: self.init(.inputOutput, "state snapshot: \(error)")
+        default: self.init(.inputOutput, "The snapshot failed: \(error)")
         }
     }
 
     init(_ error: FileError) {
         self.init(
             error.isNoSpace ? .noSpace : .inputOutput,
-            "state snapshot: \(error); \(error.isNoSpace ? "free space on that disk" : "check the disk")")
+            error.sentence(doing: "\(error.action) \(error.path)"))
     }
 
     init(_ error: RowStoreError) {

@@ -64,7 +64,7 @@ package final class SnapshotStaging: Sendable {
         _ bytes: UnsafeRawBufferPointer, to file: SnapshotManifest.File, at offset: UInt64
     ) throws(SnapshotError) {
         guard offset <= file.bytes, UInt64(bytes.count) <= file.bytes - offset else {
-            throw SnapshotError(.corrupted, "a peer sent more bytes of \(file.name) than the manifest names")
+            throw SnapshotError(.corrupted, "Another node sent too many bytes of \(file.name).")
         }
         do {
             let part = try OpenFile(partPath(file), O_WRONLY | O_CREAT)
@@ -84,7 +84,7 @@ package final class SnapshotStaging: Sendable {
             let (bytes, digest) = try part.digest()
             guard bytes == file.bytes, digest == file.digest else {
                 try FileTree.remove(partPath(file))
-                throw SnapshotError(.corrupted, "\(file.name) of the state snapshot came with other bytes than named")
+                throw SnapshotError(.corrupted, "The snapshot's file \(file.name) arrived damaged.")
             }
             try part.sync()
             try FileTree.rename(partPath(file), to: path + "/" + file.digest.hex)

@@ -34,7 +34,7 @@ package final class StagedRows: Sendable {
             // The digests vouch for the way here, this for the disk that the files were read from.
             try rows.verifyChecksums()
             guard try SnapshotHead(loading: rows) == manifest.head else {
-                throw SnapshotError(.corrupted, "the state snapshot holds another state than its manifest names")
+                throw SnapshotError(.corrupted, "The snapshot's data does not match its description.")
             }
             var batch = WriteBatch()
             SnapshotHead.dropLocalRows(into: &batch)
