@@ -98,7 +98,9 @@ final class DaemonLog: Sendable {
             for level in Logger.Level.allCases {
                 for (message, count) in state.repeated[level]?.ended(now: now) ?? [] {
                     let times = count == 1 ? "once more" : "\(count) more times"
-                    let sentence = message.isEmpty ? "The log left out \(count) other lines." : "This happened \(times): \(message)"
+                    let sentence =
+                        message.isEmpty
+                        ? "The log left out \(count) other lines." : "This happened \(times): \(message)"
                     lines.append(LogLine(level, sentence))
                 }
             }

@@ -31,7 +31,8 @@ struct RepeatedLines: Sendable {
         let key = seen[beginning] != nil || seen.count < Self.messagesMax ? beginning : ""
         var known = seen[key] ?? Seen(since: now)
         let isTaken =
-            known.lines < Self.linesMax && fields.map { known.fields.insert((message + $0).hashValue).inserted } != false
+            known.lines < Self.linesMax
+            && fields.map { known.fields.insert((message + $0).hashValue).inserted } != false
         if isTaken { known.lines += 1 } else { known.leftOut += 1 }
         seen[key] = known
         return isTaken

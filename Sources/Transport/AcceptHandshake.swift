@@ -62,7 +62,8 @@ final class AcceptHandshake: HandshakeStage {
                 try core.moveToBulkLoop(id, driver, context, adopted)
             } catch {
                 core.settings.meter.addHandshakeFailed()
-                core.settings.logger.warning("This node could not set up a connection for chunks.", metadata: ["error": "\(error)"])
+                core.settings.logger.warning(
+                    "This node could not set up a connection for chunks.", metadata: ["error": "\(error)"])
                 driver.end(context, .failed("\(error)"))
             }
         }

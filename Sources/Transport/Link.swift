@@ -142,7 +142,8 @@ package final class Link: @unchecked Sendable {
     private func dialFailed(_ error: TransportError) {
         guard case .dialling = state else { return }
         settings.logger.debug(
-            "This node could not connect to another node.", metadata: ["endpoint": "\(endpoint)", "purpose": "\(purpose)", "error": "\(error)"])
+            "This node could not connect to another node.",
+            metadata: ["endpoint": "\(endpoint)", "purpose": "\(purpose)", "error": "\(error)"])
         wait(.milliseconds(backoff.next()))
         handler?.linkFailed(self, error)
     }

@@ -200,7 +200,8 @@ final class ListenerCore: @unchecked Sendable {
                 case .failure(let error):
                     self.ended(id)
                     settings.meter.addHandshakeFailed()
-                    settings.logger.warning("This node could not set up a connection for chunks.", metadata: ["error": "\(error)"])
+                    settings.logger.warning(
+                        "This node could not set up a connection for chunks.", metadata: ["error": "\(error)"])
                 }
             }
     }

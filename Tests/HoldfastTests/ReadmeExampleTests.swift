@@ -7,26 +7,35 @@ import Testing
 // The README's example, word for word: `theReadmesExampleIsThisOne` compares them.
 
 // README begin
-func load(_ reference: String, from store: Store) async throws -> Tensor {
-    let model = try await store.model(ModelReference(parsing: reference))
-    return try await model.tensor("embeddings.LayerNorm.weight")
-}
-
-func serve(directory: String) async throws {
-    let node = try HoldfastNode(NodeConfiguration(.local(directory: directory)), logger: Logger(label: "server"))
+func serve(directory: String, logger: Logger) async throws {
+    let configuration = NodeConfiguration(.local(directory: directory))
+    let node = try HoldfastNode(configuration, logger: logger)
     try await node.start()
-    var weights = try await load("all-minilm", from: node.store)
-    print("serving", weights.info.name, weights.info.shape, weights.withBytes { $0.count }, "bytes")
-    for try await change in node.store.watch(.key("serve/all-minilm")) where change.kind == .put {
-        let version = String(decoding: change.keyValue.value, as: UTF8.self)
-        weights = try await load("all-minilm@\(version)", from: node.store)
-        print("now serving version", version)
+    do {
+        try await follow("all-minilm@prod", in: node.store, logger: logger)
+    } catch {
+        await node.stop()
+        throw error
     }
     await node.stop()
 }
+
+func follow(_ name: String, in store: Store, logger: Logger) async throws {
+    var weights: Tensor?
+    // First comes the version that the alias names now, then every move.
+    for try await version in store.follow(try ModelReference(parsing: name)) {
+        do {
+            let model = try await store.model(version.reference)
+            weights = try await model.tensor("embeddings.LayerNorm.weight")
+        } catch {
+            logger.error("Keeping the old weights. \(error)")
+        }
+        if let weights { print("serving", weights.info.shape) }
+    }
+}
 // README end
 
-/// What the example has printed, since the last `clear`.
+/// What the example has printed.
 private enum Printed {
     static let lines = Mutex<[String]>([])
 }
@@ -55,39 +64,43 @@ extension ClusterTests {
             #expect(example == own)
         }
 
-        @Test func theReadmesExampleServesAndSeesANewVersion() async throws {
-            let scratch = try Scratch()
-            for version in 1...2 {
-                var file = Data()
-                let header = Array(
-                    "{\"embeddings.LayerNorm.weight\":{\"dtype\":\"F32\",\"shape\":[2],\"data_offsets\":[0,8]}}".utf8)
-                withUnsafeBytes(of: UInt64(header.count).littleEndian) { file.append(contentsOf: $0) }
-                file.append(contentsOf: header + [UInt8](repeating: UInt8(version), count: 8))
-                try file.write(to: URL(fileURLWithPath: scratch("v\(version).safetensors")))
-            }
-            // The example opens its directory alone, so what it will serve is there before; the key moves while it serves, which
-            // an embedding process does through the node's own store: here the second part runs the same steps.
-            let before = try HoldfastNode(NodeConfiguration(.local(directory: scratch("store"))), logger: quiet)
-            try await before.start()
-            _ = try await before.store.push(scratch("v1.safetensors"), as: "all-minilm")
-            await before.stop()
+        /// Pushes a version whose only tensor has this name and length, and lets `prod` name it.
+        private func release(_ tensor: String, length: Int, to store: Store, _ scratch: Scratch) async throws {
+            let header = "{\"\(tensor)\":{\"dtype\":\"U8\",\"shape\":[\(length)],\"data_offsets\":[0,\(length)]}}"
+            var file = withUnsafeBytes(of: UInt64(header.utf8.count).littleEndian) { Data($0) }
+            file.append(contentsOf: Array(header.utf8) + [UInt8](repeating: 7, count: length))
+            try file.write(to: URL(fileURLWithPath: scratch("model.safetensors")))
+            _ = try await store.push(scratch("model.safetensors"), as: "all-minilm")
+            _ = try await store.setAlias("prod", of: "all-minilm", to: "latest")
+        }
 
-            let serving = Task { try await serve(directory: scratch("store")) }
-            try await eventually("the example serves") { Printed.lines.withLock { !$0.isEmpty } }
-            #expect(Printed.lines.withLock { $0.first } == "serving embeddings.LayerNorm.weight [2] 8 bytes")
+        private func expectServed(_ lengths: Int...) async throws {
+            try await eventually("the example serves") { Printed.lines.withLock { $0.count >= lengths.count } }
+            #expect(Printed.lines.withLock { $0 } == lengths.map { "serving [\($0)]" })
+        }
+
+        @Test func theReadmesExampleFollowsTheAliasThroughABadVersionAndARestart() async throws {
+            let scratch = try Scratch()
+            let directory = scratch("store")
+            let serving = Task { try await serve(directory: directory, logger: quiet) }
+            try await eventually("the example runs") { FileManager.default.fileExists(atPath: directory + "/socket") }
+            let terminal = try HoldfastNode(NodeConfiguration(.local(directory: directory)), logger: quiet)
+            try await terminal.start()
+            try await release("embeddings.LayerNorm.weight", length: 1, to: terminal.store, scratch)
+            try await expectServed(1)
+            try await release("another.tensor", length: 2, to: terminal.store, scratch)
+            try await expectServed(1, 1)
+            try await release("embeddings.LayerNorm.weight", length: 3, to: terminal.store, scratch)
+            try await expectServed(1, 1, 3)
             serving.cancel()
             try await serving.value
 
-            let node = try HoldfastNode(NodeConfiguration(.local(directory: scratch("store"))), logger: quiet)
-            try await node.start()
-            var changes = node.store.watch(.key("serve/all-minilm"), from: 1).makeAsyncIterator()
-            _ = try await node.store.push(scratch("v2.safetensors"), as: "all-minilm")
-            try await node.store.put("serve/all-minilm", Array("2".utf8))
-            let change = try #require(try await changes.next())
-            let version = String(decoding: change.keyValue.value, as: UTF8.self)
-            let weights = try await load("all-minilm@\(version)", from: node.store)
-            #expect(weights.withBytes { Array($0) } == [UInt8](repeating: 2, count: 8))
-            await node.stop()
+            for _ in 0..<2 { _ = try await terminal.store.rollBack("prod", of: "all-minilm") }
+            await terminal.stop()
+            let again = Task { try await serve(directory: directory, logger: quiet) }
+            try await expectServed(1, 1, 3, 1)
+            again.cancel()
+            try await again.value
         }
     }
 }

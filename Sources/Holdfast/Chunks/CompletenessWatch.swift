@@ -96,7 +96,8 @@ final class CompletenessWatch: Sendable {
             }
             guard isNews else { return }
             logger.warning(
-                "A chunk of a model is missing or damaged. This node checks all the others.", metadata: ["chunk": "\(id)"])
+                "A chunk of a model is missing or damaged. This node checks all the others.",
+                metadata: ["chunk": "\(id)"])
             everythingDoubted()
         } catch {
             logger.warning(
@@ -200,7 +201,8 @@ final class CompletenessWatch: Sendable {
             try await tell(after)
             return after.lacks.isEmpty && state.withLock { !$0.isStale }
         } catch {
-            logger.warning("This node cannot fetch its missing chunks now. It will try again.", metadata: ["error": "\(error)"])
+            logger.warning(
+                "This node cannot fetch its missing chunks now. It will try again.", metadata: ["error": "\(error)"])
             return false
         }
     }

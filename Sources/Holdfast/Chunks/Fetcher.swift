@@ -147,7 +147,8 @@ final class Fetcher: Sendable {
             }
         } catch {
             guard error.code == .invalidArgument else {
-                logger.warning("This node could not store a chunk from another node.", metadata: ["reason": "\(error.message)"])
+                logger.warning(
+                    "This node could not store a chunk from another node.", metadata: ["reason": "\(error.message)"])
                 throw error
             }
             keeper.counters.count { $0.mismatchedFetches += 1 }
@@ -310,7 +311,8 @@ extension Fetcher {
                     } catch {
                         // Whoever needs the chunk asks for it again: the publish, or the completeness after it.
                         self.logger.debug(
-                            "This node could not fetch a chunk that another node announced.", metadata: ["chunk": "\(id)", "error": "\(error)"])
+                            "This node could not fetch a chunk that another node announced.",
+                            metadata: ["chunk": "\(id)", "error": "\(error)"])
                     }
                 }
             }
@@ -346,7 +348,9 @@ extension Fetcher {
             } catch {
                 // Closed or not begun here: nothing to fetch.
                 guard error.code == .notFound else {
-                    logger.warning("This node could not look up the chunks that another node announced.", metadata: ["error": "\(error)"])
+                    logger.warning(
+                        "This node could not look up the chunks that another node announced.",
+                        metadata: ["error": "\(error)"])
                     return []
                 }
                 do throws(HoldfastError) {

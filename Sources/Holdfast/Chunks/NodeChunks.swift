@@ -239,7 +239,8 @@ package final class NodeChunks: Sendable {
             _ = try await verify(id)
         } catch {
             fetcher.logger.warning(
-                "A reader reported a damaged chunk, and this node has no good copy.", metadata: ["chunk": "\(id)", "error": "\(error)"])
+                "A reader reported a damaged chunk, and this node has no good copy.",
+                metadata: ["chunk": "\(id)", "error": "\(error)"])
         }
     }
 

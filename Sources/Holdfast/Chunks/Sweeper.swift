@@ -49,7 +49,8 @@ struct Sweeper: Sendable {
                         metadata: ["chunks": "\(report.chunks)", "bytes": "\(report.bytes)"])
                 }
             } catch {
-                logger.error("This node could not remove all unused chunks. It will try again.", metadata: ["error": "\(error)"])
+                logger.error(
+                    "This node could not remove all unused chunks. It will try again.", metadata: ["error": "\(error)"])
             }
         }
     }
@@ -141,7 +142,8 @@ struct Sweeper: Sendable {
                 .uploadExpire(before: before), deadline: .now() + ChunkLimits.fetchWait)
             if case .refused(let refusal) = outcome { throw ChunkFault.refused(refusal) }
         } catch {
-            logger.warning("The leader could not remove abandoned uploads. It will try again.", metadata: ["error": "\(error)"])
+            logger.warning(
+                "The leader could not remove abandoned uploads. It will try again.", metadata: ["error": "\(error)"])
         }
     }
 }

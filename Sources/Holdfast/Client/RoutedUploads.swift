@@ -137,7 +137,8 @@ struct RoutedChunks: ChunkSource {
                 .chunkMessage, message, to: .any, deadline: .now() + timeout, attempt: .seconds(30))
         } catch {
             router.logger.warning(
-                "This client could not tell a node about a damaged chunk.", metadata: ["chunk": "\(id)", "error": "\(error)"])
+                "This client could not tell a node about a damaged chunk.",
+                metadata: ["chunk": "\(id)", "error": "\(error)"])
         }
     }
 }

@@ -95,7 +95,9 @@ final class FeatureRaiser: @unchecked Sendable {
                 case .success:
                     logger.notice("The cluster now uses a newer feature version.", metadata: ["version": "\(version)"])
                 case .failure(let error):
-                    logger.notice("The cluster could not switch to the newer feature version yet.", metadata: ["reason": "\(error.message)"])
+                    logger.notice(
+                        "The cluster could not switch to the newer feature version yet.",
+                        metadata: ["reason": "\(error.message)"])
                 }
                 replica.loop.execute { self.isRaising = false }
             })

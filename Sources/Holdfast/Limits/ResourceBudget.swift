@@ -52,13 +52,13 @@ package struct ResourceBudget: Sendable, Equatable {
             throw HoldfastError(
                 .resourceExhausted,
                 "This process may have \(files) open files, and a node needs \(least) at least. "
- + "Run 'ulimit -n 65536' first, or set LimitNOFILE=65536 in the systemd unit.")
+                    + "Run 'ulimit -n 65536' first, or set LimitNOFILE=65536 in the systemd unit.")
         }
         guard mappings >= Self.ownMappings + Self.chunkMappingsMin else {
             throw HoldfastError(
                 .resourceExhausted,
                 "This process may have \(mappings) memory mappings, too few for a node. "
- + "Raise the limit with: sysctl -w vm.max_map_count=1048576")
+                    + "Raise the limit with: sysctl -w vm.max_map_count=1048576")
         }
         let rest = files - fixed
         let tables = min(max(rest / 4, Self.tablesMin), Self.tablesMax)

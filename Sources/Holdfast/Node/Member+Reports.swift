@@ -174,7 +174,8 @@ extension Member {
             } else {
                 replica.figures.configurations.increment()
                 logger.notice(
-                    "The members of the cluster have changed.", metadata: ["index": "\(outcome.index)", "members": "\(outcome.members)"])
+                    "The members of the cluster have changed.",
+                    metadata: ["index": "\(outcome.index)", "members": "\(outcome.members)"])
             }
         }
         configured()

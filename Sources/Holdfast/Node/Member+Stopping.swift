@@ -71,7 +71,9 @@ extension Member {
             do throws(RowStoreError) {
                 try stores.rows.flush()
             } catch {
-                logger.error("This node could not save its database before it stopped. The next start catches up from the log.", metadata: ["error": "\(error)"])
+                logger.error(
+                    "This node could not save its database before it stopped. The next start catches up from the log.",
+                    metadata: ["error": "\(error)"])
             }
         }
     }

@@ -36,7 +36,7 @@ struct MemberStores: Sendable {
             throw HoldfastError(
                 .incompatible,
                 "\(path) is at feature version \(found) already, and there is no way back. "
- + "Remove the setting featureVersionMax."
+                    + "Remove the setting featureVersionMax."
             )
         } catch {
             throw HoldfastError(opening: error, at: path)
@@ -91,7 +91,8 @@ struct MemberStores: Sendable {
         }
         if recovered.tornBytes > 0 {
             logger.notice(
-                "A crash left half a write in the log. This node removed it; it was never confirmed.", metadata: ["bytes": "\(recovered.tornBytes)"])
+                "A crash left half a write in the log. This node removed it; it was never confirmed.",
+                metadata: ["bytes": "\(recovered.tornBytes)"])
         }
         let first = Members(voters: directory.identity.members.map(\.node))
         var state = try AppliedState(loading: rows)

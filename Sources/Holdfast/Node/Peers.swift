@@ -151,7 +151,9 @@ final class Peers: @unchecked Sendable {
             guard let silent = visitors.first(where: { $0.value.found == nil })?.key else { return }
             drop(silent)
         }
-        logger.info("This node met a member that it did not know yet.", metadata: ["node": "\(node)", "endpoint": "\(endpoint)"])
+        logger.info(
+            "This node met a member that it did not know yet.",
+            metadata: ["node": "\(node)", "endpoint": "\(endpoint)"])
         add(node, endpoint, .visitor)
     }
 
@@ -198,7 +200,9 @@ final class Peers: @unchecked Sendable {
             guard handler != nil, let endpoint = Endpoint(member.endpoint), endpoint.port > 0,
                 peers.values.count(where: { $0.standing == .named }) < Self.visitorsMax
             else { continue }
-            logger.info("This node learned the address of a new member.", metadata: ["node": "\(member.node)", "endpoint": "\(endpoint)"])
+            logger.info(
+                "This node learned the address of a new member.",
+                metadata: ["node": "\(member.node)", "endpoint": "\(endpoint)"])
             add(member.node, endpoint, .named)
         }
     }
@@ -338,7 +342,8 @@ final class PeerEvents: LinkHandler {
         guard let node = peers.node(of: link) else { return }
         if let refusal = check(node, connection.peer) {
             logger.log(
-                level: refusals.isNews(node, refusal.message, now: .now()) ? .error : .debug, "This node refused another node.",
+                level: refusals.isNews(node, refusal.message, now: .now()) ? .error : .debug,
+                "This node refused another node.",
                 metadata: ["node": "\(node)", "reason": "\(refusal.message)"])
             return connection.close(.local(refusal.message))
         }

@@ -235,9 +235,12 @@ final class Replica: @unchecked Sendable {
                 metadata: [
                     "index": "\(state.index)", "revision": "\(state.revision)", "milliseconds": "\(time / 1_000_000)",
                 ])
-        case .compacted(let index): logger.debug("This node removed old entries from its log.", metadata: ["through": "\(index)"])
+        case .compacted(let index):
+            logger.debug("This node removed old entries from its log.", metadata: ["through": "\(index)"])
         case .absent(let nodes):
-            logger.notice("The leader stops keeping old log entries for some nodes. They will catch up from a snapshot.", metadata: ["nodes": "\(nodes)"])
+            logger.notice(
+                "The leader stops keeping old log entries for some nodes. They will catch up from a snapshot.",
+                metadata: ["nodes": "\(nodes)"])
         }
     }
 

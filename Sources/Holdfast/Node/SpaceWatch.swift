@@ -233,7 +233,8 @@ final class SpaceWatch: Sendable {
     private func tell(_ isFull: Bool, _ look: SpaceGate.Look, _ low: UInt64) {
         let metadata: Logger.Metadata = ["free-bytes": "\(look.freeBytes)", "low-bytes": "\(low)"]
         if isFull {
-            logger.warning("The disk is full. This node refuses new data, but deleting still works.", metadata: metadata)
+            logger.warning(
+                "The disk is full. This node refuses new data, but deleting still works.", metadata: metadata)
         } else {
             logger.notice("The disk has room again.", metadata: metadata)
         }

@@ -424,7 +424,7 @@ public final class HoldfastNode: Sendable {
         throw HoldfastError(
             .incompatible,
             "\(directory) belongs to one of \(members.count) nodes of a cluster, and that node is not running. "
- + "Start it with: holdfast serve --data \(directory)")
+                + "Start it with: holdfast serve --data \(directory)")
     }
 }
 

@@ -21,7 +21,7 @@ package struct LogRepair<Node: MemberServices>: Sendable {
         node.log(
             .warning,
             "This node may have lost writes that it confirmed. "
- + "It votes again once the others have repaired its log.",
+                + "It votes again once the others have repaired its log.",
             [:])
         var index: LogIndex?
         // Without this node's vote there may be no leader that names an index.
@@ -60,7 +60,8 @@ package struct LogRepair<Node: MemberServices>: Sendable {
             do {
                 return try await node.askToForget(at: member, patience: patience)
             } catch {
-                node.log(.debug, "Another node cannot begin the repair yet.", ["node": "\(member)", "reason": error.message])
+                node.log(
+                    .debug, "Another node cannot begin the repair yet.", ["node": "\(member)", "reason": error.message])
             }
         }
         return nil

@@ -36,7 +36,7 @@ extension DataDirectory {
         throw DirectoryError(
             .halfFormatted,
             "The recovery of \(layout.root) was interrupted. "
- + "Finish it with: holdfast cluster recover --from-survivors --data "
+                + "Finish it with: holdfast cluster recover --from-survivors --data "
                 + layout.root)
     }
 

@@ -135,7 +135,7 @@ package final class DataDirectory: Sendable {
                 return DirectoryError(
                     .lineageDiffers,
                     "\(layout.root) belongs to the cluster with ID \(recorded.hex), not \(lineage.hex). "
- + "Check the path of the data directory.")
+                        + "Check the path of the data directory.")
             }
             do throws(FileError) {
                 try FileTree.replace(layout.lineage, with: DataDirectory.text(lineage).bytes)
@@ -271,6 +271,6 @@ extension DataDirectory {
         throw DirectoryError(
             .notEmpty,
             "\(layout.root) is not a Holdfast data directory: it holds \(names[0]). "
- + "Check the path, or choose an empty directory.")
+                + "Check the path, or choose an empty directory.")
     }
 }

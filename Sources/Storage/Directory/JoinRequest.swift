@@ -55,7 +55,7 @@ package struct JoinRequest: Sendable {
             throw DirectoryError(
                 .version(found: formatVersion, reads: NodeIdentity.formatVersions.upperBound),
                 "The cluster uses feature version \(formatVersion), which this build does not know. "
- + "Use the release that the others run.")
+                    + "Use the release that the others run.")
         }
         if let address, !NodeIdentity.Member.isEndpoint(address) {
             throw DirectoryError(.invalidArgument, "'\(address)' is not an address. Write HOST:PORT.")

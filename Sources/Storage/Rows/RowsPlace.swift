@@ -107,7 +107,8 @@ package struct RowsPlace: Sendable {
         }
         let text = try SealedText.read(layout.rowsPointer, kind: Self.kind, version: Self.version)
         guard let name = text.values("directory")?.first, Self.number(of: name) != nil else {
-            throw DirectoryError(.corrupted, "\(layout.rowsPointer) is damaged. Replace this node, or restore a backup.")
+            throw DirectoryError(
+                .corrupted, "\(layout.rowsPointer) is damaged. Replace this node, or restore a backup.")
         }
         return name
     }
