@@ -58,8 +58,8 @@ struct Failure: Error, Equatable {
     /// `command` with the cluster or directory that `arguments` name, if it needs one and names none.
     static func suggestion(_ command: String, after arguments: [String]) -> String {
         let words = command.split(separator: " ").dropFirst().map(String.init)
-        // Other verbs need no store, or may be meant for the other site.
-        let verbs = ["key", "model", "tensor", "cluster", "snapshot save", "site status", "site verify"]
+        // Other verbs need no store. A command for the other site names that site itself.
+        let verbs = ["key", "model", "tensor", "cluster", "snapshot save", "site"]
         guard verbs.contains(where: { command.hasPrefix("holdfast " + $0) }),
             GlobalOptions.placeWords(in: words).isEmpty,
             !words.contains(where: ["--help", "--data", "--"].contains)

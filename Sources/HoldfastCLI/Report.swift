@@ -3,17 +3,23 @@ internal import Holdfast
 /// What the verbs for sites, backups and repairs tell people.
 enum Report {
     /// Writes lines to standard output. Like a table, they fit 80 columns also in a file.
-    static func print(_ lines: [String]) { StandardOutput.text(fitted(lines)) }
+    static func print(_ lines: [String]) { StandardOutput.text(fitted(lines, after: CommandLine.arguments)) }
 
-    /// The lines as one text that fits the screen.
-    static func fitted(_ lines: [String]) -> String {
-        let text = lines.map(Visible.line).joined(separator: "\n")
+    /// The lines as one text that fits the screen. A suggested command gets a line of its own, and names the cluster
+    /// that `arguments` name.
+    static func fitted(_ lines: [String], after arguments: [String] = []) -> String {
+        let parts = lines.flatMap { line -> [String] in
+            guard let colon = line.ranges(of: ": holdfast ").last?.lowerBound else { return [line] }
+            let command = Failure.suggestion(String(line[colon...].dropFirst(2)), after: arguments)
+            return [String(line[...colon]), "   " + command]
+        }
+        let text = parts.map(Visible.line).joined(separator: "\n")
         return Screen.isWide ? text : Screen.wrapped(text, columns: Screen.usualColumns)
     }
 
     /// The command that starts a directory whose node has this address.
     static func serve(_ directory: String, at endpoint: String) -> String {
-        "holdfast serve --data \(directory)" + plaintextOption(for: endpoint)
+        "holdfast serve --data \(Shell.word(directory))" + plaintextOption(for: endpoint)
     }
 
     /// What `serve` needs if other machines reach it at this address.

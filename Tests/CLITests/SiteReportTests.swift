@@ -105,7 +105,8 @@ import Testing
             $0.recoveryPointSeconds = nil
             $0.copying = .init(model: "m@1", bytes: 91_600_000, fetchedBytes: 40_000_000)
         }
-        let lines = Report.fitted(SiteDocument(troubled).lines).split(separator: "\n")
+        let lines = Report.fitted(SiteDocument(troubled).lines, after: ["--endpoint", "s:1"]).split(separator: "\n")
+        #expect(lines.contains("   holdfast site rejoin --endpoint s:1"))
         #expect(lines.allSatisfy { $0.count <= 80 })
         #expect(lines.contains("copying         m@1: 40.0 MB of at most 91.6 MB"))
     }

@@ -93,7 +93,8 @@ package struct SiteSource<Node: SiteServices>: Sendable {
                     .unavailable,
                     "The other site may have taken over: this client has seen epoch \(epoch), and this "
                         + "site is in epoch \(record.epoch). Use the other site. Only if it is gone for good, "
-                        + "type: holdfast site promote --force --accept-loss 0")
+                        + "type: holdfast site promote --force --accept-loss 0"
+                        + " --endpoint \(node.endpoints.joined(separator: ","))")
             }
         }
     }
