@@ -48,12 +48,12 @@ final class Doorway: Sendable {
 
     /// Listens for a node that makes, or has made, its own cluster. It never tries another port: a member that has lost its
     /// disk must be where the others look for it.
-    func openForFounder(kept: Endpoint?) async throws(HoldfastError) -> Door {
+    func openForFounder(kept: Endpoint?, isEmpty: Bool = false) async throws(HoldfastError) -> Door {
         var usual = kept ?? Endpoint(host: Self.loopback, port: NodeConfiguration.defaultPort)
         if configuration.allowPlaintext, await usual.isLoopback {
             usual.host = await Endpoint.machineHost ?? usual.host
         }
-        return door(try await bind(try asked(kept: kept) ?? [usual]), host: usual.host)
+        return door(try await bind(try asked(kept: kept) ?? [usual], mayJoin: isEmpty), host: usual.host)
     }
 
     /// Listens for a node that joins: on the address that leads to `member`, at that member's port or the next free one.
@@ -92,8 +92,8 @@ final class Doorway: Sendable {
         return Door(listener: listener, address: bound.isWildcard ? Endpoint(host: host, port: bound.port) : bound)
     }
 
-    /// Listens on the first of these addresses that is free.
-    private func bind(_ endpoints: [Endpoint]) async throws(HoldfastError) -> Listener {
+    /// Listens on the first of these addresses that is free. `mayJoin` says that the node could join whoever is there.
+    private func bind(_ endpoints: [Endpoint], mayJoin: Bool = false) async throws(HoldfastError) -> Listener {
         for (place, endpoint) in endpoints.enumerated() {
             do throws(TransportError) {
                 return try await Listener.bind(
@@ -101,6 +101,12 @@ final class Doorway: Sendable {
                     admit: { self.admit($0, $1) })
             } catch {
                 if case .addressInUse = error, place + 1 < endpoints.count { continue }
+                if case .addressInUse = error, mayJoin {
+                    throw HoldfastError(
+                        .unavailable,
+                        "\(endpoint) is in use. If a node runs there, add --join \(endpoint) to join its cluster. "
+                            + "For a separate cluster, choose another port with --listen HOST:PORT.")
+                }
                 if case .plaintextRefused = error { throw HoldfastError(.permissionDenied, "\(error)") }
                 throw HoldfastError(.unavailable, "\(error)")
             }

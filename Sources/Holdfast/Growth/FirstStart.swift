@@ -40,7 +40,7 @@ struct FirstStart: Sendable {
     }
 
     private func found() async throws(HoldfastError) -> Door {
-        let door = try await doorway.openForFounder(kept: nil)
+        let door = try await doorway.openForFounder(kept: nil, isEmpty: true)
         do throws(HoldfastError) {
             try await Self.wait(await Claim.patience(at: door.address)) { doorway.claim != nil }
             if let claim = doorway.claim { throw claim.refusal(of: directory, isFormatted: false) }

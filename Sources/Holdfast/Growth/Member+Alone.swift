@@ -24,6 +24,11 @@ extension Member {
     ) async throws(HoldfastError) {
         let directory = stores.directory
         let own = directory.identity
+        defer {
+            if !isAlone, let kept = directory.address, kept != "\(door.address)", !door.listener.endpoint.isWildcard {
+                logger.warning("This node listens on \(door.address), but the others look for it at \(kept).")
+            }
+        }
         // Any other address was given by an operator, and may lead here through a proxy.
         guard own.members.map(\.node) == [own.node], await Endpoint(own.members[0].endpoint)?.isLoopback == true else {
             return
