@@ -78,7 +78,7 @@ package final class NodeChunks: Sendable {
     /// Hears of a group whose batch is written, before the group shows in `CommandPlane.appliedIndex`: so `completeness` never
     /// claims a publish that was not looked at. Never blocks.
     package func applied(_ output: ApplyOutput) {
-        if !output.models.isEmpty || output.compacted != nil || !output.uploads.isEmpty {
+        if output.hasFreed || !output.models.isEmpty || output.compacted != nil || !output.uploads.isEmpty {
             mayHaveFreed.store(true, ordering: .relaxed)
         }
         if output.hasFreed { sweeper.bell.ring() }

@@ -72,6 +72,18 @@ extension ClusterTests {
             await local.stop()
         }
 
+        @Test func aNodeThatLivesOnlyToDeleteFreesTheSpace() async throws {
+            let scratch = try Scratch()
+            let pusher = try await start(.local(directory: scratch("store")))
+            let pushed = try await pusher.store.push(try scratch.model("m", seed: 5), as: "m")
+            await pusher.stop()
+            #expect(try bytes(below: scratch("store/chunks")) > 0)
+            let deleter = try await start(.local(directory: scratch("store")))
+            _ = try await deleter.store.deleteModel(pushed.model.reference, now: true)
+            await deleter.stop()
+            #expect(try bytes(below: scratch("store/chunks")) == 0)
+        }
+
         @Test func theDirectoryOfAFollowerLeadsToTheLeader() async throws {
             try await withCluster(3) { cluster in
                 let guest = try await start(.local(directory: cluster.directory(try await cluster.follower())))
