@@ -175,7 +175,10 @@ extension Member {
                 replica.figures.configurations.increment()
                 logger.notice(
                     "The members of the cluster have changed.",
-                    metadata: ["index": "\(outcome.index)", "members": "\(outcome.members)"])
+                    metadata: [
+                        "index": "\(outcome.index)", "voters": "\(outcome.members.voters)",
+                        "learners": "\(outcome.members.learners)",
+                    ])
             }
         }
         configured()
