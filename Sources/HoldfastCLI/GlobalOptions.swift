@@ -103,6 +103,9 @@ extension GlobalOptions {
         let place = try place()
         var configuration = NodeConfiguration(place.kind)
         configuration.createsStore = creating
+        // A command that opens a directory by itself compacts it when it ends.
+        try ServeSettings(flags: [:], environment: ProcessInfo.processInfo.environment)
+            .set(.historyMilliseconds, &configuration.historyMilliseconds)
         configuration.timeoutMilliseconds = try timeoutMilliseconds()
         let node = try await place.open(configuration, logger: try logger(default: .error))
         do {

@@ -86,7 +86,8 @@ struct ServeSettings {
         return level
     }
 
-    private func set(_ name: Name, _ property: inout Int) throws(Failure) {
+    /// Changes the property if this setting is given.
+    func set(_ name: Name, _ property: inout Int) throws(Failure) {
         property = try number(name) ?? property
     }
 

@@ -72,6 +72,50 @@ private final class Answered: Sendable {
         await cluster.stop()
     }
 
+    @Test func aFullDiskTakesTheOldestDeletedVersionAndNoMore() async throws {
+        let disk = Shared<ChunkStore?>(nil)
+        let options = ChunkOptions(
+            roomRefusal: { _ in
+                var files = 0
+                #expect(throws: Never.self) {
+                    try disk.withLock { $0 }?.list { _ in
+                        files += 1
+                        return true
+                    }
+                }
+                return files < 4 ? nil : HoldfastError(.resourceExhausted, "full")
+            }, isFull: { false })
+        let cluster = try ChunkCluster(nodes: [1], options: options)
+        try disk.withLock { $0 = try cluster.replica(1).store }
+        let materials = (70...74).map { Material(seed: $0, count: 2) }
+        func push(_ place: Int) async throws -> [Int] {
+            try await cluster.begin(materials[place])
+            try await cluster.send(materials[place], 0..<2, to: 1)
+            _ = try await cluster.publish(materials[place])
+            return try materials.map { try cluster.count($0, at: 1) }
+        }
+        for place in 0...1 { _ = try await push(place) }
+        for version in ["2", "1"] { try await cluster.propose(.deletion(Deletion("m", [version], to: .deleted))) }
+        #expect(try await push(2) == [2, 0, 2, 0, 0])
+        #expect(try await push(3) == [0, 0, 2, 2, 0])
+        #expect(await failure { try await push(4) }?.code == .resourceExhausted)
+        await cluster.stop()
+    }
+
+    @Test func aChunkThatSeveralVersionsLackCountsOnce() async throws {
+        let cluster = try ChunkCluster(nodes: [1])
+        var material = Material(seed: 75, count: 3)
+        for number in UInt64(1)...4 {
+            material.upload = UploadID(number, number)
+            try await cluster.begin(material, name: "m\(number)")
+            try await cluster.send(material, 0..<3, to: 1)
+            _ = try await cluster.publish(material, name: "m\(number)")
+        }
+        try await cluster.restart(1, losingChunks: true)
+        #expect(try await cluster.chunks(1).look(since: .now()).missingBytes == material.totals.bytes)
+        await cluster.stop()
+    }
+
     @Test func nothingIsSweptBeforeTheLogOfTheStartIsApplied() async throws {
         let cluster = try ChunkCluster(nodes: [1])
         let material = Material(seed: 25, count: 2)

@@ -1,0 +1,41 @@
+import Foundation
+import Testing
+
+@testable import Holdfast
+
+extension ClusterTests {
+    @Suite struct HousekeepingTests {
+        @Test func oldValuesGoByThemselvesButNotBeforeAWatchHasThem() async throws {
+            try await withCluster(configure: { $0.historyMilliseconds = 100 }) { cluster in
+                let client = try await cluster.client()
+                let member = try #require(try cluster.node(try await cluster.follower()).member)
+                let request = WatchRequest(keys: KeyScope.key("quiet").selector, space: .user, from: 2)
+                let held = try #require(
+                    await member.replica.loop.run { try? member.watches.begin(request, sink: .local { _ in }, isHeld: true) })
+                for value in 1...4 { try await client.put("k", "\(value)") }
+                try await eventually("history is compacted") { member.state.now.applied.compactRevision >= 2 }
+                #expect(member.state.now.applied.compactRevision == 2)
+                await member.replica.loop.run { member.watches.release(held, refusal: nil) }
+                for value in 5...6 { try await client.put("k", "\(value)") }
+                try await eventually("the quiet watch holds nothing up") { member.state.now.applied.compactRevision == 6 }
+            }
+        }
+
+        @Test func keepingSomeVersionsSparesAliasesAndLaterVersions() async throws {
+            let scratch = try Scratch()
+            let node = try HoldfastNode(NodeConfiguration(.local(directory: scratch("store"))), logger: quiet)
+            try await node.start()
+            let source = try scratch.model("m", seed: 1, tensors: 1)
+            var pushed: [ModelVersion] = []
+            for version in ["9", "1", "2", "3", "4", "5"] {
+                pushed.append(try await node.store.push(source, as: "m", options: PushOptions(version: version)).model)
+            }
+            try await node.store.setAlias("prod", of: "m", to: "1")
+            let deletion = try await node.store.deleteVersions(before: pushed[4], keeping: 2)
+            #expect(deletion?.versions == ["2"] && deletion?.bytes == 0)
+            #expect(try await node.store.models().map(\.version) == ["1", "3", "4", "5", "9"])
+            #expect(try await node.store.status().nodes[0].usedBytes ?? 0 > pushed[0].bytes)
+            await node.stop()
+        }
+    }
+}
