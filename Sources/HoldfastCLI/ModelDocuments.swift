@@ -12,6 +12,8 @@ struct PublishedDocument: Encodable {
     var newBytes: UInt64
     var unchanged: Bool
     var upload: String
+    /// What `--keep` has deleted.
+    var deleted: DeletionDocument?
 
     init(_ result: PushResult) {
         name = result.model.name

@@ -25,6 +25,8 @@ struct ModelPush: AsyncParsableCommand {
     var upload: String?
     @Option(help: ArgumentHelp("Send at most so many bytes a second.", valueName: "bytes"))
     var rateLimit: UInt64?
+    @Option(help: ArgumentHelp("Then delete all but the newest N versions. Versions with an alias stay.", valueName: "n"))
+    var keep: Int?
     @OptionGroup
     var notes: NoteOptions
     @OptionGroup(title: "Global options")
@@ -32,6 +34,7 @@ struct ModelPush: AsyncParsableCommand {
 
     func validate() throws {
         if rateLimit == 0 { throw ValidationError("--rate-limit must be 1 or more. Leave it out for no limit.") }
+        if let keep, keep < 1 { throw ValidationError("--keep must be 1 or more. Leave it out to keep all versions.") }
     }
 
     func run() async throws {
@@ -66,8 +69,11 @@ struct ModelPush: AsyncParsableCommand {
             StandardError.text("The push was interrupted. What was sent is kept. Go on with:\n  \(begun.command)")
             return ExitStatus.interrupted
         }
+        let deletion = try await deleteVersions(before: result.model)
         if global.json {
-            StandardOutput.json(PublishedDocument(result))
+            var document = PublishedDocument(result)
+            document.deleted = deletion.map(DeletionDocument.init)
+            return StandardOutput.json(document)
         } else if result.isUnchanged {
             notes.printUnchanged(result.model)
         } else {
@@ -75,6 +81,20 @@ struct ModelPush: AsyncParsableCommand {
             StandardOutput.line(
                 "published \(model.reference): \(Units.files(model.files, bytes: model.bytes)), "
                     + "\(Units.bytes(result.newBytes)) new")
+        }
+        deletion?.print()
+    }
+
+    private func deleteVersions(before model: ModelVersion) async throws -> ModelDeletion? {
+        guard let keep else { return nil }
+        return try await global.withStore { store in
+            do throws(HoldfastError) {
+                return try await store.deleteVersions(before: model, keeping: keep)
+            } catch {
+                throw HoldfastError(
+                    error.code, "\(model.reference) is published, but older versions may be left. \(error.message)",
+                    details: error.details)
+            }
         }
     }
 }
