@@ -25,7 +25,8 @@ struct ModelPush: AsyncParsableCommand {
     var upload: String?
     @Option(help: ArgumentHelp("Send at most so many bytes a second.", valueName: "bytes"))
     var rateLimit: UInt64?
-    @Option(help: ArgumentHelp("Then delete all but the newest N versions. Versions with an alias stay.", valueName: "n"))
+    @Option(
+        help: ArgumentHelp("Then delete all but the newest N versions. Versions with an alias stay.", valueName: "n"))
     var keep: Int?
     @OptionGroup
     var notes: NoteOptions

@@ -29,10 +29,18 @@ struct Sweeper: Sendable {
     final class Bell: Sendable {
         fileprivate let rung = Atomic(0)
         fileprivate let answered = Atomic(0)
+        private let settled = Mutex(NIODeadline.distantPast)
 
         var isRinging: Bool { rung.load(ordering: .acquiring) > answered.load(ordering: .acquiring) }
 
-        func ring() { rung.add(1, ordering: .releasing) }
+        /// Whether the members may still report less free space than they are about to have.
+        var isRecent: Bool { isRinging || settled.withLock { .now() < $0 } }
+
+        func ring() {
+            rung.add(1, ordering: .releasing)
+            // A member sweeps within a second, and measures its disk within another one.
+            settled.withLock { $0 = .now() + .seconds(3) }
+        }
     }
 
     /// Sweeps and expires at every interval until the task is cancelled.

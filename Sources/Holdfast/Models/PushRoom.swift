@@ -27,7 +27,10 @@ extension Store {
         // To ask all nodes can take longer than to send so little.
         guard plan.totalBytes > ModelLimits.chunkBytesMax else { return }
         let answer = try await router.call(ModelRequests.room, Nothing(), deadline: deadline)
-        guard let room = answer.bytes, let node = answer.node, plan.totalBytes > room else { return }
+        guard let free = answer.bytes, let node = answer.node, plan.totalBytes > free,
+            let deleted = try await deletedBytes(), plan.totalBytes - free > deleted
+        else { return }
+        let room = free + deleted
         let meter = TransferMeter(totalBytes: plan.totalBytes, phase: .comparing, progress: progress)
         var seen: Set<ChunkID> = []
         var (needed, unread) = (UInt64(0), plan.totalBytes)
@@ -51,6 +54,19 @@ extension Store {
                     details: ["node": "\(node)", "roomBytes": "\(room)"])
             }
         }
+    }
+
+    /// At most so many bytes come back if a full disk takes all deleted versions; nil if that is not known.
+    private func deletedBytes() async throws(HoldfastError) -> UInt64? {
+        let deleted = try await models(includingDeleted: true).filter(\.isDeleted)
+        var sum: UInt64 = 0
+        for (name, models) in Dictionary(grouping: deleted, by: \.name) {
+            guard let bytes = try await cost(of: name, models.map(\.version), isNow: false).bytes.first else {
+                return nil
+            }
+            sum += min(bytes, .max - sum)
+        }
+        return sum
     }
 
     private func leaderHolds(_ id: ChunkID) async throws(HoldfastError) -> Bool {

@@ -96,6 +96,13 @@ extension Store {
         return bytes + repeatElement(nil, count: versions.count - bytes.count)
     }
 
+    /// What these versions take together. The answer has no bytes if they are too many to count.
+    func cost(of name: String, _ versions: [String], isNow: Bool) async throws(HoldfastError) -> CostAnswer {
+        let groups =
+            versions.count > CostQuestion.versionsMax ? [] : [CostQuestion.Group(name: name, versions: versions)]
+        return try await router.call(SpaceRequests.cost, CostQuestion(groups: groups, isNow: isNow), deadline: deadline)
+    }
+
     private func delete(
         _ models: [ModelVersion], of name: String, now: Bool, force: Bool
     ) async throws(HoldfastError) -> ModelDeletion {
@@ -105,10 +112,7 @@ extension Store {
             throw HoldfastError(ReplicaCore.Refusal.isProtected(name, model.version, by: alias))
         }
         let versions = models.map(\.version)
-        let groups =
-            versions.count > CostQuestion.versionsMax ? [] : [CostQuestion.Group(name: name, versions: versions)]
-        let cost = try await router.call(
-            SpaceRequests.cost, CostQuestion(groups: groups, isNow: now), deadline: deadline)
+        let cost = try await cost(of: name, versions, isNow: now)
         let changed = try await change(versions, of: name, to: now ? .freed : .deleted, force: force)
         return ModelDeletion(
             name: name, versions: versions, aliases: models.flatMap(\.aliases), bytes: cost.bytes.first,

@@ -42,7 +42,8 @@ enum ModelRequests {
                 return UploadList(uploads: uploads.map(UploadStatus.init))
             },
             .task(room) { (_, call) async throws(HoldfastError) in
-                PushRoom(await call.parts.clusterStatus().nodes, isQuorum: call.parts.state.now.members.isQuorum)
+                if call.parts.chunks.sweeper.bell.isRecent { return PushRoom([]) { _ in false } }
+                return PushRoom(await call.parts.clusterStatus().nodes, isQuorum: call.parts.state.now.members.isQuorum)
             },
             .task(publish) { (asked, call) async throws(HoldfastError) in
                 ModelVersion(

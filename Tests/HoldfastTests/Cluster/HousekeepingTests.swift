@@ -11,13 +11,17 @@ extension ClusterTests {
                 let member = try #require(try cluster.node(try await cluster.follower()).member)
                 let request = WatchRequest(keys: KeyScope.key("quiet").selector, space: .user, from: 2)
                 let held = try #require(
-                    await member.replica.loop.run { try? member.watches.begin(request, sink: .local { _ in }, isHeld: true) })
+                    await member.replica.loop.run {
+                        try? member.watches.begin(request, sink: .local { _ in }, isHeld: true)
+                    })
                 for value in 1...4 { try await client.put("k", "\(value)") }
                 try await eventually("history is compacted") { member.state.now.applied.compactRevision >= 2 }
                 #expect(member.state.now.applied.compactRevision == 2)
                 await member.replica.loop.run { member.watches.release(held, refusal: nil) }
                 for value in 5...6 { try await client.put("k", "\(value)") }
-                try await eventually("the quiet watch holds nothing up") { member.state.now.applied.compactRevision == 6 }
+                try await eventually("the quiet watch holds nothing up") {
+                    member.state.now.applied.compactRevision == 6
+                }
             }
         }
 
