@@ -26,6 +26,17 @@ import Testing
         return id
     }
 
+    @Test func `only a store whose chunks are all durable is marked as synced, and opening takes the mark`() throws {
+        let id = try write([1])
+        store.markSynced()
+        #expect(access(root + "-synced", F_OK) == 0)
+        let again = try ChunkStoreTests.open(directory)
+        #expect(try again.contains(id))
+        again.unconfirmed.withLock { _ = $0.insert(id) }
+        again.markSynced()
+        #expect(access(root + "-synced", F_OK) != 0)
+    }
+
     private func path(of id: ChunkID) -> String { "\(root)/\(id.hex.prefix(2))/\(id.hex.dropFirst(2))" }
 
     private func readBack(_ id: ChunkID) throws -> [UInt8] {

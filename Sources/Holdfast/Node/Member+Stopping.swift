@@ -68,6 +68,7 @@ extension Member {
             recollection.stop()
             space.stop()
             stores.log.close()
+            stores.chunks.markSynced()
             do throws(RowStoreError) {
                 try stores.rows.flush()
             } catch {

@@ -14,7 +14,8 @@ package import ReplicaCore
 /// 2. `contains` is true only for a chunk whose directory entry is durable too. An entry between its rename
 ///    and the sync of its directory is in `unconfirmed`; if that sync fails it stays there, and the next
 ///    write of the chunk begins anew.
-/// 3. What is there when the store opens is durable: opening syncs every directory.
+/// 3. What is there when the store opens is durable: opening syncs every directory, unless `markSynced` has left its
+///    mark. The mark itself need not be durable: whatever is there after a power failure is on the disk.
 /// 4. Nothing is deleted but by `remove` and the sweep of our own temporary files. Names that
 ///    are not ours are left alone.
 /// 5. If somebody removed a directory, whoever misses it makes it again, and its chunks count as missing. No chunk
@@ -56,7 +57,11 @@ package final class ChunkStore: Sendable {
         self.quarantinePath = quarantine
         do {
             try FileTree.makeDirectory(quarantine)
-            try restoreTree()  // Keeps (3): it syncs directories that are there already.
+            if try FileTree.remove(syncedMark), ChunkStore.directories(below: path).allSatisfy(FileTree.isDirectory) {
+                hasDurableTree.withLock { $0 = true }
+            } else {
+                try restoreTree()  // Keeps (3): it syncs directories that are there already.
+            }
             for name in try FileTree.names(in: "\(path)/\(ChunkStore.incomingName)")
             where ChunkStore.isNumberedName(name) {
                 let temporary = "\(path)/\(ChunkStore.incomingName)/\(name)"
@@ -64,6 +69,18 @@ package final class ChunkStore: Sendable {
             }
         } catch {
             throw ChunkError(error, doing: "open the chunks")
+        }
+    }
+
+    private var syncedMark: String { path + "-synced" }
+
+    /// Leaves a mark if every chunk is durable, which saves the next opening 259 syncs. Nobody may write after this.
+    package func markSynced() {
+        guard unconfirmed.withLock({ $0.isEmpty }), hasDurableTree.withLock({ $0 }) else { return }
+        do throws(FileError) {
+            _ = try OpenFile(syncedMark, O_WRONLY | O_CREAT)
+        } catch {
+            // Without the mark, the next opening only takes longer.
         }
     }
 
