@@ -19,7 +19,7 @@ struct ModelAliasCommand: ParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "set",
             abstract: "Make an alias, or move it to another version.",
-            usage: "holdfast model alias set <model> <alias> <version> [<options>]",
+            usage: "holdfast model alias set <name> <alias> <version> [<options>]",
             discussion: """
                 With --if, the command changes nothing and ends with status 2 if somebody else has moved the alias.
 

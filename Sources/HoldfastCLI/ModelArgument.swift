@@ -9,7 +9,10 @@ struct ModelArgument: ParsableArguments {
     var version: String?
 
     /// The model, and its version or alias if the command names one.
-    func reference() throws(HoldfastError) -> ModelReference {
+    func reference() throws(HoldfastError) -> ModelReference { try Self.reference(text, version: version) }
+
+    /// The same for a verb that also works without a model.
+    static func reference(_ text: String, version: String?) throws(HoldfastError) -> ModelReference {
         var reference = try ModelReference(parsing: text)
         guard let version else { return reference }
         if let written = reference.version, written != version {

@@ -2,7 +2,7 @@ internal import ArgumentParser
 internal import Foundation
 internal import Holdfast
 
-/// `model list [NAME]`.
+/// `model list [NAME[@VERSION]]`.
 struct ModelListVerb: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "list",
@@ -18,8 +18,10 @@ struct ModelListVerb: AsyncParsableCommand {
     /// What a list says instead of an empty table.
     static let emptyStore = "There are no models yet. Push one with: holdfast model push NAME DIR"
 
-    @Argument(help: "Only the versions of this model.")
-    var name: String?
+    @Argument(help: "Only this model, as NAME or NAME@VERSION.")
+    var model: String?
+    @Option(help: "The same as NAME@VERSION.")
+    var version: String?
     @Option(help: ArgumentHelp("Only versions with this label. Repeat it for more.", valueName: "key=value"))
     var label: [String] = []
     @Option(help: ArgumentHelp("Only models whose name fits, such as 'llama*'.", valueName: "pattern"))
@@ -31,17 +33,27 @@ struct ModelListVerb: AsyncParsableCommand {
     @OptionGroup(title: "Global options")
     var global: GlobalOptions
 
+    func validate() throws {
+        if version != nil, model == nil { throw ValidationError("--version needs the name of a model.") }
+    }
+
     func run() async throws {
+        let reference = try model.map { try ModelArgument.reference($0, version: version) }
         let labels = try NoteOptions.labels(label)
         let (all, models, own) = try await global.withStore { store in
-            let all = try await store.models(named: name, includingDeleted: true, consistency: read.consistency)
+            var all = try await store.models(
+                named: reference?.name, includingDeleted: true, consistency: read.consistency)
+            if let word = reference?.version {
+                let wanted = word == "latest" ? all.last { !$0.isDeleted }?.version : word
+                all = all.filter { $0.version == wanted || $0.aliases.contains(word) }
+            }
             let models = all.filter { model in
                 model.isDeleted == deleted && fnmatch(match ?? "*", model.name, 0) == 0
                     && labels.allSatisfy { model.labels[$0] == $1 }
             }
             return (all, models, try await store.ownBytes(of: models, consistency: read.consistency))
         }
-        if let name, !all.contains(where: { deleted || !$0.isDeleted }) { throw Failure.noModel(name) }
+        if let reference, !all.contains(where: { deleted || !$0.isDeleted }) { throw Failure.noModel("\(reference)") }
         if global.json { return StandardOutput.json(["models": zip(models, own).map(VersionDocument.init)]) }
         if deleted, models.isEmpty { return StandardError.line("There is no version to undelete.") }
         if !deleted, !all.isEmpty, all.allSatisfy(\.isDeleted) {

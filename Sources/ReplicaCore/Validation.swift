@@ -205,8 +205,8 @@ private enum Check {
             ? nil
             : Refusal(
                 .invalidArgument,
-                "'\(name)' is not a model name: use NAME or ORG/NAME of letters, digits, '.', '_', '-', "
-                    + "at most \(Limits.nameBytesMax) bytes")
+                "'\(name)' is not a model name. Write NAME or ORG/NAME with up to \(Limits.nameBytesMax) letters, "
+                    + "digits, '.', '_' and '-', and begin with a letter or digit.")
     }
 
     static func version(_ version: String) -> Refusal? {
@@ -214,7 +214,7 @@ private enum Check {
             ? nil
             : Refusal(
                 .invalidArgument,
-                "'\(version)' is not a version: use letters, digits, '.', '_', '-', "
-                    + "at most \(Limits.versionBytesMax) bytes")
+                "'\(version)' is not a version. Use up to \(Limits.versionBytesMax) letters, digits, '.', '_' "
+                    + "and '-', and begin with a letter or digit.")
     }
 }

@@ -17,7 +17,9 @@ import Testing
         #expect(try await model("rollback", "m", "prod", "--json").document.text("previous") == "2")
         #expect(try await model("show", "m", "--version", "prod", "--json").document.text("version") == "1")
         #expect(try await model("copy", "m:prod", "org/copy").status == 0)
-        for (filter, names) in [("--label=stage=prod", ["m", "org/copy"]), ("--match=o*y", ["org/copy"])] {
+        for (filter, names) in [
+            ("--label=stage=prod", ["m", "org/copy"]), ("--match=o*y", ["org/copy"]), ("m@prod", ["m"]),
+        ] {
             #expect(try await model("list", filter, "--json").document.list("models")?.map { $0.text("name") } == names)
         }
         #expect(try await model("list", "nope").status == 3)
