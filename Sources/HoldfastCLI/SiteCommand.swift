@@ -64,7 +64,9 @@ struct SiteCommand: ParsableCommand {
         var global: GlobalOptions
 
         func run() async throws {
-            let endpoints = primary.split(separator: ",").map(String.init)
+            let endpoints = try primary.split(separator: ",").map {
+                try Endpoint.check($0.trimmingSpaces, portZero: false)
+            }
             try await global.withStore(showing: "site follow") { store, _ in
                 try await store.followSite(at: endpoints, token: token)
             }

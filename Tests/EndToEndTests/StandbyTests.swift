@@ -21,6 +21,9 @@ extension EndToEndTests {
                 }
                 try await expectNotes(primary, standby)
                 try await expectLogs(primary, standby)
+                try await primary.end(1)
+                let lost = try await standby.run("key", "get", "a")
+                #expect(lost.status == 69 && lost.error.contains("use --stale"), "\(lost.error)")
             } catch {
                 primary.abandon()
                 standby.abandon()

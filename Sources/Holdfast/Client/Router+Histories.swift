@@ -73,6 +73,20 @@ extension Router {
         }
     }
 
+    /// The site that sent this client on may have become the primary itself meanwhile.
+    func answeredAsPrimary(_ target: any RequestTarget) {
+        state.withLock { state in
+            guard let detour = state.detour else { return }
+            state.detour = detour.primary.contains(target.name) ? (detour.asked, detour.primary, true) : nil
+        }
+    }
+
+    /// What is wrong with the primary to which a standby has sent this client, if it has never answered.
+    func outageOfPrimary(_ findings: [String: Outage.Finding]) -> Outage? {
+        guard let detour = state.withLock({ $0.detour }), !detour.isAnswered else { return nil }
+        return Outage(findings.filter { detour.primary.contains($0.key) })
+    }
+
     /// Goes to the site that a fenced one names as the primary; false where none is named, or this is a node's own router.
     func follow(_ error: HoldfastError, from name: String) -> Bool {
         if let epoch = error.details["epoch"].flatMap({ UInt64($0) }),
@@ -90,7 +104,7 @@ extension Router {
             state.preferred = place
             state.uploads = place
             state.leader = nil
-            state.detour = (name, names.map { "\($0)" })
+            state.detour = (name, names.map { "\($0)" }, state.detour?.isAnswered ?? false)
             // Sessions do not cross sites.
             state.session = nil
             return true

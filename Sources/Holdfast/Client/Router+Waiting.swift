@@ -54,11 +54,15 @@ extension Router {
                 }
                 ticks += 1
                 guard ticks > Self.ticksBeforeReporting else { continue }
-                let outage = Outage(findings.mutex.withLock { $0 })
+                let found = findings.mutex.withLock { $0 }
+                let ofPrimary = outageOfPrimary(found)
+                let outage = ofPrimary ?? Outage(found)
                 state.withLock { $0.outage = outage }
                 let isSure = ticks > Self.ticksBeforeGivingUp
                 let error = isSure ? outage?.error(needsQuorum: quorumRequests.isWaiting) : nil
-                if failsFast, let outage, let error, !hasBegunWork(before: outage) { return close(because: error) }
+                if failsFast, let outage, let error, ofPrimary != nil || !hasBegunWork(before: outage) {
+                    return close(because: error)
+                }
                 report(Delay(milliseconds: Int((.now() - began).nanoseconds / 1_000_000), reason: error?.message))
             } while await Self.sleeps(Self.tick) && requests.endedCount == ended
         }

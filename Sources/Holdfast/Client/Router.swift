@@ -41,8 +41,8 @@ final class Router: Sendable {
         /// The highest epoch of a pair of sites that this client has seen, and the targets that know it.
         var word: SiteWord?
         var told: Set<String> = []
-        /// The last node that sent this client on to the primary, and the addresses that it named.
-        var detour: (asked: String, primary: [String])?
+        /// The last node that sent this client on to the primary, the addresses that it named, and whether one answered.
+        var detour: (asked: String, primary: [String], isAnswered: Bool)?
         /// The last node that was asked for keys or models without the need to be the primary.
         var staleReader: String?
         /// When each target last showed that it hears of all changes.
@@ -137,6 +137,7 @@ final class Router: Sendable {
             }
             let answer = try await target.call(kind, body, deadline: min(deadline, .now() + attempt))
             self.answered(target, route)
+            if needsNewest { self.answeredAsPrimary(target) }
             return answer
         }
     }

@@ -1,6 +1,7 @@
 internal import NIOCore
 internal import ReplicaCore
 internal import Storage
+internal import Synchronization
 
 // How two clusters become a pair.
 extension SiteService {
@@ -60,7 +61,9 @@ extension SiteService {
         }
         let welcome: SiteWelcome
         do throws(HoldfastError) {
-            welcome = try await node.connections.router(to: endpoints).call(
+            let router = try node.connections.router(to: endpoints)
+            try await Self.refuseWrongAddresses(of: router)
+            welcome = try await router.call(
                 LinkRequests.admit, SiteApplicant(token: token, site: own, endpoints: node.endpoints),
                 deadline: deadline)
         } catch {
@@ -83,6 +86,21 @@ extension SiteService {
                 SiteFollow(
                     primary: primary, lineage: welcome.lineage, epoch: welcome.epoch, position: .start,
                     branches: branches)))
+    }
+
+    /// Fails at once if every address refuses the connection. A primary that is only slow gets the whole timeout.
+    private static func refuseWrongAddresses(of router: Router) async throws(HoldfastError) {
+        let end = NIODeadline.now() + .seconds(1)
+        var refusal: HoldfastError?
+        for case let target as RemoteNode in router.state.withLock({ $0.targets }) {
+            do throws(CallFailure) {
+                return try await target.connect(deadline: end)
+            } catch {
+                guard error.error.code == .unavailable, .now() < end else { return }
+                refusal = error.error
+            }
+        }
+        if let refusal { throw refusal }
     }
 
     private static func digest(_ token: String) -> Digest {
