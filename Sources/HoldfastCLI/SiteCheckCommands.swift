@@ -70,9 +70,7 @@ extension SiteCommand {
         }
 
         func run() async throws {
-            let result = try await global.withStore(showing: "site drill") { store, _ in
-                try await store.drillSite(chunks: chunks)
-            }
+            let result = try await global.withStore { store in try await store.drillSite(chunks: chunks) }
             if global.json {
                 StandardOutput.json(DrillDocument(result))
             } else {

@@ -67,9 +67,7 @@ struct SiteCommand: ParsableCommand {
             let endpoints = try primary.split(separator: ",").map {
                 try Endpoint.check($0.trimmingSpaces, portZero: false)
             }
-            try await global.withStore(showing: "site follow") { store, _ in
-                try await store.followSite(at: endpoints, token: token)
-            }
+            try await global.withStore { store in try await store.followSite(at: endpoints, token: token) }
             try await global.showSite("This cluster is now the standby of \(primary).")
         }
     }
@@ -135,7 +133,7 @@ struct SiteCommand: ParsableCommand {
         var global: GlobalOptions
 
         func run() async throws {
-            try await global.withStore(showing: "site switchover") { store, _ in try await store.switchOverSite() }
+            try await global.withStore { store in try await store.switchOverSite() }
             try await global.showSite("The other site is now the primary, and this site is the standby.")
         }
     }
@@ -156,7 +154,7 @@ struct SiteCommand: ParsableCommand {
         var global: GlobalOptions
 
         func run() async throws {
-            try await global.withStore(showing: "site rejoin") { store, _ in try await store.rejoinSite() }
+            try await global.withStore { store in try await store.rejoinSite() }
             try await global.showSite("This site is now the standby. Writes that only it had are kept as orphans.")
         }
     }

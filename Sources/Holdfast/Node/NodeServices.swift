@@ -69,11 +69,12 @@ struct NodeServices: SiteServices {
     }
 
     func propose(_ command: Command, patience: Duration) async throws(ReplicaCore.Refusal) -> Outcome {
+        let role = state.site.role
         let outcome = try await refusing { () throws(HoldfastError) in
             try await commands.propose(command, deadline: .now() + TimeAmount(patience))
         }
         if case .refused = outcome { return outcome }
-        if case .site(let command) = command, let news = command.news {
+        if case .site(let command) = command, let news = command.news(at: role) {
             logger.log(level: news.level, "\(news.sentence)", metadata: ["revision": "\(state.applied.revision)"])
         }
         return outcome

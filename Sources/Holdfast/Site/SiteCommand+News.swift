@@ -3,7 +3,9 @@ internal import ReplicaCore
 
 extension SiteCommand {
     /// What the leader writes into its log once this command is applied. Nil for the everyday work of the link.
-    var news: (level: Logger.Level, sentence: String)? {
+    ///
+    /// - Parameter role: what the site was before.
+    func news(at role: SiteRecord.Role) -> (level: Logger.Level, sentence: String)? {
         switch self {
         case .enroll: (.notice, "An operator made a token for a new standby.")
         case .admit(_, let peer): (.notice, "The cluster at \(peer.addresses) was enrolled as the standby.")
@@ -14,7 +16,8 @@ extension SiteCommand {
         case .grant: (.notice, "The standby has every write and may take over.")
         case .promote: (.notice, "This site took over in a switchover and is now the primary.")
         case .force: (.warning, "This site was promoted by force and is now the primary.")
-        case .fence: (.warning, "This site has heard that another site took over.")
+        case .fence:
+            role == .primary ? (.warning, "This site stops taking writes, because another site took over.") : nil
         case .rewind(let rewind):
             (.notice, "This site undoes its writes after revision \(rewind.revision) and keeps them as orphans.")
         case .dropOrphans(let rewind): (.notice, "An operator deleted orphans up to group \(rewind).")

@@ -365,8 +365,13 @@ package final class SiteLeader<Node: SiteServices>: Sendable {
                         version: publish.version, first: first, ids: ids)))
             first += UInt64(ids.count)
         }
-        try await node.gather(
-            all: record.upload, number: record.uploadNumber, from: peer, window: settings.gatherWindow)
+        do throws(Refusal) {
+            try await node.gather(
+                all: record.upload, number: record.uploadNumber, from: peer, window: settings.gatherWindow)
+        } catch {
+            guard error.code == .notFound else { throw error }
+            throw Refusal(.notFound, "The primary lacks parts of \(model). Push that version again.")
+        }
         return try await node.receipts(for: record.upload, count: record.chunks)
     }
 
