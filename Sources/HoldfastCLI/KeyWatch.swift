@@ -36,6 +36,7 @@ struct KeyWatch: AsyncParsableCommand {
             try await global.withStore { store in
                 var seen = 0
                 for try await change in store.watch(scope, from: from) {
+                    if seen == 0, !global.json { await SiteNote.printNow(of: store) }
                     show(change)
                     seen += 1
                     if seen == count || StandardOutput.hasNoReader { return }

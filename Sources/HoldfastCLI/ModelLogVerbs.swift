@@ -76,6 +76,7 @@ struct ModelWatch: AsyncParsableCommand {
                 if !global.json {
                     let state = newest == nil ? ", which does not exist yet" : ""
                     StandardError.line("Watching \(reference)\(state). Press Ctrl-C to stop.")
+                    await SiteNote.printNow(of: store)
                 }
                 let first = from ?? (newest?.revision ?? 0) &+ 1
                 var seen = 0

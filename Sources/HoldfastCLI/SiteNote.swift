@@ -4,6 +4,8 @@ internal import Synchronization
 /// The last line of a command that was sent to a site that is not the primary: it says which site answered.
 enum SiteNote {
     private static let found = Mutex<Result<AnsweringSite, HoldfastError>?>(nil)
+    /// Whether there is nothing more to say.
+    private static let isSettled = Atomic(false)
 
     /// Remembers which site has answered `store`.
     static func take(from store: Store) async {
@@ -15,11 +17,19 @@ enum SiteNote {
         }
     }
 
+    /// Prints the line now, for a watch, which may never end.
+    static func printNow(of store: Store) async {
+        await take(from: store)
+        print(status: ExitStatus.ok, json: false)
+        isSettled.store(true, ordering: .relaxed)
+    }
+
     /// For a verb whose purpose is to go from one site to the other.
-    static func forget() { found.withLock { $0 = nil } }
+    static func forget() { isSettled.store(true, ordering: .relaxed) }
 
     /// Prints the line on standard error. If a command with `--json` has failed, its error stands there alone.
     static func print(status: Int32, json: Bool) {
+        guard !isSettled.load(ordering: .relaxed) else { return }
         guard !json || status == ExitStatus.ok, let found = found.withLock({ $0 }) else { return }
         let isAnswered = [ExitStatus.ok, ExitStatus.conflict, ExitStatus.notFound].contains(status)
         switch found {

@@ -45,7 +45,9 @@ func object(_ text: String) throws -> [String: any Sendable] {
         #expect(
             Failure.usage("No. See: holdfast key list").text(after: typed)
                 == "holdfast: No. See:\n  holdfast key list --local 'my store'")
-        for command in ["holdfast site enroll --endpoint p:1", "holdfast key list --endpoint=h:1", "holdfast key --help"] {
+        for command in [
+            "holdfast site enroll --endpoint p:1", "holdfast key list --endpoint=h:1", "holdfast key --help",
+        ] {
             #expect(Failure.suggestion(command, after: typed) == command)
         }
     }

@@ -39,6 +39,7 @@ extension EndToEndTests {
             #expect(try await standby.run("key", "put", "a", "1").error.contains(byPrimary))
             #expect(try await standby.run("model", "list").error.contains(byPrimary))
             #expect(try await standby.run("model", "list", "--stale").error.contains(byStandby))
+            #expect(try await standby.run("key", "watch", "a", "--from", "1", "--count", "1").error.contains(byStandby))
             let read = try await standby.run("key", "get", "a", "--min-revision", "1")
             #expect(read.text == "1" && read.error.contains(byStandby))
             #expect(try await !primary.run("key", "get", "a", "--stale").error.contains("Answered"))

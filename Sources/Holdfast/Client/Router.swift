@@ -149,7 +149,8 @@ final class Router: Sendable {
     ) async throws(HoldfastError) -> (node: any RequestTarget, stop: @Sendable () -> Void) {
         try await ask(.any, isWrite: false, needsQuorum: false, deadline: deadline, in: history) {
             target throws(CallFailure) in
-            (target, try await target.watch(request, deadline: deadline, take: take))
+            self.state.withLock { $0.staleReader = target.name }
+            return (target, try await target.watch(request, deadline: deadline, take: take))
         }
     }
 
