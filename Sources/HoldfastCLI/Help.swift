@@ -7,7 +7,7 @@ enum Help {
         guard !verb.words.isEmpty else { return overview }
         let text = HoldfastCommand.helpMessage(for: verb.command, columns: Screen.usualColumns)
         var lines = text.split(separator: "\n", omittingEmptySubsequences: false).map(String.init)
-        while let last = lines.last, last.isEmpty || last.hasPrefix("  See 'holdfast help") { lines.removeLast() }
+        while let last = lines.last, last.isEmpty || last.hasPrefix("  See '") { lines.removeLast() }
         let more =
             verb.isGroup
             ? "More about a verb: \(verb.text) VERB --help"

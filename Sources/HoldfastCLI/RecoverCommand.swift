@@ -125,6 +125,8 @@ struct RecoverVerb: AsyncParsableCommand {
     /// Asks on standard error and reads one line of standard input.
     private func confirmed() -> Bool {
         StandardError.write("Type yes to go on: ")
-        return readLine(strippingNewline: true) == "yes"
+        let answer = readLine(strippingNewline: true)
+        if answer == nil { StandardError.write("\n") }
+        return answer == "yes"
     }
 }

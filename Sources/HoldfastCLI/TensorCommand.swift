@@ -66,7 +66,7 @@ struct TensorRead: AsyncParsableCommand {
 
             Example:
               holdfast tensor read all-minilm embeddings.LayerNorm.weight --summary
-              holdfast tensor read all-minilm@1 embeddings.LayerNorm.weight --out weight.bin
+              holdfast tensor read all-minilm@1 embeddings.LayerNorm.weight --out w.bin
             """)
 
     @OptionGroup

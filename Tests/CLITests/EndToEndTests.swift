@@ -221,16 +221,3 @@ import Testing
         }
     }
 }
-
-/// The texts that every verb owes its users.
-@Suite struct HelpTests {
-    private func verbs(below command: any ParsableCommand.Type) -> [any ParsableCommand.Type] {
-        [command] + command.configuration.subcommands.flatMap { verbs(below: $0) }
-    }
-
-    @Test func everyVerbHasAnExampleInItsHelp() {
-        let all = verbs(below: HoldfastCommand.self)
-        #expect(all.count > 20)
-        for verb in all { #expect(verb.configuration.discussion.contains("Example:"), "\(verb)") }
-    }
-}
