@@ -94,7 +94,7 @@ struct Completion {
     /// The values for the parameter `name` of a verb about models. `model` is the one that the command has named.
     private func names(for name: String, of model: String) async throws -> [String]? {
         switch name {
-        case "model", "name", "target":
+        case "model", "other-model", "name", "target":
             guard let mark = begun.firstIndex(where: "@:".contains) else {
                 return try await ask { try await $0.models(consistency: .stale).map(\.name) }
             }

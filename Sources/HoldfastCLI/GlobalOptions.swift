@@ -76,9 +76,12 @@ extension GlobalOptions {
         return logger
     }
 
-    /// Runs `body`, and shows why it waits. Whoever names a timeout wants to wait for a cluster that is down.
+    /// Whether a verb ends at once if nodes are down. Whoever names a timeout wants to wait for them.
+    var failsFast: Bool { timeout == nil && ProcessInfo.processInfo.environment["HOLDFAST_TIMEOUT", default: ""].isEmpty }
+
+    /// Runs `body`, and shows why it waits.
     private func observing<Result>(_ store: Store, _ body: (Store) async throws -> Result) async throws -> Result {
-        let failsFast = timeout == nil && ProcessInfo.processInfo.environment["HOLDFAST_TIMEOUT", default: ""].isEmpty
+        let failsFast = failsFast
         let line = json ? nil : WaitingLine()
         return try await withThrowingDiscardingTaskGroup { group in
             defer { group.cancelAll() }

@@ -75,7 +75,12 @@ struct ScrubVerb: AsyncParsableCommand {
     private func scrub(with store: Store, _ progress: Progress, until deadline: ContinuousClock.Instant) async throws
         -> [ScrubResult]
     {
-        let nodes = if let node { [node] } else { try await store.status().nodes.map(\.id) }
+        let members = try await store.status().nodes
+        let nodes = node.map { [$0] } ?? members.map(\.id)
+        if global.failsFast, let silent = members.first(where: { nodes.contains($0.id) && $0.role == .unreachable }) {
+            throw HoldfastError(
+                .unavailable, "Node \(silent.id) does not answer. Start it, or check another one: holdfast cluster scrub NODE")
+        }
         var before: [UInt64: UInt64] = [:]
         for node in nodes {
             before[node] = try await store.scrubResult(of: node).ended

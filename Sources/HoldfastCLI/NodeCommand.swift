@@ -95,6 +95,11 @@ struct NodeCommand: ParsableCommand {
             }
             let endpoints = try Place.list([text])
             let listen = try listen.map { try Endpoint.check($0, portZero: false) }
+            if global.failsFast {
+                var cluster = global
+                (cluster.endpoint, cluster.local) = (endpoints, nil)
+                _ = try await cluster.withStore { try await $0.status() }
+            }
             let node = try await HoldfastNode.format(
                 directory: data, id: id, joining: endpoints, listen: listen,
                 timeoutMilliseconds: global.timeoutMilliseconds(), logger: global.logger(default: .error))

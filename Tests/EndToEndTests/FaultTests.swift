@@ -82,6 +82,10 @@ extension EndToEndTests {
         @Test func withoutAQuorumNothingIsAnsweredButStaleReads() async throws {
             try await cluster.run("key", "put", "quorum", "v")
             try await cluster.wait("complete")
+            let hasty = cluster.environment().merging(["HOLDFAST_TIMEOUT": ""]) { $1 }
+            let watch = try RunningProgram(["key", "watch", "quorum", "--from", "1"], environment: hasty)
+            defer { watch.signal(SIGKILL) }
+            _ = try await watch.line("of the first change") { _ in true }
             let alone = try await cluster.leader()
             for id in cluster.others(alone) { try await cluster.kill(id) }
             try await until("the end of the leadership") {
@@ -98,7 +102,6 @@ extension EndToEndTests {
                 #expect(["unavailable", "deadlineExceeded"].contains(try refused.failure.text("code")))
             }
             // Without a timeout, the answer comes long before the usual 30 seconds.
-            let hasty = cluster.environment().merging(["HOLDFAST_TIMEOUT": ""]) { $1 }
             let others = cluster.others(alone)
             for line in [["key", "put", "quorum", "w"], ["model", "list"], ["cluster", "status"]] {
                 let refused = try await Program.run(line, environment: hasty, seconds: 25)
@@ -113,6 +116,7 @@ extension EndToEndTests {
             defer { patient.signal(SIGKILL) }
             let down = try await Program.run(["key", "get", "quorum"], environment: hasty, seconds: 25)
             #expect(down.status == 69)
+            #expect(!watch.hasEnded, "work that has begun waits for the nodes")
             #expect(cluster.endpoints.allSatisfy { down.error.ranges(of: $0).count == 1 }, "\(down.error)")
             for id in 1...3 { try await cluster.start(id) }
             try await cluster.wait("complete")

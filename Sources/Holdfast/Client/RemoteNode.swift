@@ -140,6 +140,18 @@ final class RemoteNode: RequestTarget {
         }
     }
 
+    /// Fails the calls that wait for the request connection. They have sent nothing. Dialling goes on, for later calls.
+    func stopWaitingForConnection() {
+        let waiting = lines[.request]?.mutex.withLock { line -> [LineContinuation] in
+            guard case .dialling(let waiting) = line else { return [] }
+            line = .dialling([])
+            return waiting
+        }
+        for continuation in waiting ?? [] {
+            continuation.resume(returning: .failure(.unreachable(endpoint: name, message: "it does not answer")))
+        }
+    }
+
     // MARK: Lines
 
     private typealias AnswerContinuation = UnsafeContinuation<Result<Answer, TransportError>, Never>

@@ -15,12 +15,12 @@ extension Router {
 
     /// Time is counted in ticks that really ran, so a busy or suspended machine gets more of it.
     private static let tick = TimeAmount.milliseconds(50)
-    /// Most requests are answered within 0.2 s. Only slower ones cost the nodes any further questions.
-    private static let ticksBeforeLooking = 4
-    /// An ordinary election is over after 0.8 s, and nobody needs to hear of it.
-    private static let ticksBeforeReporting = 16
-    /// After 1.5 s a node has waited its whole second for the others, and there is time left to end within two.
-    private static let ticksBeforeGivingUp = 30
+    /// Most requests are answered within 0.15 s. Only slower ones cost the nodes any further questions.
+    private static let ticksBeforeLooking = 3
+    /// An ordinary election is over after 0.6 s, and nobody needs to hear of it.
+    private static let ticksBeforeReporting = 12
+    /// After 1.3 s a node has waited its whole second for the others, and there is time left to end within two.
+    private static let ticksBeforeGivingUp = 26
 
     /// See `Store.observeWaiting`.
     func observeWaiting(failsFast: Bool, report: @Sendable (Delay?) -> Void) async {
@@ -57,6 +57,7 @@ extension Router {
                 let found = findings.mutex.withLock { $0 }
                 let ofPrimary = outageOfPrimary(found)
                 let outage = ofPrimary ?? Outage(found)
+                passOverSilentNodes(found)
                 state.withLock { $0.outage = outage }
                 let isSure = ticks > Self.ticksBeforeGivingUp
                 let error = isSure ? outage?.error(needsQuorum: quorumRequests.isWaiting) : nil
@@ -67,6 +68,15 @@ extension Router {
             } while await Self.sleeps(Self.tick) && requests.endedCount == ended
         }
         state.withLock { $0.outage = nil }
+    }
+
+    /// If one node answers, requests need not wait for a connection to another one that does not.
+    private func passOverSilentNodes(_ findings: [String: Outage.Finding]) {
+        let silent = findings.filter { if case .silent = $0.value { true } else { false } }
+        guard silent.count < findings.count else { return }
+        for case let node as RemoteNode in state.withLock({ $0.targets }) where silent[node.name] != nil {
+            node.stopWaitingForConnection()
+        }
     }
 
     /// Whether the cluster has served this client with what it lacks now. Such work is worth the whole timeout.

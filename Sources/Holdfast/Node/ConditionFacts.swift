@@ -184,7 +184,7 @@ extension Condition {
         Condition(
             .nodeSilent, node: node,
             "Node \(node) does not answer at \(endpoint). Start it, or replace it if it is lost.",
-            "holdfast cluster replace \(node) ID=HOST:PORT")
+            "holdfast serve --data NEW-DIR --join HOST --replace \(node)")
     }
 
     fileprivate static func incomplete(_ node: UInt64, missingBytes: UInt64) -> Condition {

@@ -10,7 +10,7 @@ extension Store {
     /// Tells a program that a person waits for why its calls take long. Run it in one task beside them, and cancel it at the end.
     ///
     /// - Parameters:
-    ///   - failsFast: if the first calls find no node or no quorum for 1.5 seconds, they and all later calls throw
+    ///   - failsFast: if the first calls find no node or no quorum for 1.3 seconds, they and all later calls throw
     ///     `unavailable`. A write that may have happened throws `outcomeUnknown`. Once the cluster has served this store,
     ///     every call has its whole timeout.
     ///   - report: is called several times a second during a wait, and with nil after it.

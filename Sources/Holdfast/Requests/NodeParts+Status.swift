@@ -41,7 +41,8 @@ extension NodeParts {
         node.featureVersion = seal.known
         return NodeReport(
             node: node, publishedRevision: now.publishedRevision, featureVersion: now.featureVersion,
-            conditions: conditions)
+            // Other conditions stay for two looks. This one would contradict the leader that the status names.
+            conditions: conditions.filter { $0.id != ConditionFacts.Kind.noLeader.rawValue || now.leadership.leader == noNode })
     }
 
     /// What all members say.
