@@ -77,7 +77,9 @@ extension GlobalOptions {
     }
 
     /// Whether a verb ends at once if nodes are down. Whoever names a timeout wants to wait for them.
-    var failsFast: Bool { timeout == nil && ProcessInfo.processInfo.environment["HOLDFAST_TIMEOUT", default: ""].isEmpty }
+    var failsFast: Bool {
+        timeout == nil && ProcessInfo.processInfo.environment["HOLDFAST_TIMEOUT", default: ""].isEmpty
+    }
 
     /// Runs `body`, and shows why it waits.
     private func observing<Result>(_ store: Store, _ body: (Store) async throws -> Result) async throws -> Result {

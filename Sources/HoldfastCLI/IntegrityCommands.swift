@@ -79,7 +79,8 @@ struct ScrubVerb: AsyncParsableCommand {
         let nodes = node.map { [$0] } ?? members.map(\.id)
         if global.failsFast, let silent = members.first(where: { nodes.contains($0.id) && $0.role == .unreachable }) {
             throw HoldfastError(
-                .unavailable, "Node \(silent.id) does not answer. Start it, or check another one: holdfast cluster scrub NODE")
+                .unavailable,
+                "Node \(silent.id) does not answer. Start it, or check another one: holdfast cluster scrub NODE")
         }
         var before: [UInt64: UInt64] = [:]
         for node in nodes {

@@ -43,6 +43,14 @@ enum Misspelling {
             let command = "holdfast " + line.map(Shell.word).joined(separator: " ")
             return .usage("'\(number)' looks like an option. Put -- before it: \(command)")
         }
+        // The parser suggests only the options that a verb's help lists.
+        for word in arguments.map({ String($0.prefix { $0 != "=" }) })
+        where message.hasPrefix("Unknown option '\(word)'") {
+            guard let meant = GlobalOptions.names.first(where: { distance(word, $0) <= ($0.count > 7 ? 2 : 1) }) else {
+                break
+            }
+            return .usage("Unknown option '\(word)'. Did you mean '\(meant)'?")
+        }
         let sentence = message.split(separator: "\n").joined(separator: " ")
         if sentence.hasSuffix("?") || sentence.contains("holdfast ") { return .usage(sentence) }
         return .usage(

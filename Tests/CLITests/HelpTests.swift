@@ -22,7 +22,9 @@ import Testing
     @Test func `the first help fits one screen, and names every global option`() throws {
         let help = Help.text(of: VerbPath())
         #expect(help.split(separator: "\n", omittingEmptySubsequences: false).count < 24)
-        let hidden = try Completion.Parameter.all(of: VerbPath.find(in: ["key", "get"]).verb).filter { !$0.shouldDisplay }
+        let hidden = try Completion.Parameter.all(of: VerbPath.find(in: ["key", "get"]).verb).filter {
+            !$0.shouldDisplay
+        }
         #expect(Set(hidden.compactMap(\.option)) == Set(GlobalOptions.names))
         #expect(GlobalOptions.names.filter { !help.contains("  \($0) ") } == [])
     }

@@ -34,6 +34,13 @@ import Testing
         }
     }
 
+    @Test func `a mistyped global option gets the right one`() throws {
+        let line = ["key", "get", "k", "--endpont", "h"]
+        let error = try #require(throws: (any Error).self) { _ = try HoldfastCommand.parseAsRoot(line) }
+        let failure = Misspelling.wrongArguments(HoldfastCommand.message(for: error), in: line)
+        #expect(failure.error.message.hasSuffix("Did you mean '--endpoint'?"))
+    }
+
     @Test func `a negative value is moved behind two dashes`() {
         let failure = Misspelling.wrongArguments("Unknown option '-5'", in: ["key", "put", "n", "-5", "--local", "d"])
         #expect(failure.error.message.hasSuffix(": holdfast key put n --local d -- -5"))

@@ -42,7 +42,9 @@ extension NodeParts {
         return NodeReport(
             node: node, publishedRevision: now.publishedRevision, featureVersion: now.featureVersion,
             // Other conditions stay for two looks. This one would contradict the leader that the status names.
-            conditions: conditions.filter { $0.id != ConditionFacts.Kind.noLeader.rawValue || now.leadership.leader == noNode })
+            conditions: conditions.filter {
+                $0.id != ConditionFacts.Kind.noLeader.rawValue || now.leadership.leader == noNode
+            })
     }
 
     /// What all members say.

@@ -31,8 +31,9 @@ import Transport
         return status
     }
 
-    @Test func `every kind of condition is found, and a sound node has none`() {
-        var found = facts.conditions
+    @Test func `every kind of condition is found, and a sound node has none`() throws {
+        var found =
+            facts.conditions + [try #require(Condition.noQuorum(of: Members(voters: [1, 2, 3]), answering: [2]))]
         let claim = Claim(Hello(purpose: .consensus, target: 2, identity: PeerIdentity(role: .member, endpoint: "h:1")))
         let claims = Claims(foreign: claim, ahead: claim)
         found +=
