@@ -52,6 +52,7 @@ import Testing
     }
 
     @Test func aLocalStoreLeadsItselfWhenItsStatusIsAsked() async throws {
+        #expect(try await run("key", "put", "k", "a").status == 0)
         for line in [["cluster", "status"], ["cluster", "status", "--wait", "complete"]] {
             let outcome = try await run(line + ["--json"])
             #expect(outcome.status == 0, "\(line): \(outcome.error)")
@@ -60,6 +61,7 @@ import Testing
     }
 
     @Test func whatIsNotThereIsStatusThree() async throws {
+        #expect(try await run("key", "put", "k", "a").status == 0)
         for line in [["key", "get", "nothing"], ["key", "delete", "nothing"], ["model", "show", "nothing"]] {
             let outcome = try await run(line + ["--json"])
             #expect(outcome.status == 3, "\(line)")
@@ -99,11 +101,11 @@ import Testing
         #expect(events.first?.number("revision") == first)
     }
 
-    @Test func aDirectoryInUseIsStatusOneAndInterruptingAWatchIsStatusZero() async throws {
+    @Test func aDirectoryInUseAnswersAndInterruptingAWatchIsStatusZero() async throws {
         #expect(try await run("key", "put", "k", "a").status == 0)
         let watch = try RunningProgram(["key", "watch", "k", "--from", "1"], environment: ["HOLDFAST_LOCAL": store])
         _ = try await watch.line("1 put k") { $0.hasPrefix("1 put k") }
-        #expect(try await run("key", "get", "k").status == 1)
+        #expect(try await run("key", "get", "k").text == "a")
         watch.signal(SIGINT)
         #expect(try await watch.outcome().status == 0)
         #expect(try await run("key", "get", "k").status == 0)
