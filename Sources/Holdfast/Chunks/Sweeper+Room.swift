@@ -1,6 +1,7 @@
 internal import Logging
 internal import NIOCore
 internal import ReplicaCore
+internal import Synchronization
 
 // A disk that runs full takes deleted versions first.
 extension Sweeper {
@@ -26,6 +27,7 @@ extension Sweeper {
             while try await lacksRoom(for: bytes) {
                 // The choice comes before the sweep. So members that run full together choose the same version.
                 let next = try await nextToFree()
+                if next == nil, try await waitsForLastFreed() { continue }
                 guard next != nil || bell.isRinging else { return false }
                 _ = try await sweep()
                 guard try await lacksRoom(for: bytes) else { break }
@@ -72,12 +74,27 @@ extension Sweeper {
         if isFreed {
             logger.warning("The disk is full, so the deleted version \(model.name)@\(model.version) goes early.")
         }
-        while true {
-            let applied = try await keeper.readers.run { () throws(HoldfastError) in
-                try keeper.rows { try AppliedState(loading: $0) }
-            }
-            if (isFreed ? applied.freedFloor : applied.revision) >= now.modRevision { return bell.ring() }
-            try await commands.waitApplied(applied.index + 1, deadline: deadline)
+        try await wait(until: deadline) { (isFreed ? $0.freedFloor : $0.revision) >= now.modRevision }
+    }
+
+    /// Somebody else may just have freed a version, whose chunks go once the standby has heard of it. Waits for that,
+    /// but only once for each version, because the standby may be away. Returns whether it has waited.
+    private func waitsForLastFreed() async throws(HoldfastError) -> Bool {
+        let last = try await applied().lastFreed
+        guard bell.awaited.exchange(last, ordering: .relaxed) != last else { return false }
+        try await wait(until: .now() + ChunkLimits.appliedWait) { $0.freedFloor >= last }
+        return true
+    }
+
+    /// Waits until the rows have come so far, and then asks for a sweep.
+    private func wait(until deadline: NIODeadline, _ isReached: (AppliedState) -> Bool) async throws(HoldfastError) {
+        while case let state = try await applied(), !isReached(state) {
+            try await commands.waitApplied(state.index + 1, deadline: deadline)
         }
+        bell.ring()
+    }
+
+    private func applied() async throws(HoldfastError) -> AppliedState {
+        try await keeper.readers.run { () throws(HoldfastError) in try keeper.rows { try AppliedState(loading: $0) } }
     }
 }

@@ -29,6 +29,8 @@ struct Sweeper: Sendable {
     final class Bell: Sendable {
         fileprivate let rung = Atomic(0)
         fileprivate let answered = Atomic(0)
+        /// The last revision that freed a version and that a full disk has waited for.
+        let awaited = Atomic<UInt64>(0)
         private let settled = Mutex(NIODeadline.distantPast)
 
         var isRinging: Bool { rung.load(ordering: .acquiring) > answered.load(ordering: .acquiring) }
