@@ -100,7 +100,7 @@ extension EndToEndTests {
             _ = try await node.line("of readiness") { $0.hasPrefix("ready ") }
             var room: Substring = ""
             try await until("the node has named its bound") {
-                room = try node.error().split(separator: "\n").first { $0.contains("room for connections") } ?? ""
+                room = try node.error().split(separator: "\n").first { $0.contains("megabytes=") } ?? ""
                 return !room.isEmpty
             }
             let megabytes = room.split(separator: " ").first { $0.hasPrefix("megabytes=") }?.dropFirst(10)

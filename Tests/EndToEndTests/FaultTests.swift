@@ -219,7 +219,7 @@ extension EndToEndTests {
                 ["serve", "--data", data, "--json", "--log-level", "critical"], seconds: 20)
             #expect(refused.status == 1)
             #expect(try refused.failure.text("code") == "incompatible")
-            #expect(try refused.failure.text("message")?.contains("new ID") == true, "it says what to do")
+            #expect(try refused.failure.text("message")?.contains("--replace") == true, "it says what to do")
             try FileManager.default.removeItem(atPath: data)
             try FileManager.default.moveItem(atPath: data + ".old", toPath: data)
             try await cluster.start(wiped)

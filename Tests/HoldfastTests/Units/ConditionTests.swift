@@ -16,11 +16,11 @@ import Transport
                 knownFeatureVersion: 2,
                 site: site {
                     $0.role = .fenced
-                    $0.obstacle = "the disk is full"
+                    $0.obstacle = "The disk is full."
                     $0.missingVersions = ["m@1"]
                     $0.missingEntries = 3
                     $0.lastDrill = SiteDrillResult(
-                        SiteDrill(begun: 0, milliseconds: 1, node: 2, revision: 1, failure: "no quorum", chunks: 0))
+                        SiteDrill(begun: 0, milliseconds: 1, node: 2, revision: 1, failure: "No quorum.", chunks: 0))
                 }))
     }
 
