@@ -17,9 +17,9 @@ extension Member {
     /// Hands leadership over, answers what can be answered, and closes everything.
     func stop() async {
         // Only a leader knows what the others hold. So the node tells and records this before it hands leadership over.
-        await replica.loop.run { [recollection, replica] in
+        await replica.loop.run { [recollection, replica, state] in
             recollection.tellAcknowledged()
-            recollection.check()
+            recollection.check(state.now)
             replica.turn()
         }
         await handOver()

@@ -335,7 +335,7 @@ final class Member: Sendable {
                 feedCheck.begin()
                 expireCheckpoints()
                 checkSpace()
-                recollection.check()
+                recollection.check(state.now)
                 parts.lookForConditions()
             }
             running.withLock {

@@ -50,15 +50,9 @@ extension MemberStores {
     }
 
     /// Without term and vote a node cannot come back under its ID, whatever its peers have. Nothing is changed on disk.
-    private static func votesLost(
-        _ directory: DataDirectory, _ rows: RowStore, _ detail: String
-    ) throws -> HoldfastError {
-        let applier = try Applier(loading: rows)
+    private static func votesLost(_ directory: DataDirectory, _ detail: String) -> HoldfastError {
         let own = directory.identity
-        let first = own.members.first { $0.node != own.node && applier.roster[$0.node]?.isRemoved != true }
-        let peer = first.map { record in
-            applier.roster[record.node].flatMap { $0.endpoint.isEmpty ? nil : $0.endpoint } ?? record.endpoint
-        }
+        let peer = directory.others.min { $0.key < $1.key }?.value
         return HoldfastError(
             .corrupted,
             "Node \(own.node) cannot start, because both copies of its term and vote in "
@@ -78,9 +72,9 @@ extension MemberStores {
         } catch {
             damage = error
         }
-        if case .hardStateLost(let detail) = damage { throw try votesLost(directory, rows, detail) }
+        if case .hardStateLost(let detail) = damage { throw votesLost(directory, detail) }
         if case .notFormatted(let path) = damage {
-            throw try votesLost(directory, rows, "files of the log are missing in \(path)")
+            throw votesLost(directory, "files of the log are missing in \(path)")
         }
         guard case .corrupted(let index, let detail) = damage else { throw damage }
         let head = try SnapshotHead(loading: rows)
@@ -124,7 +118,7 @@ extension MemberStores {
     /// Whether the cluster has other members that could repair this node.
     static func hasPeers(_ directory: DataDirectory, _ rows: RowStore) throws -> Bool {
         let members = try SnapshotHead(loading: rows).members.everyone
-        return (members.isEmpty ? directory.identity.members.map(\.node) : members).count > 1
+        return (members.isEmpty ? directory.identity.members.map(\.node) : members) != [directory.identity.node]
     }
 }
 

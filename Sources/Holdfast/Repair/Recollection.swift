@@ -3,13 +3,15 @@ internal import NIOCore
 internal import RaftCore
 internal import ReplicaCore
 internal import Storage
+internal import Transport
 
 /// Remembers what the other members have acknowledged and which terms they were in, and tells them. If somebody puts an
 /// older copy of a member's disk back, the member can learn this only from the others (`Raft+Recall.swift`).
 ///
 /// Invariants:
 /// 1. The first frame on a new connection tells the member what this node remembers about it.
-/// 2. `replica.memory` is recorded in the directory within a second. If the disk is full, this takes longer.
+/// 2. `replica.memory` and the members' addresses are recorded in the directory within a second. If the disk is full,
+///    this takes longer.
 /// 3. All connected members know what the others acknowledged one or two heartbeats later.
 ///
 /// `@unchecked Sendable`: every variable is touched only on the control loop.
@@ -17,8 +19,8 @@ final class Recollection: @unchecked Sendable {
     private let directory: DataDirectory
     private let replica: Replica
     private let peers: Peers
-    private let lane: Lane<MemberMemory>
-    private var written: MemberMemory
+    private let lane: Lane<(memory: MemberMemory, addresses: [NodeID: Endpoint]?)>
+    private var written: (memory: MemberMemory, addresses: [NodeID: Endpoint]?)
     /// Members that cannot tell what they remember of this node, because they do not answer.
     private var silent: Set<NodeID> = []
 
@@ -26,12 +28,13 @@ final class Recollection: @unchecked Sendable {
         self.directory = directory
         self.replica = replica
         self.peers = peers
-        written = replica.memory
+        written = (replica.memory, nil)
         lane = Lane("hf-memory") { queued in
             // The newest value contains everything that the earlier ones said.
-            guard let memory = queued.last else { return }
+            guard let (memory, addresses) = queued.last else { return }
             do throws(DirectoryError) {
                 try directory.record(memory)
+                if let addresses { try directory.record(others: addresses.mapValues { "\($0)" }) }
             } catch {
                 logger.debug(
                     "The node could not record its memory of the members.", metadata: ["error": "\(error.message)"])
@@ -87,12 +90,15 @@ final class Recollection: @unchecked Sendable {
     }
 
     /// Writes down what is new; called about once a second. Keeps (2).
-    func check() {
+    func check(_ now: MemberState.Values) {
         replica.memory.learn(replica.raft.acknowledged)
         let members = replica.raft.confState.members
         replica.memory.keep { members.contains($0) }
-        guard replica.memory != written else { return }
-        written = replica.memory
+        // While the node applies its log again after a crash, the members are those of long ago.
+        let isKnown = now.applied.index >= now.startIndex && now.roster.index > 0
+        let addresses = isKnown ? now.endpoints : nil
+        guard (replica.memory, addresses) != written else { return }
+        written = (replica.memory, addresses)
         lane.submit(written)
     }
 

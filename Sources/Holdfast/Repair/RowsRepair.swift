@@ -46,25 +46,24 @@ struct RowsRepair {
 
     private func repair(_ directory: DataDirectory) async throws(HoldfastError) {
         let identity = directory.identity
-        guard identity.members.count > 1 else {
+        let others = await LaneThread.run("hf-repair") { directory.others }
+        guard !others.isEmpty else {
             throw HoldfastError(
                 .corrupted,
                 "The database in \(path) cannot be read, and node \(identity.node) has no other node to "
                     + "copy it from. Restore a backup: holdfast snapshot restore FILE --data DIR")
         }
-        let own = identity.members.first { $0.node == identity.node }.flatMap { Endpoint($0.endpoint) }
-        let endpoint = own ?? Endpoint(host: "local", port: 0)
+        let own = directory.address ?? identity.members.first { $0.node == identity.node }?.endpoint
+        let endpoint = own.flatMap { Endpoint($0) } ?? Endpoint(host: "local", port: 0)
         let seal = FeatureSeal(directory: directory, configuration: configuration)
-        // The rows would know members that came later; the first ones are what the directory itself says.
+        let members = Members(voters: (Array(others.keys) + [identity.node]).sorted())
         let state = MemberState(
             MemberState.Values(
-                ReplicatedState(members: Members(voters: identity.members.map(\.node))), lineage: directory.lineage,
-                identity: identity,
-                startIndex: 0))
+                ReplicatedState(members: members), lineage: directory.lineage, identity: identity, startIndex: 0))
         let rules = AdmissionRules(
             directory: directory, state: state, featureVersion: seal.known, activeFeatureVersion: { 0 })
         let peers = Peers(
-            members: state.now.endpoints, self: identity.node, loops: loops, settings: settings, logger: logger,
+            members: others.compactMapValues { Endpoint($0) }, self: identity.node, loops: loops, settings: settings, logger: logger,
             check: { rules.check($0, $1) },
             hello: { purpose, node, _ in
                 Hello(purpose: purpose, target: node, identity: rules.identity(endpoint: "\(endpoint)"))

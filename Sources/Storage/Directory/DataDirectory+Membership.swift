@@ -3,6 +3,7 @@ internal import ReplicaCore
 // What a directory keeps of its node's place in the cluster, beside the identity that never changes.
 extension DataDirectory {
     private static let addressKind = "address"
+    private static let othersKind = "others"
     private static let removedKind = "removed"
 
     static func text(address: String) -> SealedText {
@@ -26,6 +27,30 @@ extension DataDirectory {
             try FileTree.replace(layout.address, with: Self.text(address: address).bytes)
         } catch {
             throw DirectoryError(error, doing: "record the node's address")
+        }
+    }
+
+    /// The addresses of the other members, for a node that cannot read its rows. If none were recorded, or the file
+    /// cannot be read, they are those of the first members. Blocks on the disk.
+    package var others: [UInt64: String] {
+        var others: [UInt64: String] = [:]
+        if let text = try? SealedText.read(layout.others, kind: Self.othersKind, version: 1) {
+            for field in text.fields { if let node = UInt64(field.name) { others[node] = field.value } }
+        } else {
+            for member in identity.members where member.node != identity.node { others[member.node] = member.endpoint }
+        }
+        return others
+    }
+
+    /// Records these addresses durably, if they are new.
+    package func record(others: [UInt64: String]) throws(DirectoryError) {
+        let others = others.filter { $0.key != identity.node && NodeIdentity.Member.isEndpoint($0.value) }
+        guard others != self.others else { return }
+        let fields = others.sorted { $0.key < $1.key }.map { (name: "\($0.key)", value: $0.value) }
+        do {
+            try FileTree.replace(layout.others, with: SealedText(kind: Self.othersKind, version: 1, fields: fields).bytes)
+        } catch {
+            throw DirectoryError(error, doing: "record the addresses of the other members")
         }
     }
 

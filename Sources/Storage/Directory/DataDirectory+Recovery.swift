@@ -67,6 +67,7 @@ extension DataDirectory {
             try FileTree.replace(layout.lineage, with: Self.text(mark.lineage).bytes)
             try FileTree.replace(layout.peers, with: PeerPins.text([:]).bytes)
             try FileTree.remove(layout.remembered)
+            try FileTree.remove(layout.others)
             try FileTree.remove(layout.address)
             // There are no others that this node differs from, or could be repaired from.
             for cause in RepairMark.Cause.allCases { try FileTree.remove(layout.repairMark(cause)) }

@@ -12,6 +12,8 @@ package struct DataLayout: Sendable, Equatable {
     package var peers: String { root + "/peers" }
     /// What this node remembers about the other members.
     var remembered: String { root + "/remembered" }
+    /// Where the other members are.
+    var others: String { root + "/others" }
     package var address: String { root + "/address" }
     package var removed: String { root + "/removed" }
     /// Present while a recovery runs.

@@ -106,6 +106,28 @@ extension ClusterTests {
             }
         }
 
+        @Test func `the nodes of a cluster that has grown copy a damaged database from each other`() async throws {
+            try await Places.with { places in
+                try await places.fill("a")
+                let nodes = [
+                    try await places.serve("a", at: 0), try await places.serve("b", at: 1, join: 0),
+                    try await places.serve("c", at: 2, join: 0),
+                ]
+                try await eventually("three vote") {
+                    try await nodes[0].store.members().members.allSatisfy { $0.role == .voter }
+                }
+                // After a crash, the rows of a node that joined may not show yet that it is a member.
+                let unflushed = try RowStore(path: places.scratch("unflushed"))
+                #expect(try nodes[2].member.map { try MemberStores.hasPeers($0.stores.directory, unflushed) } == true)
+                for (place, name) in ["a", "b"].enumerated() {
+                    await nodes[place].stop()
+                    let rows = try RowsPlace(DataLayout(places.scratch(name))).current()
+                    try Data("damaged".utf8).write(to: URL(filePath: rows + "/CURRENT"))
+                    #expect(try await places.serve(name, at: place).store.get("key")?.value == Array("a".utf8))
+                }
+            }
+        }
+
         @Test func `a copy from the time when a node was alone says that the cluster has grown`() async throws {
             try await Places.with { places in
                 try await places.fill("a")
