@@ -10,19 +10,29 @@ package typealias Pages = @Sendable (_ path: String) async throws -> String?
 final class PageDetector: ChannelInboundHandler, RemovableChannelHandler {
     typealias InboundIn = ByteBuffer
 
+    /// The decoder alone would keep 2 MiB of headers for each connection.
+    private static let requestBytesMax = 16 << 10
+
     private let pages: Pages
+    private var bytes = 0
 
     init(_ pages: @escaping Pages) { self.pages = pages }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         let pipeline = context.pipeline.syncOperations
+        let (input, isFirst) = (unwrapInboundIn(data), bytes == 0)
+        if isFirst, input.readableBytesView.first != UInt8(ascii: "G") {
+            context.fireChannelRead(data)
+            return pipeline.removeHandler(context: context, promise: nil)
+        }
+        bytes += input.readableBytes
+        guard bytes <= Self.requestBytesMax else { return context.close(promise: nil) }
         do {
-            if unwrapInboundIn(data).readableBytesView.first == UInt8(ascii: "G") {
+            if isFirst {
                 let decoder = ByteToMessageHandler(HTTPRequestDecoder())
                 try pipeline.addHandlers([HTTPResponseEncoder(), decoder, PageHandler(pages)], position: .after(self))
             }
             context.fireChannelRead(data)
-            pipeline.removeHandler(context: context, promise: nil)
         } catch {
             context.fireErrorCaught(error)
         }

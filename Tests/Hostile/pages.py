@@ -13,9 +13,9 @@ WRONG = (b"G", b"G\x00\xff" * 100, GET + b"\r\n", (GET + b"\r\n") * 2000, GET + 
          GET + b"Connection: upgrade\r\nUpgrade: x\r\n\r\nHF" + bytes(100))
 
 
-def get(node, path):
+def get(node, path, **headers):
     with contextlib.closing(http.client.HTTPConnection("127.0.0.1", node.port, timeout=30)) as connection:
-        connection.request("GET", path)
+        connection.request("GET", path, headers=headers)
         answer = connection.getresponse()
         return answer.status, answer.read().decode()
 
@@ -28,6 +28,9 @@ def wrong_requests_for_metrics(cluster):
             # The node may close the connection before it has read everything.
             with plain(node) as connection, contextlib.suppress(ConnectionError):
                 connection.sendall(request)
+        with contextlib.suppress(ConnectionError):
+            get(node, "/metrics", padding="a" * 50_000)
+            raise Broken(f"{node} keeps a request of 50 kB for somebody who has not said hello")
         status, text = get(node, "/metrics")
         if status != 200 or f'node="{node.number}"' not in text or "# HELP holdfast_term " not in text:
             raise Broken(f"{node} does not serve its metrics: {status} {text[:200]}")
