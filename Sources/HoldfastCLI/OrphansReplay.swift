@@ -192,6 +192,10 @@ extension OrphansCommand.Replay {
                 try await store.models(named: reference.name, includingDeleted: true)
             }
             let there = known.first { $0.version == reference.version }
+            let log = try await global.withStore { try await $0.log(of: reference.name) }
+            let isUnchanged = !log.contains {
+                $0.revision > branch.parted && $0.alias == nil && $0.version == reference.version
+            }
             switch (step, there) {
             case (.publish(let model), nil):
                 do {
@@ -201,7 +205,7 @@ extension OrphansCommand.Replay {
                     document.modelsLacking.append("\(reference)")
                     StandardError.line("Skipped \(reference). \(error.message)")
                 }
-            case (.publish, let there?) where there.isDeleted && there.revision <= branch.parted:
+            case (.publish, let there?) where there.isDeleted && isUnchanged:
                 _ = try await global.withStore { store in try await store.undeleteModel(reference) }
                 document.modelsPushed += 1
             case (.publish(let model), let there?):
@@ -209,8 +213,11 @@ extension OrphansCommand.Replay {
                     there.root == model.root
                     ? "The primary has it already." : "The primary has other files under that name."
                 StandardError.line("Skipped \(reference). \(what)")
+            case (.delete, _) where document.modelsLacking.contains { $0.hasPrefix("\(reference.name)@") }:
+                // `push --keep` deleted this version only because the newer one was there.
+                StandardError.line("Skipped the deletion of \(reference), because a newer version is missing.")
             case (.delete, let there?)
-            where !there.isDeleted && there.aliases.isEmpty && there.revision <= branch.parted:
+            where !there.isDeleted && there.aliases.isEmpty && isUnchanged:
                 _ = try await global.withStore { store in try await store.deleteModel(reference) }
                 document.modelsPushed += 1
             case (.delete, _): StandardError.line("Skipped \(reference), which was deleted here")

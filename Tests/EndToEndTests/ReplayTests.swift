@@ -28,6 +28,8 @@ extension EndToEndTests {
                     try await new.run("site", "follow", "--primary", old.endpoints[0], "--token", token)
                         .status == 0
                 }
+                let scratch = try ScratchDirectory()
+                #expect(try await old.run("model", "push", "lacking@early", scratch.write("early", [2])).status == 0)
                 var last = 0
                 for key in ["updated", "changed", "removed", "deleted", "d/a", "d/b"] {
                     last = try #require(
@@ -40,7 +42,7 @@ extension EndToEndTests {
                     try await old.run("key", "put", key, "2")
                 }
                 try await old.run("key", "delete", "deleted")
-                let scratch = try ScratchDirectory()
+                #expect(try await old.run("model", "delete", "lacking@early").status == 0)
                 for (name, bytes) in [("lacking", 5_000), ("whole", 6_000)] {
                     let file = try scratch.write(name, noise(bytes, seed: 3))
                     #expect(try await old.run("model", "push", name, file, "--message", "kept").status == 0)
@@ -82,7 +84,8 @@ extension EndToEndTests {
                 try await expect(new, expected)
                 try bytes.write(to: URL(fileURLWithPath: path))
                 let again = try await old.run("site", "orphans", "replay", "--if-unchanged", "--json")
-                #expect(try again.document.number("modelsPushed") == 1, "\(again.error)")
+                #expect(try again.document.number("modelsPushed") == 2, "\(again.error)")
+                #expect(try await new.run("model", "undelete", "lacking").status == 0)
                 #expect(try again.status == 0 && again.document.number("keysWritten") == 0, "\(again.text)")
                 try await expect(new, expected)
                 // The primary has compacted the history that would show whether it deleted an absent key.
@@ -95,6 +98,7 @@ extension EndToEndTests {
                     return try late.status == 0 && late.document.number("keysUnknown") == 2
                 }
                 try await expect(new, ["removed": nil, "fresh": nil])
+                #expect(try await new.run("model", "show", "lacking@early").status == 0)
             } catch {
                 old.abandon()
                 new.abandon()
