@@ -42,11 +42,18 @@ extension Store {
         let notes = VersionNotes(message: options.message, labels: options.labels)
         if let refusal = notes.refusal { throw HoldfastError(refusal) }
         if let version = options.version { try await checkVersion(version, of: name, for: path) }
-        return try await Pusher.push(
+        let result = try await Pusher.push(
             path, as: name, version: options.version, upload: options.upload,
             rateLimitBytesPerSecond: options.rateLimitBytesPerSecond, plane: RoutedUploads(store: self, notes: notes),
             progress: progress, began: began,
             admit: { (plan) async throws(HoldfastError) in try await checkRoom(for: plan, progress: progress) })
+        // An upload that is resumed gets the answer of its first publish, however long ago that was.
+        if options.upload != nil, result.model.isDeleted {
+            throw HoldfastError(
+                .preconditionFailed,
+                "This upload became \(result.model.reference), which was deleted since. Push again without --upload.")
+        }
+        return result
     }
 
     /// Updates a directory to a version. Files of earlier pulls are replaced or removed, and other files stay. Nothing

@@ -219,7 +219,7 @@ extension ClusterTests {
                 let first = try cluster.scratch.model("a", seed: 6, tensors: 2)
                 let second = try cluster.scratch.model("b", seed: 7, tensors: 2)
                 _ = try await client.push(first, as: "m")
-                _ = try await client.push(second, as: "m")
+                let pushed = try await client.push(second, as: "m")
                 try await cluster.waitComplete()
                 let held = try cluster.ids.map { try cluster.chunkFiles($0) }
                 #expect(Set(held).count == 1 && held[0] > 0)
@@ -228,6 +228,10 @@ extension ClusterTests {
                 #expect(try await client.models(named: "m").count == 1)
                 let hidden = await refusal { _ = try await client.resolve(ModelReference(parsing: "m@2")) }
                 #expect(hidden?.message.hasSuffix("holdfast model undelete m@2") == true)
+                let resumed = await refusal {
+                    _ = try await client.push(second, as: "m", options: PushOptions(upload: pushed.upload))
+                }
+                #expect(resumed?.message.contains("was deleted since") == true)
                 #expect(try await client.undeleteModel(ModelReference(name: "m")) == ["2"])
                 #expect(try await client.verify(ModelReference(name: "m")).model.version == "2")
                 let unknown = await refusal { try await client.deleteModel(ModelReference(parsing: "m@9")) }
