@@ -14,7 +14,7 @@ extension Applier {
             switch (model.record.state, deletion.state) {
             case (.freed, .undeleted): return .refused(.isDeleted(name, version, isFreed: true))
             case (.freed, _), (.deleted, .deleted), (.published, .undeleted), (.undeleted, .undeleted):
-                outcome = .model(model)
+                outcome = .brief(model)
             default: changing.append(model)
             }
         }
@@ -28,7 +28,7 @@ extension Applier {
             (model.record.state, model.modRevision, model.modTime) = (deletion.state, nextRevision, group.time)
             try put(ModelName.key(name, model.version), model.record.encoded()[...], lease: 0, in: .system, &group)
             tell(of: model, &group)
-            outcome = .model(model)
+            outcome = .brief(model)
         }
         _ = commit(&group)
         raiseFeedFloor(&group)
@@ -51,5 +51,14 @@ extension Applier {
         state.freedFloor = floor
         group.output.compacted = state.compactRevision
         group.output.hasFreed = true
+    }
+}
+
+extension Outcome {
+    /// The version without its notes. A session keeps thousands of answers, and writes them all with every command.
+    fileprivate static func brief(_ model: ModelVersion) -> Outcome {
+        var model = model
+        model.record.notes = VersionNotes()
+        return .model(model)
     }
 }

@@ -59,6 +59,22 @@ import Testing
         #expect(try kept(&site) == [0, 1, 2])
     }
 
+    @Test func `the answer to a deletion is small, whatever the message of the version is`() throws {
+        var site = try TestSite(1)
+        var publication = Publication(
+            upload: UploadID(1, 1), name: "m", version: nil, root: chunks[0], bytes: 10, chunks: 3, files: 1,
+            durableOn: [1, 2].map { Publication.Receipt(node: $0, incarnation: Incarnation($0, 0)) })
+        publication.notes.message = String(repeating: "a", count: Limits.messageBytesMax)
+        try site.run(.uploadBegin(publication.upload, name: "m", version: nil))
+        try site.run(.uploadAdd(publication.upload, first: 0, ids: chunks))
+        try site.run(.publish(publication))
+        for state in [ModelRecord.State.deleted, .deleted, .undeleted] {
+            let answer = try site.run(make(state))
+            #expect(answer.model?.record.state == state && answer.encoded().count < 200)
+        }
+        #expect(try site.run(.publish(publication)).model?.record.notes == publication.notes)
+    }
+
     @Test func `an alias makes the whole deletion fail, unless it is forced`() throws {
         var site = try twoVersions()
         try site.run(.alias(AliasChange(name: "m", alias: "prod", .set("2"), if: .always)))

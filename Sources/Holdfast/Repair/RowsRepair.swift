@@ -63,7 +63,8 @@ struct RowsRepair {
         let rules = AdmissionRules(
             directory: directory, state: state, featureVersion: seal.known, activeFeatureVersion: { 0 })
         let peers = Peers(
-            members: others.compactMapValues { Endpoint($0) }, self: identity.node, loops: loops, settings: settings, logger: logger,
+            members: others.compactMapValues { Endpoint($0) }, self: identity.node, loops: loops, settings: settings,
+            logger: logger,
             check: { rules.check($0, $1) },
             hello: { purpose, node, _ in
                 Hello(purpose: purpose, target: node, identity: rules.identity(endpoint: "\(endpoint)"))

@@ -48,7 +48,8 @@ extension DataDirectory {
         guard others != self.others else { return }
         let fields = others.sorted { $0.key < $1.key }.map { (name: "\($0.key)", value: $0.value) }
         do {
-            try FileTree.replace(layout.others, with: SealedText(kind: Self.othersKind, version: 1, fields: fields).bytes)
+            try FileTree.replace(
+                layout.others, with: SealedText(kind: Self.othersKind, version: 1, fields: fields).bytes)
         } catch {
             throw DirectoryError(error, doing: "record the addresses of the other members")
         }
