@@ -197,7 +197,9 @@ final class RemoteNode: RequestTarget {
     }
 
     private func dial(_ purpose: Purpose, _ line: Mutex<Line>.Box, deadline: NIODeadline) {
+        guard loops.dials.begin() else { return close() }
         Task {
+            defer { loops.dials.end() }
             var result: Result<RequestChannel, TransportError>
             do throws(TransportError) {
                 let channel = try await RequestChannel.dial(
@@ -305,6 +307,7 @@ extension Mutex where Value: ~Copyable {
 struct ClientLoops: Sendable {
     let request: any EventLoop
     let bulk: any EventLoop
+    let dials = PendingDials()
 
     func loop(for purpose: Purpose) -> any EventLoop { purpose == .bulk ? bulk : request }
 }

@@ -30,6 +30,7 @@ public final class HoldfastNode: Sendable {
         var group: MultiThreadedEventLoopGroup
         var fault: Member.Fault
         var shared: SharedDirectory?
+        var dials: PendingDials?
     }
 
     private let configuration: NodeConfiguration
@@ -141,12 +142,18 @@ public final class HoldfastNode: Sendable {
         taken.router.close()
         await taken.shared?.stop()
         taken.fault.end()
+        // A client does not wait for a dial to a silent address. Its threads end after the dial.
+        let isDialling = taken.dials?.close { [group = taken.group] in Task { await self.stopThreads(group) } }
+        if isDialling != true { await stopThreads(taken.group) }
+        return taken.member.map { HeldStores($0.stores) }
+    }
+
+    private func stopThreads(_ group: MultiThreadedEventLoopGroup) async {
         do {
-            try await taken.group.shutdownGracefully()
+            try await group.shutdownGracefully()
         } catch {
             logger.error("The network threads did not stop cleanly.", metadata: ["error": "\(error)"])
         }
-        return taken.member.map { HeldStores($0.stores) }
     }
 
     /// Starts the node, and stops it when the task is cancelled. Throws if the node cannot start or cannot go on.
@@ -243,7 +250,7 @@ public final class HoldfastNode: Sendable {
             Running(
                 store: Store(
                     router: router, chunkSource: source, timeoutMilliseconds: configuration.timeoutMilliseconds),
-                member: nil, router: router, group: group, fault: Member.Fault(inbox: nil)))
+                member: nil, router: router, group: group, fault: Member.Fault(inbox: nil), dials: loops.dials))
     }
 
     private func startLocal(_ directory: String) async throws(HoldfastError) {

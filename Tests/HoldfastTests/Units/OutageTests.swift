@@ -1,4 +1,5 @@
 import ReplicaCore
+import Synchronization
 import Testing
 
 @testable import Holdfast
@@ -22,6 +23,19 @@ import Testing
         ]
         for (members, answering, text) in expected {
             #expect(Condition.noQuorum(of: members, answering: answering)?.text == text)
+        }
+    }
+
+    @Test func `the threads of a client end after its last dial, and no dial begins later`() {
+        let dials = PendingDials()
+        let ends = Atomic(0)
+        #expect(dials.begin() && dials.begin())
+        let isDialling = dials.close { ends.add(1, ordering: .relaxed) }
+        #expect(isDialling && !dials.begin())
+        for expected in [0, 1] {
+            dials.end()
+            let count = ends.load(ordering: .relaxed)
+            #expect(count == expected)
         }
     }
 
