@@ -78,7 +78,8 @@ struct RecoverVerb: AsyncParsableCommand {
                     unconfirmedModels: survivor.unconfirmedModels))
             return
         }
-        let place = listen ?? survivor.endpoint
+        // A store that was never served has a placeholder for its address, and starts at the default one.
+        let place = listen ?? (survivor.endpoint == "localhost:1" ? "127.0.0.1" : survivor.endpoint)
         Report.print([
             "Node \(survivor.node) is now a cluster of its own (ID \(made.lineage)).",
             "Start it:", "  " + Report.serve(data, at: place),

@@ -22,7 +22,8 @@ extension EndToEndTests {
                 try await expectNotes(primary, standby)
                 try await expectLogs(primary, standby)
                 try await primary.end(1)
-                let lost = try await standby.run("key", "get", "a")
+                let lost = try await Program.run(
+                    ["key", "get", "a", "--endpoint", standby.endpoints[0]], environment: ["HOLDFAST_TIMEOUT": ""])
                 #expect(lost.status == 69 && lost.error.contains("use --stale"), "\(lost.error)")
             } catch {
                 primary.abandon()

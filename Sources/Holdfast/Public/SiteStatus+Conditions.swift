@@ -48,6 +48,8 @@ extension SiteStatus {
         func add(_ kind: ConditionFacts.Kind, _ text: String, _ command: String? = nil) {
             found.append(Condition(kind, node: nil, text, command))
         }
+        // A full stop must not become a part of a command.
+        func ended(_ text: String) -> String { text.hasSuffix(".") || text.contains(": holdfast ") ? text : text + "." }
         switch link {
         case .none, .connected: break
         case .unreachable: add(.siteSilent, "The other site does not answer.", "holdfast site status")
@@ -90,7 +92,7 @@ extension SiteStatus {
         }
         if !obstacle.isEmpty {
             add(
-                .standbyStuck, "The standby cannot copy the next change. \(obstacle)", "holdfast site status"
+                .standbyStuck, "The standby cannot copy the next change. \(ended(obstacle))", "holdfast site status"
             )
         }
         if !missingVersions.isEmpty {
@@ -107,7 +109,7 @@ extension SiteStatus {
                 "The primary was last heard at revision \(peerRevision), and this site is at \(revision).")
         }
         if let lastDrill, !lastDrill.hasPassed {
-            add(.siteDrillFailed, "The last drill failed. \(lastDrill.failure)", "holdfast site drill")
+            add(.siteDrillFailed, "The last drill failed. \(ended(lastDrill.failure))", "holdfast site drill")
         }
         return found
     }
