@@ -8,7 +8,7 @@ internal import Transport
 final class SiteConnections: Sendable {
     private struct Line {
         var endpoints: [String]
-        var site: SiteID?
+        var site: SiteID
         var router: Router
     }
 
@@ -25,12 +25,22 @@ final class SiteConnections: Sendable {
     }
 
     /// A router to the nodes of the other site. It ignores other clusters that answer at their addresses.
-    func router(to peer: SitePeer) throws(HoldfastError) -> Router { try router(to: peer.endpoints, of: peer.site) }
+    /// The one before is used as long as the nodes are the same, and closed otherwise.
+    func router(to peer: SitePeer) throws(HoldfastError) -> Router {
+        if let known = line.withLock({ $0 }), known.endpoints == peer.endpoints, known.site == peer.site {
+            return known.router
+        }
+        let router = try newRouter(to: peer.endpoints, of: peer.site)
+        let old = line.withLock { line in
+            defer { line = Line(endpoints: peer.endpoints, site: peer.site, router: router) }
+            return line
+        }
+        old?.router.close()
+        return router
+    }
 
-    /// A router over these nodes, of whatever cluster they are where no site is named; the one before is used as long
-    /// as they are the same.
-    func router(to endpoints: [String], of site: SiteID? = nil) throws(HoldfastError) -> Router {
-        if let known = line.withLock({ $0 }), known.endpoints == endpoints, known.site == site { return known.router }
+    /// A router over these nodes, of whatever cluster they are if no site is named. The caller closes it.
+    func newRouter(to endpoints: [String], of site: SiteID? = nil) throws(HoldfastError) -> Router {
         var targets: [Endpoint] = []
         for text in endpoints {
             guard let endpoint = Endpoint(text), endpoint.port > 0 else {
@@ -47,14 +57,8 @@ final class SiteConnections: Sendable {
             ) { Hello(purpose: $0, identity: PeerIdentity(role: .client, featureVersion: FeatureVersion.known)) }
         }
         let history = ClientHistory(of: site)
-        let router = Router(
+        return Router(
             targets.map { make($0, history) }, learns: false, logger: logger, history: history, makeTarget: make)
-        let old = line.withLock { line in
-            defer { line = Line(endpoints: endpoints, site: site, router: router) }
-            return line
-        }
-        old?.router.close()
-        return router
     }
 
     /// Fetches one chunk from the other site, as a `LinkChunk`.

@@ -61,7 +61,8 @@ extension SiteService {
         }
         let welcome: SiteWelcome
         do throws(HoldfastError) {
-            let router = try node.connections.router(to: endpoints)
+            let router = try node.connections.newRouter(to: endpoints)
+            defer { router.close() }
             try await Self.refuseWrongAddresses(of: router)
             welcome = try await router.call(
                 LinkRequests.admit, SiteApplicant(token: token, site: own, endpoints: node.endpoints),
