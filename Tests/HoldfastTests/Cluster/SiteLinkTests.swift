@@ -66,9 +66,10 @@ extension ClusterTests.SiteTests {
                 try await Task.sleep(for: .milliseconds(20))
             }
             let refused = await asked.value
-            // The deadline may come while it is asked again.
+            // The deadline may come while it is asked again, or while the answer is on its way.
             #expect(
-                refused?.code == .unavailable || refused?.code == .deadlineExceeded, "\(String(describing: refused))")
+                [.unavailable, .deadlineExceeded, .outcomeUnknown].contains(refused?.code),
+                "\(String(describing: refused))")
         }
     }
 
