@@ -44,7 +44,9 @@ extension EndToEndTests {
             #expect(lines.count > 1)
             let published = try #require(lines.last)
             #expect(
-                published.names == ["bytes", "event", "name", "newBytes", "revision", "root", "upload", "version"])
+                published.names == [
+                    "bytes", "event", "name", "newBytes", "revision", "root", "unchanged", "upload", "version",
+                ])
             #expect(published.text("event") == "published")
             #expect(published.text("name") == "org/m")
             #expect(published.text("version") == "1")
@@ -56,14 +58,17 @@ extension EndToEndTests {
             let pull = try await cluster.run("model", "pull", "org/m", target, "--json")
             #expect(pull.status == 0, "\(pull.error)")
             let document = try pull.document
-            #expect(document.names == ["files", "name", "version"])
+            #expect(document.names == ["directory", "files", "name", "removed", "version"])
             let files = try #require(document.list("files"))
             #expect(files.map { $0.text("path") } == ["a/b/deep.bin", "a/empty", "model.safetensors"])
             for file in files { #expect(file.names == ["bytes", "path", "sha256"]) }
             #expect(
                 files[1].text("sha256") == "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855")
             #expect(try tree(target) == tree(path))
-            #expect(try await cluster.run("model", "verify", "org/m", "--json").document.names == document.names)
+            #expect(
+                try await cluster.run("model", "verify", "org/m", "--json").document.names == [
+                    "files", "name", "version",
+                ])
         }
 
         @Test func versionsCountUpAndNeverChange() async throws {
@@ -95,7 +100,7 @@ extension EndToEndTests {
             #expect(try await cluster.run("model", "show", "nothing").status == 3)
         }
 
-        @Test(arguments: ["a/b/c", ".x", "a b", "a@b", "", "a/", "../a", "ä", String(repeating: "a", count: 97)])
+        @Test(arguments: ["a/b/c", ".x", "a b", "a@b@c", "", "a/", "../a", "ä", String(repeating: "a", count: 97)])
         func aBadNameIsRefused(_ name: String) async throws {
             let file = try scratch.write("file", [1])
             let outcome = try await cluster.run("model", "push", "--json", "--", name, file)
