@@ -428,9 +428,16 @@ public final class HoldfastNode: Sendable {
         let members = stores.applier.members.everyone
         guard members != [identity.node] else { return }
         stores.log.close()
-        throw HoldfastError(
+        throw .needsItsCluster(directory, members: members.count)
+    }
+}
+
+extension HoldfastError {
+    /// Why no local node can open the directory of a member.
+    static func needsItsCluster(_ directory: String, members: Int) -> HoldfastError {
+        HoldfastError(
             .incompatible,
-            "\(directory) belongs to one of \(members.count) nodes of a cluster, and that node is not running. "
+            "\(directory) belongs to one of \(members) nodes of a cluster, and that node is not running. "
                 + "Start it with: holdfast serve --data \(directory)")
     }
 }

@@ -58,6 +58,7 @@ extension ClusterTests {
             try await Places.with { places in
                 try await places.fill("a")
                 try await places.serve("a", at: 3).stop()
+                try FileManager.default.copyItem(atPath: places.scratch("a/rows"), toPath: places.scratch("early"))
                 let first = try await places.serve("a", at: 0)
                 // The leader has accepted the node, which died in the middle of its formatting.
                 let note = try Preparation(
@@ -74,6 +75,13 @@ extension ClusterTests {
                 }
                 #expect(try await third.store.members().members.map(\.endpoint) == Array(places.addresses[..<3]))
                 #expect(try await third.store.get("key")?.value == Array("a".utf8))
+
+                // As after a crash, the rows are from before the growth.
+                await first.stop()
+                try FileManager.default.removeItem(atPath: places.scratch("a/rows"))
+                try FileManager.default.moveItem(atPath: places.scratch("early"), toPath: places.scratch("a/rows"))
+                let local = await #expect(throws: HoldfastError.self) { try await places.fill("a") }
+                #expect(local?.message.contains("one of 3 nodes") == true)
             }
         }
 
