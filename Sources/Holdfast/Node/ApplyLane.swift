@@ -202,6 +202,6 @@ private final class ApplyWorker: @unchecked Sendable {
             }
         hasFailed = true
         inbox.member?.applyFailed(
-            HoldfastError(isCorruption ? .corrupted : .unavailable, "apply failed: \(message)"))
+            HoldfastError(isCorruption ? .corrupted : .unavailable, "The database failed: \(message)"))
     }
 }

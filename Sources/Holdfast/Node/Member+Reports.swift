@@ -28,7 +28,11 @@ extension Member {
         chunks.applied(output)
         state.update { $0.take(now) }
         for (name, entry) in output.modelLog {
-            logger.info("\(entry.sentence(of: name))", metadata: ["revision": "\(entry.revision)"])
+            // What a restart repeats from the log is no news.
+            let isRepeated = (output.outcomes.last?.index ?? now.applied.index) <= state.now.startIndex
+            logger.log(
+                level: isRepeated ? .debug : .info, "\(entry.sentence(of: name))",
+                metadata: ["revision": "\(entry.revision)"])
         }
         let applied = Engine.Applied(
             state: now, outcomes: output.outcomes, configurations: output.configurations)
