@@ -142,6 +142,11 @@ struct StatusVerb: AsyncParsableCommand {
 
 /// The members as a table.
 enum StatusTable {
+    /// A member's address. A local store has only a placeholder, which nobody can connect to.
+    static func address(_ endpoint: String) -> String {
+        ["local:0", "localhost:1"].contains(endpoint) ? "-" : endpoint
+    }
+
     /// The header and one line for each member.
     static func table(_ status: ClusterStatus) -> Table {
         var table = Table(
@@ -160,7 +165,7 @@ enum StatusTable {
             var free = node.full ? "full, \(Units.bytes(node.freeBytes))" : Units.bytes(node.freeBytes)
             if isAway { free = "-" }
             table.add([
-                "\(node.id)", node.endpoint, node.role.rawValue, "\(node.commit)", "\(node.applied)",
+                "\(node.id)", address(node.endpoint), node.role.rawValue, "\(node.commit)", "\(node.applied)",
                 isAway ? "-" : "\(node.revision)", isAway || node.featureVersion == 0 ? "-" : "\(node.featureVersion)",
                 complete, node.usedBytes.map(Units.bytes) ?? "-", free,
             ])

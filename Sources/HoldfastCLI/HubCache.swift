@@ -37,7 +37,7 @@ struct HubCache {
                 return names.isEmpty || names.contains(String(name)) ? try Self.entry(String(name), in: place) : nil
             }
         } catch {
-            throw .file("Holdfast cannot read '\(place)'. \(error.localizedDescription)")
+            throw .file("'\(place)' cannot be read. \(error.localizedDescription)")
         }
     }
 

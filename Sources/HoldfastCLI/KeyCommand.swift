@@ -48,7 +48,9 @@ struct KeyPut: AsyncParsableCommand {
         var bytes = Array((value ?? "").utf8)
         if value == nil || value == "-" { bytes = try Input.standard(limit: Input.valueBytesMax, what: "the value") }
         let written = try await global.withStore(creating: true) { store in
-            let written = try await store.put(Key(key), bytes, ifRevision: ifRevision)
+            let written = try await store.explainingConflict(at: Key(key), expected: ifRevision) {
+                try await store.put(Key(key), bytes, ifRevision: ifRevision)
+            }
             return global.json ? await Self.whole(written, store) : written
         }
         if global.json {
@@ -128,12 +130,41 @@ struct KeyDelete: AsyncParsableCommand {
     var global: GlobalOptions
 
     func run() async throws {
-        let revision = try await global.withStore { store in try await store.delete(Key(key), ifRevision: ifRevision) }
+        let revision = try await global.withStore { store in
+            try await store.explainingConflict(at: Key(key), expected: ifRevision) {
+                try await store.delete(Key(key), ifRevision: ifRevision)
+            }
+        }
         guard let revision else { throw Missing.key(key, revision: nil) }
         if global.json {
             StandardOutput.json(DeletedDocument(Key(key), revision: revision))
         } else {
             StandardOutput.line("deleted at revision \(revision)")
+        }
+    }
+}
+
+extension Store {
+    /// Runs a write. If `--if-revision` refuses it, the error names the key's present revision.
+    fileprivate func explainingConflict<Value>(
+        at key: Key, expected: Revision?, _ write: () async throws -> Value
+    ) async throws -> Value {
+        do {
+            return try await write()
+        } catch var error as HoldfastError where error.code == .preconditionFailed {
+            // The refusal stands as it is if this read fails.
+            guard let expected, let found = try? await withTimeout(milliseconds: 1_000).list(.key(key)) else {
+                throw error
+            }
+            let present = found.keys.first?.revision ?? 0
+            guard present != expected else { throw error }
+            error.message =
+                switch (present, expected) {
+                case (0, _): "Key '\(key)' does not exist, so it is not at revision \(expected)."
+                case (_, 0): "Key '\(key)' exists already, at revision \(present). Read it again."
+                default: "Key '\(key)' is at revision \(present), not \(expected). Read it again."
+                }
+            throw error
         }
     }
 }
@@ -241,7 +272,7 @@ enum Input {
     static func standard(limit: Int, what: String) throws(Failure) -> [UInt8] {
         if isatty(STDIN_FILENO) == 1 { StandardError.line("Type \(what), and end it with Ctrl-D.") }
         guard let bytes = Descriptor.readAll(STDIN_FILENO, limit: limit) else {
-            throw .usage("Holdfast cannot read \(what) from standard input. It may have at most \(limit >> 10) KiB.")
+            throw .usage("Cannot read \(what) from standard input. It may have at most \(limit >> 10) KiB.")
         }
         return bytes
     }

@@ -62,7 +62,9 @@ struct MembersVerb: AsyncParsableCommand {
             return
         }
         var table = Table([("NODE", .right), ("ENDPOINT", .left), ("ROLE", .left)])
-        for member in members.members { table.add(["\(member.id)", member.endpoint, member.role.rawValue]) }
+        for member in members.members {
+            table.add(["\(member.id)", StatusTable.address(member.endpoint), member.role.rawValue])
+        }
         for line in table.lines { StandardOutput.line(line) }
         if members.isChanging { StandardOutput.line("A change of the voters is under way.") }
         if !members.removed.isEmpty {
