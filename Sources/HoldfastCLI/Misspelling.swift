@@ -51,7 +51,11 @@ enum Misspelling {
             }
             return .usage("Unknown option '\(word)'. Did you mean '\(meant)'?")
         }
-        let sentence = message.split(separator: "\n").joined(separator: " ")
+        var sentence = message.split(separator: "\n").joined(separator: " ")
+        // The parser guesses boldly: it takes --yes for --now, which deletes for good.
+        for guess in (harmfulOptions + ["--now"]).map({ " Did you mean '\($0)'?" }) where sentence.hasSuffix(guess) {
+            sentence.removeLast(guess.count)
+        }
         if sentence.hasSuffix("?") || sentence.contains("holdfast ") { return .usage(sentence) }
         return .usage(
             "\(sentence)\(sentence.hasSuffix(".") ? "" : ".") See: \(VerbPath.find(in: arguments).verb.text) --help")
