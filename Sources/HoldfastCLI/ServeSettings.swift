@@ -118,6 +118,8 @@ struct ServeSettings {
         let lines = text.trimmingPrefix("\u{FEFF}").split(omittingEmptySubsequences: false, whereSeparator: \.isNewline)
         for (number, line) in zip(1..., lines) where line.wholeMatch(of: empty) == nil {
             let place = "\(fileName):\(number)"
+            // The system would cut a path off at this byte, and use another directory.
+            guard !line.utf8.contains(0) else { throw .usage("\(place): This line has a zero byte. Remove it.") }
             guard let match = line.wholeMatch(of: setting), let value = match.2 ?? match.3 ?? match.4 else {
                 throw .usage("\(place): This is not one name with one value. Write it like 'data: /var/lib/holdfast'.")
             }
