@@ -67,7 +67,9 @@ import Testing
         #expect(failure?.error.message.hasPrefix("node.yaml:2: 'listn' is no setting") == true)
     }
 
-    @Test(arguments: ["data: d\ndata: e", "data: [a, b]", "- data", "data: {a: b}", "\t: [", "just words", "data: a\0b"])
+    @Test(arguments: [
+        "data: d\ndata: e", "data: [a, b]", "- data", "data: {a: b}", "\t: [", "just words", "data: a\0b",
+    ])
     func aFileThatIsNotNamesAndValuesIsRefused(_ text: String) {
         #expect(throws: Failure.self) {
             try ServeSettings(flags: [:], environment: [:], file: text, fileName: "f")

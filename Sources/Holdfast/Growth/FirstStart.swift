@@ -131,7 +131,9 @@ struct FirstStart: Sendable {
             }
             guard error.code == .outcomeUnknown else { throw error }
             throw HoldfastError(
-                .unavailable, "The leader did not answer this node's request to join. Start the node again.",
+                .unavailable,
+                "No leader answered this node's request to join. Before you try again, see whether the cluster has a "
+                    + "quorum: holdfast cluster status --endpoint \(endpoints.joined(separator: ","))",
                 details: ["reason": error.message])
         }
         guard let node = report.addresses.first(where: { $0.incarnation == disk })?.node else {

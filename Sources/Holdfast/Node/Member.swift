@@ -376,9 +376,8 @@ final class Member: Sendable {
             } catch {
                 let path = stores.directory.layout.root
                 // After a crash, only the log shows that the cluster has grown.
-                let members = state.now.members
-                guard members.isQuorum([stores.directory.identity.node]) else {
-                    throw .needsItsCluster(path, members: members.everyone.count)
+                guard state.now.members.isQuorum([stores.directory.identity.node]) else {
+                    throw .needsItsCluster(path)
                 }
                 if stores.log.isWaitingForSpace || space.rowsAreWaiting, !space.isReserveHeld {
                     throw HoldfastError(.resourceExhausted, "The disk of \(path) is full. Free a few megabytes on it.")

@@ -425,19 +425,18 @@ public final class HoldfastNode: Sendable {
     /// A member of several has no quorum without its peers: a local node would wait for them in vain.
     private static func checkAlone(_ stores: MemberStores, _ directory: String) throws(HoldfastError) {
         let identity = stores.directory.identity
-        let members = stores.applier.members.everyone
-        guard members != [identity.node] else { return }
+        guard stores.applier.members.everyone != [identity.node] else { return }
         stores.log.close()
-        throw .needsItsCluster(directory, members: members.count)
+        throw .needsItsCluster(directory)
     }
 }
 
 extension HoldfastError {
     /// Why no local node can open the directory of a member.
-    static func needsItsCluster(_ directory: String, members: Int) -> HoldfastError {
+    static func needsItsCluster(_ directory: String) -> HoldfastError {
         HoldfastError(
             .incompatible,
-            "\(directory) belongs to one of \(members) nodes of a cluster, and that node is not running. "
+            "\(directory) belongs to one of several nodes of a cluster, and that node is not running. "
                 + "Start it with: holdfast serve --data \(directory)")
     }
 }

@@ -81,7 +81,7 @@ extension ClusterTests {
                 try FileManager.default.removeItem(atPath: places.scratch("a/rows"))
                 try FileManager.default.moveItem(atPath: places.scratch("early"), toPath: places.scratch("a/rows"))
                 let local = await #expect(throws: HoldfastError.self) { try await places.fill("a") }
-                #expect(local?.message.contains("one of 3 nodes") == true)
+                #expect(local?.message.contains("one of several nodes") == true)
             }
         }
 
