@@ -24,7 +24,7 @@ struct KeyPages {
             if let next = page.keys.first, next.key == last.key {
                 throw HoldfastError(
                     .incompatible,
-                    "the node sent the same key twice, so its list would never end; ask another node")
+                    "The node sent the same key twice, so its list would never end. Ask another node.")
             }
             list.keys += page.keys
             list.more = page.more && !page.keys.isEmpty

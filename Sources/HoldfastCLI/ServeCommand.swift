@@ -154,7 +154,7 @@ private struct Daemon {
         await node.ready()
         guard !Task.isCancelled else { return await node.stop() }
         guard let id = node.id, let endpoint = node.endpoint else {
-            throw HoldfastError(.unavailable, "the node started without an address; this is a bug")
+            throw HoldfastError(.unavailable, "The node started without an address. This is a bug.")
         }
         StandardOutput.unbroken("ready node=\(id) endpoint=\(endpoint)")
         if invites, let address = node.invitation, case .member(let directory) = configuration.kind {

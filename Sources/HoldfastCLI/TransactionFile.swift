@@ -18,7 +18,7 @@ struct TransactionFile {
         } catch let error as DecodingError {
             throw .usage("The transaction is not valid (\(Self.sentence(error))). See: holdfast key transaction --help")
         } catch {
-            throw .usage("the transaction cannot be read: \(error)")
+            throw .usage("The transaction cannot be read: \(error)")
         }
     }
 

@@ -79,7 +79,7 @@ struct TransferLoad {
         do {
             try FileManager.default.createDirectory(atPath: path, withIntermediateDirectories: true)
         } catch {
-            throw .file("directory '\(path)' cannot be made: \(error.localizedDescription)")
+            throw .file("The directory '\(path)' cannot be made: \(error.localizedDescription)")
         }
     }
 

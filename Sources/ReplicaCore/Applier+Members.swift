@@ -27,7 +27,7 @@ extension Applier {
             throw Refusal(.invalidArgument, "the addresses in the configuration change cannot be read")
         }
         guard changed.everyone.count <= Limits.membersMax else {
-            throw Refusal(.resourceExhausted, "a cluster has at most \(Limits.membersMax) members")
+            throw Refusal(.resourceExhausted, "A cluster has at most \(Limits.membersMax) members.")
         }
         for node in changed.everyone where !members.contains(node) {
             if roster[node] != nil { throw roster.refusal(ofUsed: node, beside: members) }

@@ -54,7 +54,7 @@ extension Applier {
     ) throws(RowError) -> Refusal? {
         guard upload.name == wanted.name,
             upload.version == nil || wanted.version == nil || upload.version == wanted.version
-        else { return Refusal(.preconditionFailed, "upload \(upload.id) was begun for \(upload.label)") }
+        else { return Refusal(.preconditionFailed, "Upload \(upload.id) was begun for \(upload.label)") }
         guard upload.count > 0, upload.prefix == upload.count else {
             return Refusal(
                 .preconditionFailed,
@@ -88,7 +88,7 @@ extension Applier {
         guard upload.name == wanted.name, wanted.version == nil || wanted.version == version,
             let existing = try model(upload.name, version, &group), existing.record.root == wanted.root
         else {
-            return .refused(Refusal(.alreadyExists, "upload \(upload.id) was published as \(upload.label)"))
+            return .refused(Refusal(.alreadyExists, "Upload \(upload.id) was published as \(upload.label)"))
         }
         return .model(existing)
     }

@@ -9,13 +9,13 @@ extension Applier {
         if let place = openPlace(of: id) {
             guard uploads[place].name == name, uploads[place].version == version else {
                 return .refused(
-                    Refusal(.alreadyExists, "upload \(id) is open for another version: \(uploads[place].label)"))
+                    Refusal(.alreadyExists, "Upload \(id) is open for another version: \(uploads[place].label)"))
             }
             touch(place, &group)
             return .upload(uploads[place].info)
         }
         if let published = try record(of: id, &group) {
-            return .refused(Refusal(.alreadyExists, "upload \(id) was published as \(published.label)"))
+            return .refused(Refusal(.alreadyExists, "Upload \(id) was published as \(published.label)"))
         }
         guard uploads.count < Limits.openUploadsMax || makeRoom(&group) else {
             return .refused(
@@ -104,9 +104,9 @@ extension Applier {
 
     func refusal(ofNotOpen id: UploadID, _ group: inout ApplyGroup) throws(RowError) -> Refusal {
         if let published = try record(of: id, &group) {
-            return Refusal(.preconditionFailed, "upload \(id) was published as \(published.label)")
+            return Refusal(.preconditionFailed, "Upload \(id) was published as \(published.label)")
         }
-        return Refusal(.notFound, "upload \(id) is not open: it was aborted, has expired or was never begun")
+        return Refusal(.notFound, "Upload \(id) is not open. It was aborted, has expired or was never begun.")
     }
 
     /// Leaders' clocks may step back; an upload's last use does not.

@@ -8,7 +8,7 @@ extension Command {
         case .delete(let keys): return keys.refusal
         case .transaction(let transaction): return transaction.refusal
         case .uploadBegin(let id, let name, let version):
-            if id == .zero { return Refusal(.invalidArgument, "an upload ID must not be zero") }
+            if id == .zero { return Refusal(.invalidArgument, "An upload ID must not be zero.") }
             return Check.name(name) ?? version.flatMap(Check.version)
         case .uploadAdd(_, let first, let ids):
             if ids.isEmpty || ids.count > Limits.uploadAddMax {
@@ -59,7 +59,7 @@ extension SiteCommand {
         case .follow(let follow): return follow.primary.refusal
         case .limit(let caps):
             return caps.bytes > 0 && caps.milliseconds > 0
-                ? nil : Refusal(.invalidArgument, "a cap of the feed must not be zero")
+                ? nil : Refusal(.invalidArgument, "The limits of what is kept for the standby must be more than 0.")
         case .pace(let pace): return pace.refusal
         case .seedStep(let step):
             guard step.spans.count <= Limits.seedLeavesMax, step.durableOn.count <= Limits.membersMax else {
@@ -100,7 +100,7 @@ extension SitePeer {
         let isSound =
             site != .zero && !endpoints.isEmpty && endpoints.count <= Limits.siteEndpointsMax
             && endpoints.allSatisfy { !$0.isEmpty && $0.utf8.count <= Limits.endpointBytesMax }
-        return isSound ? nil : Refusal(.invalidArgument, "another site needs a name, and addresses to be reached at")
+        return isSound ? nil : Refusal(.invalidArgument, "The other site needs a name and an address.")
     }
 }
 

@@ -17,8 +17,8 @@ extension Member {
             fault.report(
                 HoldfastError(
                     .incompatible,
-                    "the cluster rose to feature version \(now.featureVersion), and this node knows "
-                        + "\(seal.known); start this node with the release that the others run"))
+                    "The cluster uses feature version \(now.featureVersion), and this node knows "
+                        + "\(seal.known). Start this node with the release that the others run."))
         }
         if now.lineage != before.lineage { record(now.lineage) }
         // Completeness hears of a publish before its index shows, and finds all the rest.

@@ -159,7 +159,7 @@ final class MemberCommands: CommandPlane {
 
     func waitApplied(_ index: LogIndex, deadline: NIODeadline) async throws(HoldfastError) {
         if appliedIndex >= index { return }
-        guard !state.now.isStopped else { throw HoldfastError(.unavailable, "node \(node) is stopping") }
+        guard !state.now.isStopped else { throw HoldfastError(.unavailable, "Node \(node) is stopping.") }
         // The wait also ends at the deadline, and when the node stops. So only the applied index counts.
         _ = try? await replica.ask { .wait($0, for: index, until: deadline.uptimeNanoseconds) }
         guard appliedIndex >= index else {

@@ -36,7 +36,7 @@ extension NodeServices: MemberServices {
             guard case .refused(let code, let sentence) = error, code != .unavailable, code != .overloaded else {
                 return nil
             }
-            throw ReplicaCore.Refusal(.preconditionFailed, "the node at \(endpoint) cannot join: \(sentence)")
+            throw ReplicaCore.Refusal(.preconditionFailed, "The node at \(endpoint) cannot join: \(sentence)")
         }
     }
 

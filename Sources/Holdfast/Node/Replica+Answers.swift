@@ -45,13 +45,13 @@ extension Replica {
         case .readQuota:
             HoldfastError(.overloaded, "Too many reads are waiting. Try again later.")
         case .configurationPending(let index):
-            HoldfastError(.unavailable, "a configuration change at index \(index) is still under way")
+            HoldfastError(.unavailable, "Another change of the members is still under way (log index \(index)).")
         case .mustLeaveJoint:
-            HoldfastError(.unavailable, "a configuration change is still under way")
+            HoldfastError(.unavailable, "Another change of the members is still under way.")
         case .notJoint, .invalidConfiguration:
             HoldfastError(.invalidArgument, "the change does not fit the configuration: \(reason)")
         case .unknownPeer(let node):
-            HoldfastError(.invalidArgument, "node \(node) is no member")
+            HoldfastError(.invalidArgument, "Node \(node) is no member.")
         case .impossible(let why):
             HoldfastError(.invalidArgument, "the message was ignored: \(why)")
         case .contradiction:

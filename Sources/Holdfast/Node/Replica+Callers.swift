@@ -121,7 +121,7 @@ extension Replica {
             guard let answer = try job.execute(view) else { return false }
             // The node may have found meanwhile that these rows are not to be relied on.
             if let reason = state.now.quarantine {
-                throw HoldfastError(.unavailable, "this node is quarantined: \(reason)")
+                throw HoldfastError(.unavailable, "This node is quarantined: \(reason)")
             }
             replies.post(job.reply, .success(answer))
         } catch {

@@ -293,13 +293,13 @@ final class Replica: @unchecked Sendable {
         case .failed: HoldfastError(.unavailable, disability?.message ?? "This node has failed. Ask another node.")
         case .unknown(.failed):
             HoldfastError(
-                .outcomeUnknown, "the node failed before the answer: \(disability?.message ?? "its disk has failed")")
+                .outcomeUnknown, "The node failed before it could answer: \(disability?.message ?? "its disk has failed")")
         case .unknown(.quarantined):
             HoldfastError(
-                .outcomeUnknown, "the node was quarantined before the answer: \(quarantine?.message ?? "see its log")")
+                .outcomeUnknown, "The node was quarantined before it could answer: \(quarantine?.message ?? "see its log")")
         case .unknown(.otherSite):
             HoldfastError(
-                .outcomeUnknown, "another site has taken over; whether it has the write is not known",
+                .outcomeUnknown, "The other site has taken over, and may or may not have this write. Read it there.",
                 details: state.now.fenceDetails)
         case .dropped(let reason): error(reason)
         default: HoldfastError(failure, knowsLeader: raft.leader != noNode)

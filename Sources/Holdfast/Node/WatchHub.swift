@@ -160,7 +160,7 @@ final class WatchHub: @unchecked Sendable {
     /// History above `revision` is undone, or was left out up to there: what watches have delivered may not have happened, or is not all.
     func rewound(to revision: UInt64) {
         self.revision = revision
-        endAll(HoldfastError(.fenced, "this site's history was set to revision \(revision); watch the primary"))
+        endAll(HoldfastError(.fenced, "The history of this site was set to revision \(revision). Watch at the primary."))
     }
 
     /// This site is fenced: nothing new comes here, and its newest revisions may be lost. Clients go on at the primary.
@@ -324,7 +324,7 @@ final class WatchHub: @unchecked Sendable {
         let revision = frame.events.last?.kv.modRevision ?? frame.next
         return HoldfastError(
             .compacted,
-            "revision \(revision) changed more keys than one message holds; list the keys, and watch from revision "
+            "Revision \(revision) changed more keys than one message holds. List the keys, and watch from revision "
                 + "\(revision + 1)", details: ["earliest": String(revision + 1)])
     }
 

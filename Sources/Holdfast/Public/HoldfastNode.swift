@@ -472,7 +472,7 @@ extension NodeConfiguration {
         guard times.allSatisfy({ $0 <= Self.millisecondsMax }) else {
             throw HoldfastError(
                 .invalidArgument,
-                "one of the configured times is longer than \(Self.millisecondsMax) milliseconds, which is thirty "
+                "One of the configured times is longer than \(Self.millisecondsMax) milliseconds, which is thirty "
                     + "years")
         }
         guard heartbeatMilliseconds > 0, electionMilliseconds >= 2 * heartbeatMilliseconds else {

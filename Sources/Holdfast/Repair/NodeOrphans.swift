@@ -106,7 +106,7 @@ final class NodeOrphans: Sendable {
             if let objection {
                 return HoldfastError(
                     .preconditionFailed,
-                    "node \(node) cannot be rebuilt while it runs: \(objection.detail). Type: "
+                    "Node \(node) cannot be rebuilt while it runs: \(objection.detail). Type: "
                         + objection.cause.command(on: node))
             }
             let verdict = await judge()

@@ -51,7 +51,7 @@ final class Quarantine: Sendable {
             try directory.record(mark)
         } catch {
             // Forgotten at the next start, the rows would be served: rather no node than that.
-            fault.report(HoldfastError(.unavailable, "the quarantine could not be recorded: \(error.message)"))
+            fault.report(HoldfastError(.unavailable, "The node cannot save that it is quarantined: \(error.message)"))
         }
     }
 
@@ -72,7 +72,7 @@ final class Quarantine: Sendable {
         do throws(DirectoryError) {
             try leave()
         } catch {
-            fault.report(HoldfastError(.unavailable, "the end of the quarantine was not recorded: \(error.message)"))
+            fault.report(HoldfastError(.unavailable, "The node cannot save that its quarantine is over: \(error.message)"))
         }
     }
 

@@ -110,7 +110,7 @@ struct SnapshotFetch: Sendable {
     private func fetchAny<Value: Sendable>(
         atLeast index: LogIndex, use: (SnapshotManifest) async throws(HoldfastError) -> Value
     ) async throws(HoldfastError) -> Value {
-        var last = HoldfastError(.unavailable, "no other node is known that could give a state snapshot")
+        var last = HoldfastError(.unavailable, "This node knows no other node that could give it a snapshot.")
         for source in plane.sources {
             if Task.isCancelled { break }
             do throws(HoldfastError) {
@@ -190,8 +190,8 @@ struct SnapshotFetch: Sendable {
                 await pause.wait()
             }
         }
-        if Task.isCancelled { throw HoldfastError(.unavailable, "the fetch of a state snapshot was cancelled") }
-        throw last ?? HoldfastError(.unavailable, "no node can be asked for a state snapshot")
+        if Task.isCancelled { throw HoldfastError(.unavailable, "The transfer of the snapshot was cancelled.") }
+        throw last ?? HoldfastError(.unavailable, "There is no node to ask for a snapshot.")
     }
 
     /// Fetches the rest of a file: the next part is on its way while one is written. Keeps (2).
@@ -201,7 +201,7 @@ struct SnapshotFetch: Sendable {
         var next = from
         var size = SnapshotLimits.partBytesMin
         while next.offset < file.bytes {
-            if Task.isCancelled { throw HoldfastError(.unavailable, "the fetch of a state snapshot was cancelled") }
+            if Task.isCancelled { throw HoldfastError(.unavailable, "The transfer of the snapshot was cancelled.") }
             next.count = Int(min(UInt64(size), file.bytes - next.offset))
             let begun = NIODeadline.now()
             let bytes = try await plane.part(next, from: source, deadline: begun + SnapshotLimits.partWait)

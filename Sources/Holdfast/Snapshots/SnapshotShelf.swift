@@ -108,7 +108,7 @@ final class SnapshotShelf: Sendable {
     private func makeRoom(forClient: Bool) throws(HoldfastError) {
         let full = HoldfastError(
             .overloaded,
-            "this node cannot make another state snapshot while others are being read; ask another node, or ask again "
+            "This node is busy with other snapshots. Ask another node, or ask again "
                 + "later"
         )
         let room = state.withLock { state -> Result<Checkpoint?, HoldfastError> in
@@ -177,7 +177,7 @@ final class SnapshotShelf: Sendable {
     func part(of id: Digest, file: Int, offset: UInt64, count: Int) async throws(HoldfastError) -> ByteBuffer {
         guard let checkpoint = state.withLock({ state in state.kept.first { $0.checkpoint.id == id }?.checkpoint })
         else {
-            throw HoldfastError(.notFound, "the state snapshot \(id) is not kept here; ask for a newer one")
+            throw HoldfastError(.notFound, "This node has removed snapshot \(id). Ask for a newer one.")
         }
         try checkSound()
         touch(id)
@@ -233,7 +233,7 @@ final class SnapshotShelf: Sendable {
     /// A node whose rows are doubted gives them to nobody.
     private func checkSound() throws(HoldfastError) {
         if let refusal = refusal() {
-            throw HoldfastError(.unavailable, "this node is quarantined and gives no state snapshots: \(refusal)")
+            throw HoldfastError(.unavailable, "This node is quarantined, so it gives no snapshots: \(refusal)")
         }
     }
 

@@ -56,7 +56,7 @@ extension Services {
 
 extension Refusal {
     package static let notLeader = Refusal(.notLeader, "this node does not lead")
-    package static let stopping = Refusal(.unavailable, "this node is stopping")
+    package static let stopping = Refusal(.unavailable, "This node is stopping.")
 }
 
 extension Duration {

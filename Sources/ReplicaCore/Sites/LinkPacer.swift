@@ -20,7 +20,7 @@ package final class LinkPacer: Sendable {
             }
             guard let wait else { return }
             guard await node.sleeps(.nanoseconds(wait)) else {
-                throw Refusal(.unavailable, "this node is stopping")
+                throw Refusal(.unavailable, "This node is stopping.")
             }
         }
     }

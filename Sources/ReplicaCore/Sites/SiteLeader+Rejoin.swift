@@ -21,7 +21,7 @@ extension SiteLeader {
             case .goesOn: continue
             case .waits:
                 guard await node.sleeps(settings.standbyPause) else {
-                    throw Refusal(.unavailable, "this node is stopping")
+                    throw Refusal(.unavailable, "This node is stopping.")
                 }
             }
         }

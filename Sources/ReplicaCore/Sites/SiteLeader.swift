@@ -117,7 +117,7 @@ package final class SiteLeader<Node: SiteServices>: Sendable {
             watch.cancel()
         }
         for await result in ends { return try result.get() }
-        throw Refusal(.unavailable, "this site is no longer what it was, or another node leads it")
+        throw Refusal(.unavailable, "The role or the leader of this site has changed. Try again.")
     }
 
     /// Beside the polls, while the link lets something over and nothing is brought that is published already.
