@@ -1,5 +1,7 @@
 """Connections that take a place and do nothing with it: no hello, half a frame, no reader, or no machine any more."""
 
+import concurrent.futures
+import contextlib
 import socket
 import threading
 
@@ -120,15 +122,24 @@ def clients_take_every_connection(cluster):
     """After a restart, members can connect to each other, however many clients wait for a place."""
     # This connection is opened before the others come. A new one would have to find a place.
     witness = cluster.connect(cluster.nodes[2])
-    with witness, Crowd(cluster.nodes, 520, greeted(REQUEST)):
+
+    def leader_is_there():
+        try:
+            return witness.ask(40, u32(1000) + u8(0) + u8(0) + u8(0) + text("leader") + v(0) + v(0), 3) is not None
+        except (Refused, Silence):
+            return False
+
+    def restart_in_a_crowd():
+        stack.enter_context(Crowd(cluster.nodes, 520, greeted(REQUEST)))
         for node in cluster.nodes[:2]:
             node.kill()
         for node in cluster.nodes[:2]:
             cluster.start(node)
 
-        def leader_is_there():
-            try:
-                return witness.ask(40, u32(1000) + u8(0) + u8(0) + u8(0) + text("leader") + v(0) + v(0), 3) is not None
-            except (Refused, Silence):
-                return False
+    with witness, contextlib.ExitStack() as stack, concurrent.futures.ThreadPoolExecutor(1) as pool:
+        restart = pool.submit(restart_in_a_crowd)
+        # The witness keeps asking meanwhile. A node rightly gives the place of an idle client to another one.
+        while concurrent.futures.wait([restart], 0.1).not_done:
+            leader_is_there()
+        restart.result()
         until("the members found a leader while clients took all other places", leader_is_there, 30)

@@ -293,10 +293,12 @@ final class Replica: @unchecked Sendable {
         case .failed: HoldfastError(.unavailable, disability?.message ?? "This node has failed. Ask another node.")
         case .unknown(.failed):
             HoldfastError(
-                .outcomeUnknown, "The node failed before it could answer: \(disability?.message ?? "its disk has failed")")
+                .outcomeUnknown,
+                "The node failed before it could answer: \(disability?.message ?? "its disk has failed")")
         case .unknown(.quarantined):
             HoldfastError(
-                .outcomeUnknown, "The node was quarantined before it could answer: \(quarantine?.message ?? "see its log")")
+                .outcomeUnknown,
+                "The node was quarantined before it could answer: \(quarantine?.message ?? "see its log")")
         case .unknown(.otherSite):
             HoldfastError(
                 .outcomeUnknown, "The other site has taken over, and may or may not have this write. Read it there.",

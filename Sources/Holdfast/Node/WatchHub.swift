@@ -160,7 +160,8 @@ final class WatchHub: @unchecked Sendable {
     /// History above `revision` is undone, or was left out up to there: what watches have delivered may not have happened, or is not all.
     func rewound(to revision: UInt64) {
         self.revision = revision
-        endAll(HoldfastError(.fenced, "The history of this site was set to revision \(revision). Watch at the primary."))
+        endAll(
+            HoldfastError(.fenced, "The history of this site was set to revision \(revision). Watch at the primary."))
     }
 
     /// This site is fenced: nothing new comes here, and its newest revisions may be lost. Clients go on at the primary.

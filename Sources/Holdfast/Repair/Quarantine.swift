@@ -72,7 +72,8 @@ final class Quarantine: Sendable {
         do throws(DirectoryError) {
             try leave()
         } catch {
-            fault.report(HoldfastError(.unavailable, "The node cannot save that its quarantine is over: \(error.message)"))
+            fault.report(
+                HoldfastError(.unavailable, "The node cannot save that its quarantine is over: \(error.message)"))
         }
     }
 

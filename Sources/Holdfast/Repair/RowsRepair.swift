@@ -132,7 +132,9 @@ struct RowsRepair {
             do throws(HoldfastError) {
                 return try await fetch.run(.atLeast(index))
             } catch {
-                if Task.isCancelled { throw HoldfastError(.unavailable, "The node was stopped during its repair. Start it again.") }
+                if Task.isCancelled {
+                    throw HoldfastError(.unavailable, "The node was stopped during its repair. Start it again.")
+                }
                 if error.code == .resourceExhausted { throw error }
                 logger.warning("No other node delivers the database yet.", metadata: ["reason": "\(error.message)"])
                 await pause.wait()
