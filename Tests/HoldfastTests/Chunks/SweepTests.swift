@@ -64,10 +64,13 @@ private final class Answered: Sendable {
         #expect(try await sweeper.sweep().chunks == 0)
         #expect(try cluster.count(material, at: 1) == 4)
         pin.release()
-        #expect(try await sweeper.sweep().chunks == 3)
+        // Freeing also starts the node's own sweep, which may come first.
+        _ = try await sweeper.sweep()
+        #expect(try cluster.count(material, at: 1) == 1)
         #expect(try cluster.replica(1).store.contains(material.ids[2]))
         one.release()
-        #expect(try await sweeper.sweep().chunks == 1)
+        _ = try await sweeper.sweep()
+        #expect(try cluster.count(material, at: 1) == 0)
         #expect(await failure { try await cluster.chunks(1).pin(model) }?.code == .notFound)
         await cluster.stop()
     }

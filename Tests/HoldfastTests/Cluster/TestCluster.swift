@@ -270,10 +270,14 @@ extension Store {
     }
 }
 
-/// Copies the directory of a node that may be running. Foundation cannot copy its socket.
+/// Copies the directory of a node that may be running. Leaves out its socket, and files that are about to be renamed.
 func copyDataDirectory(_ directory: String, to copy: String) throws {
     try FileManager.default.createDirectory(atPath: copy, withIntermediateDirectories: false)
-    for name in try FileManager.default.contentsOfDirectory(atPath: directory) where name != "socket" {
-        try FileManager.default.copyItem(atPath: "\(directory)/\(name)", toPath: "\(copy)/\(name)")
+    for name in try FileManager.default.contentsOfDirectory(atPath: directory) {
+        if name == "log" {
+            try copyDataDirectory("\(directory)/log", to: "\(copy)/log")
+        } else if name != "socket", !name.hasSuffix(".new") {
+            try FileManager.default.copyItem(atPath: "\(directory)/\(name)", toPath: "\(copy)/\(name)")
+        }
     }
 }

@@ -17,12 +17,6 @@ import Testing
             try await live.store.put("k", Array("\(number)".utf8))
             // Nothing is flushed and the node goes on: what lies on the disk now is what a crash would leave.
             let crashed = "\(scratch)/crash-\(number)"
-            // The log makes its next segment beside, under a name that goes while we copy.
-            while try FileManager.default.contentsOfDirectory(atPath: "\(scratch)/live/log")
-                .contains(where: { $0.hasSuffix(".new") })
-            {
-                try await Task.sleep(nanoseconds: 5_000_000)
-            }
             try copyDataDirectory("\(scratch)/live", to: crashed)
             let node = try HoldfastNode(NodeConfiguration(.local(directory: crashed)), logger: logger)
             try await node.start()
