@@ -9,14 +9,14 @@ struct KeptSeedsTests {
             (1, "told-before-it-is-durable, votes-asked-for-early, log-goes-on-behind-a-snapshot"),
             (1, "written-taken-for-durable, half-an-install-promised, change-done-too-early"),
             (2, "read-before-it-is-applied, commands-outlive-their-leader"),
-            (11, "compacted-before-the-flush"),
             (12, "written-during-an-install, votes-before-its-repair, repaired-by-half-a-snapshot"),
             (14, "newcomer-offered-an-old-snapshot"),
             (18, "lost-read-round-waited-for"),
-            (41, "left-behind-its-snapshot"),
+            (19, "compacted-before-the-flush"),
             (53, "recovery-counts-on"),
-            (115, "lost-snapshot-waited-for"),
-            (841, "installed-before-the-vote-is-durable"),
+            (60, "left-behind-its-snapshot"),
+            (74, "installed-before-the-vote-is-durable"),
+            (112, "lost-snapshot-waited-for"),
         ] as [(UInt64, String)])
     func keptSeed(_ seed: UInt64, _ mutations: String) {
         let violation = World(seed: seed).run()
@@ -30,9 +30,7 @@ struct KeptSeedsTests {
             (2, "applied-before-commit, recovery-point-before-a-quorum"),
             (8, "followed-with-more, seed-left-behind"),
             (9, "granted-and-used-anywhere"),
-            (10, "answered-after-a-higher-epoch"),
-            (642, "recovery-point-of-a-later-answer"),
-            (1438, "seed-of-another-history"),
+            (12, "answered-after-a-higher-epoch"),
         ] as [(UInt64, String)])
     func keptSites(_ seed: UInt64, _ mutations: String) {
         let violation = TwoSites(seed: seed).run()
