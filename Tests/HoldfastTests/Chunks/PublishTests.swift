@@ -193,7 +193,11 @@ import Testing
         try await cluster.propose(.deletion(Deletion("m", ["1"], to: .freed)))
         let revision = model.publishedRevision + 1
         try await cluster.propose(.compact(revision: revision))
-        for node in cluster.nodes { #expect(try await cluster.chunks(node).sweeper.sweep().chunks == 3) }
+        for node in cluster.nodes {
+            // Freeing also starts the node's own sweep, which may come first.
+            _ = try await cluster.chunks(node).sweeper.sweep()
+            try await eventually("three chunks are swept") { try cluster.chunks(node).figures.sweptChunks == 3 }
+        }
         let atPeer = await failure { try await cluster.chunks(1).chunk(material.ids[0]) }
         #expect(atPeer?.code == .notFound && atPeer?.details["freedAt"] == String(revision))
         let read = await failure { try await cluster.chunks(2).readChunk(material.ids[0]) }
