@@ -101,7 +101,7 @@ extension EndToEndTests {
                 #expect(refused.status == 69)
                 #expect(["unavailable", "deadlineExceeded"].contains(try refused.failure.text("code")))
             }
-            // Without a timeout, the answer comes long before the usual 30 seconds.
+            // If the user gives no --timeout, the command fails early and does not wait 30 seconds.
             let others = cluster.others(alone)
             for line in [["key", "put", "quorum", "w"], ["model", "list"], ["cluster", "status"]] {
                 let refused = try await Program.run(line, environment: hasty, seconds: 25)

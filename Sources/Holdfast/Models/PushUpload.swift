@@ -77,7 +77,7 @@ final class PushUpload<Plane: UploadPlane>: Sendable {
         return present
     }
 
-    /// Bytes of files that no version has. An earlier attempt at this push may have sent them.
+    /// How many bytes of this push are in no published version. This includes what an interrupted push has sent.
     func newBytes() async throws(HoldfastError) -> UInt64 {
         try await plane.newChunks(id, count: ledger.count).reduce(0) { sum, ordinal in
             if case .file(_, _, let bytes) = ledger[ordinal].place { sum + UInt64(bytes) } else { sum }

@@ -427,7 +427,7 @@ final class Member: Sendable {
         do throws(TransportError) {
             try await listener.listen(atSocket: stores.directory.layout.socket)
         } catch {
-            // Some file systems have no sockets. The store works all the same.
+            // Some file systems have no sockets. Then only this process can use `--local`.
             logger.warning(
                 "Other processes cannot use this directory with --local, because its socket could not be made.",
                 metadata: ["error": "\(error)"])

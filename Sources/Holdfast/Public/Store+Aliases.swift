@@ -2,7 +2,7 @@ internal import ReplicaCore
 
 /// A name that can move from version to version, such as `prod` in `llama@prod`.
 public struct ModelAlias: Codable, Sendable, Hashable {
-    /// What must be true of an alias before it is changed. The cluster checks and changes in one step.
+    /// A condition for changing an alias. The cluster checks it and changes the alias in one step.
     public enum Condition: Sendable, Hashable {
         /// The alias does not exist.
         case absent
