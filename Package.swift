@@ -19,6 +19,7 @@ let package = Package(
     ],
     dependencies: [
         .package(url: "https://github.com/apple/swift-nio", from: "2.101.2"),
+        .package(url: "https://github.com/apple/swift-nio-ssl", from: "2.37.6"),
         .package(url: "https://github.com/apple/swift-log", from: "1.16.2"),
         .package(url: "https://github.com/apple/swift-metrics", from: "2.13.0"),
         .package(url: "https://github.com/swift-server/swift-service-lifecycle", from: "2.13.0"),
@@ -38,7 +39,10 @@ let package = Package(
         .target(name: "Storage", dependencies: ["RaftCore", "ReplicaCore", "CHoldfast", "CRocksDB", "CRocksDBShim"]),
         .target(
             name: "Transport",
-            dependencies: ["CHoldfast", logging, .product(name: "NIOHTTP1", package: "swift-nio")] + nio),
+            dependencies: [
+                "CHoldfast", logging, .product(name: "NIOHTTP1", package: "swift-nio"),
+                .product(name: "NIOTLS", package: "swift-nio"), .product(name: "NIOSSL", package: "swift-nio-ssl"),
+            ] + nio),
         .target(
             name: "Holdfast",
             dependencies: ["RaftCore", "ReplicaCore", "Storage", "Transport", "CHoldfast", logging, metrics] + nio),
