@@ -10,7 +10,7 @@ struct NodeCommand: ParsableCommand {
             Example:
               holdfast node metrics --endpoint 127.0.0.1
             """,
-        subcommands: [Format.self, MetricsVerb.self])
+        subcommands: [Format.self, Unlock.self, MetricsVerb.self])
 
     /// `node format`.
     struct Format: AsyncParsableCommand {

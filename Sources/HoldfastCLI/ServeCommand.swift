@@ -32,6 +32,10 @@ struct ServeCommand: AsyncParsableCommand {
             "Where to listen. A new cluster uses 127.0.0.1:7001. Port 0 lets the system choose.", valueName: "host:port"
         ))
     var listen: String?
+    @Flag(help: "Keep the directory encrypted. It must be empty at first.")
+    var encrypt = false
+    @Option(help: DiskKey.help, completion: .file())
+    var keyFile: String?
     @Option(help: ArgumentHelp("A YAML file with settings.", valueName: "file"), completion: .file())
     var config: String?
     @Flag(
@@ -90,6 +94,9 @@ struct ServeCommand: AsyncParsableCommand {
         var logger = Logger(label: "holdfast")
         logger.logLevel = level
         do {
+            if case .member(let directory) = configuration.kind {
+                try settings.diskKey()?.unlock(directory, encrypting: true)
+            }
             let node = try HoldfastNode(configuration, logger: logger)
             let daemon = Daemon(node: node, configuration: configuration, invites: !global.json)
             try await Interrupt.cancelling(within: Self.shutdownLimit) { try await daemon.run() }
@@ -107,6 +114,8 @@ struct ServeCommand: AsyncParsableCommand {
     func settings(_ environment: [String: String]) throws(Failure) -> ServeSettings {
         var flags: [ServeSettings.Name: String] = [:]
         flags[.data] = data
+        flags[.encrypt] = encrypt ? "true" : nil
+        flags[.keyFile] = keyFile
         flags[.listen] = listen
         flags[.join] = join
         flags[.replace] = replace

@@ -11,6 +11,7 @@ struct ServeSettings {
             timeoutMilliseconds
         case rowCacheBytes, uploadIdleMilliseconds, sweepMilliseconds, historyMilliseconds
         case logBytesMax, logEntriesMax, absenceMilliseconds, snapshotBytesPerSecond
+        case encrypt, keyFile
         case scrubMilliseconds, scrubBytesPerSecond
         case featureVersionMax, logLevel
 
@@ -74,6 +75,12 @@ struct ServeSettings {
         try set(.scrubBytesPerSecond, &configuration.scrubBytesPerSecond)
         configuration.featureVersionMax = try number(.featureVersionMax)
         return configuration
+    }
+
+    /// The key of the directory, if it is to be encrypted.
+    func diskKey() throws(Failure) -> DiskKey? {
+        let file = values[.keyFile]?.text
+        return try truth(.encrypt) ?? (file != nil) ? DiskKey(file: file) : nil
     }
 
     /// The log level, or nil where nothing says.

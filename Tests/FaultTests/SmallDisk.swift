@@ -13,7 +13,8 @@ final class SmallDisk: Sendable {
     let path: String
     private let scratch: ScratchDirectory
 
-    init(mebibytes: Int) throws {
+    /// `features` are further features of ext4.
+    init(mebibytes: Int, features: String? = nil) throws {
         scratch = try ScratchDirectory()
         path = scratch.path + "/mount"
         let image = scratch.path + "/image"
@@ -21,7 +22,7 @@ final class SmallDisk: Sendable {
         guard FileManager.default.createFile(atPath: image, contents: nil),
             truncate(image, off_t(mebibytes << 20)) == 0,
             // No blocks set aside for root: what is free is free for the node as well.
-            try runTool("mkfs.ext4", ["-q", "-m", "0", image]) == 0,
+            try runTool("mkfs.ext4", ["-q", "-m", "0", image] + (features.map { ["-O", $0] } ?? [])) == 0,
             try runTool("mount", ["-o", "loop", image, path]) == 0
         else { throw Unexpected("no small file system could be mounted at \(path)") }
     }
@@ -33,6 +34,16 @@ final class SmallDisk: Sendable {
             print("'\(path)' could not be unmounted: \(error)")
         }
     }
+
+    /// Unmounts and mounts it, as a reboot does.
+    func remount() throws {
+        guard try runTool("umount", [path]) == 0,
+            try runTool("mount", ["-o", "loop", scratch.path + "/image", path]) == 0
+        else { throw Unexpected("\(path) could not be mounted again") }
+    }
+
+    /// Whether this text stands anywhere on the device.
+    func holds(_ text: String) throws -> Bool { try runTool("grep", ["-qaF", text, scratch.path + "/image"]) == 0 }
 
     /// Bytes free on it.
     var freeBytes: Int {

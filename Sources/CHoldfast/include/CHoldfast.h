@@ -43,6 +43,23 @@ void chf_unlock(int descriptor);
 // Random bytes of the kernel (getrandom(2)): 0, or the error number.
 int chf_random(void *bytes, size_t count);
 
+// The kernel's file encryption. Except for chf_fscrypt_lacks_key, each function returns 0 or an error number.
+#define CHF_DISK_KEY_BYTES 64
+#define CHF_DISK_KEY_ID_BYTES 16
+#define CHF_WRAPPED_KEY_BYTES 72
+#define CHF_SALT_BYTES 16
+// Finds the identifier of a directory's key. ENODATA means that the directory is not encrypted.
+int chf_fscrypt_identifier(int directory, uint8_t *identifier);
+// Whether the kernel says that it does not have this key.
+int chf_fscrypt_lacks_key(int directory, const uint8_t *identifier);
+// Gives a key to the directory's file system, which answers with its identifier.
+int chf_fscrypt_add_key(int directory, const uint8_t *key, uint8_t *identifier);
+// Puts an empty directory under a key.
+int chf_fscrypt_encrypt(int directory, const uint8_t *identifier);
+// Wraps or unwraps a key. `to` has room for a wrapped key. EKEYREJECTED means a wrong secret.
+int chf_key_wrap(
+    int wraps, const uint8_t *secret, size_t secret_count, const uint8_t *salt, const uint8_t *from, uint8_t *to);
+
 // Bytes that a zstd frame (RFC 8878) of so many bytes needs at most.
 size_t chf_zstd_bound(size_t count);
 // One zstd frame that says how long its content is: its bytes, or 0 if it does not fit.

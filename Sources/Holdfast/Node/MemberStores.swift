@@ -250,7 +250,7 @@ extension DirectoryError.Cause {
         case .foreign, .version, .lineageDiffers, .removed: .incompatible
         case .locked: .unavailable
         case .corrupted: .corrupted
-        case .invalidArgument: .invalidArgument
+        case .invalidArgument, .lacksKey: .invalidArgument
         case .noSpace: .resourceExhausted
         case .inputOutput: .unavailable
         }

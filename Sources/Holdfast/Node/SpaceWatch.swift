@@ -174,6 +174,12 @@ final class SpaceWatch: Sendable {
     }
 
     private func look() {
+        do throws(DirectoryError) {
+            try EncryptedDirectory.requireUnlocked(directory.layout.root)
+        } catch {
+            // Somebody has taken the key from the kernel. The files only seem to be gone.
+            return onFault(HoldfastError(.unavailable, error.message))
+        }
         if let error = rows.backgroundError, error.cause != .noSpace {
             onFault(HoldfastError(error.cause == .corruption ? .corrupted : .unavailable, error.message))
         }

@@ -118,6 +118,7 @@ extension DataDirectory {
 
     /// Refuses what is there already. Changes nothing.
     private static func requireUnformatted(_ layout: DataLayout, isPrepared: Bool) throws(DirectoryError) {
+        try EncryptedDirectory.requireUnlocked(layout.root)
         let names: [String]
         do {
             names = try FileTree.names(in: layout.root).filter {

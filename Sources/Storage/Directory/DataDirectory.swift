@@ -245,6 +245,7 @@ extension DataDirectory {
 
     /// Tells the kinds of directories that cannot be opened apart. Changes nothing.
     static func requireFormatted(_ layout: DataLayout) throws(DirectoryError) {
+        try EncryptedDirectory.requireUnlocked(layout.root)
         guard FileTree.isDirectory(layout.root) else {
             throw DirectoryError(
                 .notFormatted,

@@ -24,6 +24,8 @@ package struct DirectoryError: Error, Sendable, Equatable, CustomStringConvertib
         case lineageDiffers
         /// The node was removed from its cluster; its ID is never used again.
         case removed
+        /// The directory is encrypted, and its key is missing or wrong. Nothing is damaged.
+        case lacksKey
         /// The disk or a quota is full.
         case noSpace
         /// The operating system refused.

@@ -52,6 +52,7 @@ package final class Preparation: Sendable {
     package init(at path: String, endpoint: String, join: [String]) throws(DirectoryError) {
         let layout = DataLayout(path)
         self.layout = layout
+        try EncryptedDirectory.requireUnlocked(layout.root)
         do throws(FileError) {
             try FileTree.makeDirectories(layout.root)
         } catch {

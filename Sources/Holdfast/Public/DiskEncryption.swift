@@ -1,0 +1,35 @@
+internal import Storage
+
+/// Keeps a data directory under the kernel's file encryption. Call `unlock` before a node opens the directory.
+///
+/// ```swift
+/// try DiskEncryption.unlock("/srv/models/data", encrypting: true) { _ in secret }
+/// ```
+/// The directory stays unlocked until its disk is unmounted. Both functions block for about a tenth of a second.
+public enum DiskEncryption {
+    /// Unlocks a directory. Its wrapped key lies beside it, in a file whose name ends with `.key`.
+    ///
+    /// - Parameters:
+    ///   - encrypting: encrypts the directory first if it is missing or empty.
+    ///   - secret: returns at least 16 bytes that protect the key. `isNew` is true if this call makes the key.
+    /// - Throws: what `secret` throws, or a `HoldfastError`. It is `invalidArgument` for a wrong secret, and for a
+    ///   directory that cannot be encrypted.
+    public static func unlock(
+        _ directory: String, encrypting: Bool = false, secret: (_ isNew: Bool) throws -> [UInt8]
+    ) throws {
+        do {
+            try EncryptedDirectory(directory, creating: encrypting).unlock(encrypting: encrypting, secret: secret)
+        } catch let error as DirectoryError {
+            throw HoldfastError(opening: error, at: directory)
+        }
+    }
+
+    /// Protects the directory's key with another secret. The node may run meanwhile.
+    public static func changeSecret(of directory: String, from old: [UInt8], to new: [UInt8]) throws(HoldfastError) {
+        do {
+            try EncryptedDirectory(directory, creating: false).changeSecret(from: old, to: new)
+        } catch {
+            throw HoldfastError(opening: error, at: directory)
+        }
+    }
+}

@@ -1,0 +1,107 @@
+internal import ArgumentParser
+internal import Foundation
+internal import Holdfast
+
+/// The user's key for an encrypted directory: a named file, a credential of systemd, or a file that the program makes.
+struct DiskKey {
+    static var help: ArgumentHelp {
+        ArgumentHelp("The file with your key (default: ~/.config/holdfast/disk.key).", valueName: "file")
+    }
+
+    private let path: String
+    private let isDefault: Bool
+
+    init(file: String?) {
+        let environment = ProcessInfo.processInfo.environment.filter { !$0.value.isEmpty }
+        let credential = environment["CREDENTIALS_DIRECTORY"].map { $0 + "/disk.key" }
+        let named =
+            file ?? environment[ServeSettings.Name.keyFile.variable]
+            ?? credential.flatMap { access($0, F_OK) == 0 ? $0 : nil }
+        let settings = environment["XDG_CONFIG_HOME"] ?? (environment["HOME"] ?? NSHomeDirectory()) + "/.config"
+        path = named ?? settings + "/holdfast/disk.key"
+        isDefault = named == nil
+    }
+
+    /// The key's bytes. Line ends after it do not count, because editors and secret stores add and remove them.
+    func read() throws(Failure) -> [UInt8] {
+        guard access(path, F_OK) == 0 || errno != ENOENT else {
+            throw .usage("There is no key at \(path). Name the file of your key with --key-file.")
+        }
+        var bytes = try Input.file(path, limit: 1 << 16, what: "the key")
+        while bytes.last == UInt8(ascii: "\n") || bytes.last == UInt8(ascii: "\r") { bytes.removeLast() }
+        return bytes
+    }
+
+    /// Unlocks a directory. With `encrypting`, a missing or empty one is encrypted first.
+    func unlock(_ directory: String, encrypting: Bool) throws {
+        var isNewDirectory = false
+        try DiskEncryption.unlock(directory, encrypting: encrypting) { isNew in
+            isNewDirectory = isNew
+            if isNew, isDefault, access(path, F_OK) != 0 { try make() }
+            return try read()
+        }
+        if isNewDirectory {
+            StandardError.line("\(directory) is encrypted. Keep a copy of the key \(path) in a safe place.")
+        }
+        var (ofKey, ofData) = (stat(), stat())
+        if stat(path, &ofKey) == 0, stat(directory, &ofData) == 0, ofKey.st_dev == ofData.st_dev {
+            StandardError.line(
+                "Warning: the key lies on the same disk as the data, so a thief gets both. Move \(path) to another "
+                    + "disk, and name it with --key-file.")
+        }
+    }
+
+    /// Makes the file whole or not at all. Of several nodes that start together, the first one wins.
+    private func make() throws(Failure) {
+        let (folder, draft) = ((path as NSString).deletingLastPathComponent, "\(path).\(UUID())")
+        // If the folder cannot be made, `NewFile` fails.
+        try? FileManager.default.createDirectory(
+            atPath: folder, withIntermediateDirectories: true, attributes: [.posixPermissions: 0o700])
+        let file = try NewFile(draft)
+        defer { unlink(draft) }
+        try file.write(line: Data((0..<32).map { _ in UInt8.random(in: 0...255) }).base64EncodedString())
+        guard link(draft, path) == 0 || errno == EEXIST else {
+            throw .file("Cannot write \(path): \(String(cString: strerror(errno))). Name a key with --key-file.")
+        }
+        try file.finish()
+    }
+}
+
+extension NodeCommand {
+    /// `node unlock`.
+    struct Unlock: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "unlock",
+            abstract: "Unlock an encrypted directory, or change its key.",
+            discussion: """
+                A node with --encrypt unlocks its directory by itself. Use this before other commands that open \
+                the directory. It stays unlocked until its disk is unmounted.
+
+                Example:
+                  holdfast node unlock --data ./node --key-file ./disk.key
+                """)
+
+        @Option(help: ArgumentHelp("The node's directory.", valueName: "dir"), completion: .directory)
+        var data: String
+        @Option(help: DiskKey.help, completion: .file())
+        var keyFile: String?
+        @Flag(help: "Encrypt the directory first if it is new or empty.")
+        var encrypt = false
+        @Option(help: ArgumentHelp("Use the key in this file from now on.", valueName: "file"), completion: .file())
+        var newKeyFile: String?
+        @OptionGroup(title: "Global options")
+        var global: GlobalOptions
+
+        func run() async throws {
+            let key = DiskKey(file: keyFile)
+            if let newKeyFile {
+                try DiskEncryption.changeSecret(
+                    of: data, from: try key.read(), to: try DiskKey(file: newKeyFile).read())
+            } else {
+                try key.unlock(data, encrypting: encrypt)
+            }
+            if global.json { return StandardOutput.json(["data": data]) }
+            StandardOutput.line("\(data) is unlocked." + (newKeyFile.map { " Its key is now \($0)." } ?? ""))
+        }
+    }
+}

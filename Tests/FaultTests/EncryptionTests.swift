@@ -1,0 +1,80 @@
+import Foundation
+import Processes
+import Testing
+
+extension FaultTests {
+    /// Directories under the kernel's file encryption, on real file systems.
+    @Suite(.enabled(if: SmallDisk.canMount, "only root may mount the file system that this encrypts"))
+    struct Encryption {
+        private let keys: ScratchDirectory
+        private var environment: [String: String] { ["XDG_CONFIG_HOME": keys.path] }
+
+        init() throws { keys = try ScratchDirectory() }
+
+        @discardableResult
+        private func run(_ arguments: String..., status: Int32 = 0, says words: String = "") async throws -> String {
+            let outcome = try await Program.run(arguments, environment: environment)
+            let said = (outcome.text + outcome.error).split(whereSeparator: \.isWhitespace).joined(separator: " ")
+            #expect(outcome.status == status && (words.isEmpty || said.contains(words)), "\(arguments): \(said)")
+            return said
+        }
+
+        private func serving(_ data: String, _ options: String..., body: () async throws -> Void) async throws {
+            let node = try RunningProgram(
+                ["serve", "--data", data, "--listen", "127.0.0.1:0"] + options, environment: environment)
+            defer { node.signal(SIGKILL) }
+            _ = try await node.line("the node is ready") { $0.hasPrefix("ready") }
+            try await body()
+            node.signal(SIGTERM)
+            #expect(try await node.outcome().status == 0)
+        }
+
+        @Test func `a stolen disk shows no name and no byte, and a wrong key changes nothing`() async throws {
+            let disk = try SmallDisk(mebibytes: 96, features: "encrypt")
+            let data = disk.path + "/data"
+            let model = try keys.write("weights.bin", Array(String(repeating: "secret weights ", count: 999).utf8))
+            try Data("a file outside".utf8).write(to: URL(fileURLWithPath: disk.path + "/outside"))
+            try await serving(data, "--encrypt") {
+                try await run("key", "put", "secret key", "secret value", "--local", data)
+                try await run("model", "push", "secret-model", model, "--local", data)
+            }
+            try disk.remount()
+            #expect(try disk.holds("a file outside"))
+            for hidden in ["secret", "identity", "quarantine"] { #expect(try !disk.holds(hidden), "\(hidden)") }
+
+            let before = try FileManager.default.subpathsOfDirectory(atPath: disk.path).sorted()
+            let other = try keys.write("other", Array("another key of some length\n".utf8))
+            try await run("serve", "--data", data, status: 64, says: "encrypted and locked")
+            try await run("key", "put", "k", "v", "--local", data, status: 64, says: "encrypted and locked")
+            try await run("serve", "--data", data, "--key-file", other, status: 64, says: "wrong key")
+            try FileManager.default.moveItem(atPath: data + ".key", toPath: keys.path + "/aside")
+            try await run("serve", "--data", data, "--encrypt", status: 64, says: "is missing")
+            #expect(try FileManager.default.subpathsOfDirectory(atPath: disk.path).count == before.count - 1)
+
+            try await run("node", "unlock", "--encrypt", "--data", disk.path + "/second")
+            try FileManager.default.moveItem(atPath: disk.path + "/second.key", toPath: data + ".key")
+            try await run("serve", "--data", data, "--encrypt", status: 64, says: "key of another directory")
+            try Data(try keys.read("aside")).write(to: URL(fileURLWithPath: data + ".key"))
+
+            try await run("node", "unlock", "--data", data, "--new-key-file", other)
+            try disk.remount()
+            try await run("serve", "--data", data, "--encrypt", status: 64, says: "wrong key")
+            try await serving(data, "--key-file", other) {
+                try await run("key", "get", "secret key", "--local", data, says: "secret value")
+                try await run("model", "verify", "secret-model", "--local", data)
+            }
+            #expect(try FileManager.default.contentsOfDirectory(atPath: data + "/quarantine").isEmpty)
+        }
+
+        @Test func `where nothing can be encrypted, the node says what to do and stores nothing`() async throws {
+            let disk = try SmallDisk(mebibytes: 32)
+            let data = disk.path + "/data"
+            let said = try await run("serve", "--data", data, "--encrypt", status: 64, says: "tune2fs -O encrypt /dev/")
+            #expect(try tree(disk.path).isEmpty)
+            #expect(try runTool("tune2fs", said.split(separator: "'")[1].split(separator: " ").dropFirst().map(String.init)) == 0)
+            try await run("node", "unlock", "--encrypt", "--data", data)
+            try await run("serve", "--data", disk.path, "--encrypt", status: 64, says: "is not empty")
+            try await run("node", "unlock", "--data", "/proc", status: 64, says: "LUKS")
+        }
+    }
+}
