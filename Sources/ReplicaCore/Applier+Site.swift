@@ -64,6 +64,7 @@ extension Applier {
         } catch {
             return .refused(error)
         }
+        if let old = site.peer, let new = record.peer { record.trust.peerChanged(from: old, to: new, at: group.index) }
         let isNewPeer = record.peer?.site != site.peer?.site
         let before = site
         site = record

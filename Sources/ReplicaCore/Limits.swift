@@ -105,6 +105,12 @@ package enum Limits {
     package static let endpointBytesMax = 512
     /// Addresses of one site.
     package static let siteEndpointsMax = 32
+    /// Replaced sites that may still ask whether they were replaced.
+    package static let sitesReplacedMax = 8
+    /// Certificates of other sites that a node sends in each handshake.
+    package static let siteCertificatesMax = 40
+    /// One of them. A certificate with a P-256 key has about 450 bytes.
+    package static let siteCertificateBytesMax = 1 << 10
     /// Entries of one shipment; their bytes end it sooner.
     package static let shipmentEntriesMax = 4_096
     /// Bytes of entries after which a shipment ends, so that it fits an envelope with the largest last entry left out.

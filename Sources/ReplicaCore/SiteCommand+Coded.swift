@@ -20,6 +20,7 @@ extension SiteCommand: Coded {
         static let limit: UInt8 = 15
         static let tick: UInt8 = 16
         static let dropOrphans: UInt8 = 17
+        static let vouched: UInt8 = 18
         static let pace: UInt8 = 32
         static let drilled: UInt8 = 33
         static let holdForSeed: UInt8 = 48
@@ -80,6 +81,9 @@ extension SiteCommand: Coded {
         case .meet(let peer):
             writer.byte(Tag.meet)
             peer.encode(into: &writer)
+        case .vouched(let voucher):
+            writer.byte(Tag.vouched)
+            voucher.encode(into: &writer)
         case .limit(let caps):
             writer.byte(Tag.limit)
             caps.encode(into: &writer)
@@ -135,6 +139,7 @@ extension SiteCommand: Coded {
         case Tag.rewind:
             return .rewind(SiteRewind(from: try SitePosition.decode(from: &reader), revision: try reader.varint()))
         case Tag.meet: return .meet(try SitePeer.decode(from: &reader))
+        case Tag.vouched: return .vouched(try SiteVoucher.decode(from: &reader))
         case Tag.limit: return .limit(try SiteCaps.decode(from: &reader))
         case Tag.tick: return .tick
         case Tag.dropOrphans: return .dropOrphans(rewind: try reader.varint())

@@ -20,6 +20,7 @@ extension SiteCommand {
         case force(seen: UInt64)
         case fence(epoch: UInt64, by: SiteID)
         case meet(SitePeer)
+        case vouched(SiteVoucher)
         case pace(SitePace)
         case drilled(SiteDrill)
     }
@@ -51,6 +52,7 @@ extension SiteCommand {
         case .force(let seen): .record(.force(seen: seen))
         case .fence(let epoch, let site): .record(.fence(epoch: epoch, by: site))
         case .meet(let peer): .record(.meet(peer))
+        case .vouched(let voucher): .record(.vouched(voucher))
         case .pace(let pace): .record(.pace(pace))
         case .drilled(let drill): .record(.drilled(drill))
         case .stage(let stage): .data(.stage(stage))

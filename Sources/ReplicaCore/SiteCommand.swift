@@ -28,8 +28,10 @@ package enum SiteCommand: Sendable, Hashable {
     case fence(epoch: UInt64, by: SiteID)
     /// Undo the newest revisions, down to one, and keep what they did as orphans.
     case rewind(SiteRewind)
-    /// Where the peer's nodes are now.
+    /// Where the peer's nodes are now, and which keys they have.
     case meet(SitePeer)
+    /// The primary has signed this site's authority.
+    case vouched(SiteVoucher)
     /// What the feed may keep for a standby that does not keep up.
     case limit(SiteCaps)
     /// Time has passed: the caps are looked at.

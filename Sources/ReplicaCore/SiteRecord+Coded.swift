@@ -18,11 +18,13 @@ extension SitePeer: Coded {
         writer.identifier(site)
         writer.varint(endpoints.count)
         for endpoint in endpoints { writer.text(endpoint) }
+        keys.encode(into: &writer)
     }
 
     package static func decode(from reader: inout ByteReader) throws(DecodeError) -> SitePeer {
         var peer = SitePeer(site: try reader.identifier(), endpoints: [])
         for _ in 0..<(try reader.count(itemBytes: 1)) { peer.endpoints.append(try reader.text()) }
+        peer.keys = try SiteKeys.decode(from: &reader)
         return peer
     }
 }
@@ -111,6 +113,7 @@ extension SiteRecord: Coded {
         writer.branches(branches)
         pace.encode(into: &writer)
         writer.optional(lastDrill)
+        trust.encode(into: &writer)
     }
 
     package static func decode(from reader: inout ByteReader) throws(DecodeError) -> SiteRecord {
@@ -134,6 +137,7 @@ extension SiteRecord: Coded {
         record.branches = try reader.branches()
         record.pace = try SitePace.decode(from: &reader)
         record.lastDrill = try reader.optional(SiteDrill.self)
+        record.trust = try SiteTrust.decode(from: &reader)
         guard record.seen >= record.epoch else { throw .invalid(what: codedName) }
         return record
     }

@@ -30,6 +30,7 @@ extension SiteRecord {
             return try force(seen: seen, at: position, to: forcedEpoch(at: position, own: own, time: time))
         case .fence(let epoch, let site): fence(epoch, site, own)
         case .meet(let peer): try meet(peer)
+        case .vouched(let voucher): trust.voucher = voucher
         case .pace(let pace): try self.pace(pace)
         case .drilled(let drill): lastDrill = drill
         }
@@ -63,7 +64,7 @@ extension SiteRecord {
                     "That cluster expects no standby. Make a token with: holdfast site enroll --endpoint PRIMARY")
         }
         // A repeated request: the answer to the first one was lost.
-        if enrolment == nil, self.peer == peer { return }
+        if enrolment == nil, self.peer?.site == peer.site, self.peer?.endpoints == peer.endpoints { return }
         guard let enrolment, enrolment.token == token else {
             throw Refusal(
                 .permissionDenied,
@@ -123,7 +124,10 @@ extension SiteRecord {
         }
         role = .standby
         lineage = follow.lineage
+        // The keys of a known peer change only by `meet`.
+        let keys = peer?.site == follow.primary.site ? peer?.keys : nil
         peer = follow.primary
+        if let keys { peer?.keys = keys }
         formerSite = nil
         handedOver = switchover?.grant?.epoch == follow.epoch ? switchover?.begun ?? 0 : 0
         switchover = nil

@@ -20,10 +20,12 @@ package struct SitePeer: Sendable, Hashable {
     package var site: SiteID
     /// `HOST:PORT` of its nodes; any of them will do.
     package var endpoints: [String]
+    package var keys: SiteKeys
 
-    package init(site: SiteID, endpoints: [String]) {
+    package init(site: SiteID, endpoints: [String], keys: SiteKeys = SiteKeys()) {
         self.site = site
         self.endpoints = endpoints
+        self.keys = keys
     }
 }
 
@@ -135,6 +137,7 @@ package struct SiteRecord: Sendable, Hashable {
     package internal(set) var pace = SitePace()
     /// The last drill here; nil if there never was one.
     package internal(set) var lastDrill: SiteDrill?
+    package internal(set) var trust = SiteTrust()
 
     package init() {}
 

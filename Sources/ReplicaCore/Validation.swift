@@ -56,6 +56,7 @@ extension SiteCommand {
             else { return Refusal(.invalidArgument, "\(shipment.entries.count) revisions in one shipment") }
             return nil
         case .admit(_, let peer), .meet(let peer): return peer.refusal
+        case .vouched(let voucher): return voucher.refusal
         case .follow(let follow): return follow.primary.refusal
         case .limit(let caps):
             return caps.bytes > 0 && caps.milliseconds > 0
@@ -99,6 +100,7 @@ extension SitePeer {
     fileprivate var refusal: Refusal? {
         let isSound =
             site != .zero && !endpoints.isEmpty && endpoints.count <= Limits.siteEndpointsMax
+            && keys.members.count <= Limits.membersMax
             && endpoints.allSatisfy { !$0.isEmpty && $0.utf8.count <= Limits.endpointBytesMax }
         return isSound ? nil : Refusal(.invalidArgument, "The other site needs a name and an address.")
     }

@@ -4,7 +4,15 @@
 extension SeededRandom {
     mutating func position() -> SitePosition { SitePosition(revision: number(), hash: digest()) }
 
-    mutating func peer() -> SitePeer { SitePeer(site: identifier(), endpoints: some { $0.text() }) }
+    mutating func peer() -> SitePeer {
+        SitePeer(
+            site: identifier(), endpoints: some { $0.text() },
+            keys: SiteKeys(members: some { $0.digest() }, authority: chance(1, in: 2) ? digest() : nil))
+    }
+
+    mutating func voucher() -> SiteVoucher {
+        SiteVoucher(subject: digest(), issuer: digest(), certificates: some { Array($0.bytes($0.below(20))) })
+    }
 
     mutating func grant() -> SiteGrant {
         SiteGrant(switchover: identifier(), site: identifier(), epoch: number(), position: position())
@@ -21,7 +29,7 @@ extension SeededRandom {
     }
 
     mutating func siteCommand() -> SiteCommand {
-        switch below(24) {
+        switch below(25) {
         case 0: .enroll(token: digest(), expires: number())
         case 1: .admit(token: digest(), peer())
         case 2:
@@ -59,6 +67,7 @@ extension SeededRandom {
         case 20: .seedStep(seedStep())
         case 21: .seedEnd(revision: number())
         case 22: .seedClear(from: bytes(below(9)), below: bytes(below(9)))
+        case 23: .vouched(voucher())
         default: .dropOrphans(rewind: number())
         }
     }
@@ -80,6 +89,9 @@ extension SeededRandom {
         record.branches = some { $0.branch() }
         record.pace = pace()
         if chance(1, in: 2) { record.lastDrill = drill() }
+        record.trust = SiteTrust(
+            voucher: chance(1, in: 2) ? voucher() : nil, inherited: voucher().certificates,
+            replaced: some { $0.peer() }, withdrawnIndex: number())
         return record
     }
 
