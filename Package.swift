@@ -36,6 +36,7 @@ let package = Package(
         .target(name: "ReplicaCore", dependencies: ["RaftCore"]),
 
         // Shells.
+        .target(name: "Certificates", dependencies: ["ReplicaCore", "CHoldfast"]),
         .target(name: "Storage", dependencies: ["RaftCore", "ReplicaCore", "CHoldfast", "CRocksDB", "CRocksDBShim"]),
         .target(
             name: "Transport",
@@ -45,7 +46,9 @@ let package = Package(
             ] + nio),
         .target(
             name: "Holdfast",
-            dependencies: ["RaftCore", "ReplicaCore", "Storage", "Transport", "CHoldfast", logging, metrics] + nio),
+            dependencies: [
+                "RaftCore", "ReplicaCore", "Certificates", "Storage", "Transport", "CHoldfast", logging, metrics,
+            ] + nio),
         // A product of its own, so that only those who use a service group compile that library.
         .target(
             name: "HoldfastService",
@@ -81,6 +84,7 @@ let package = Package(
         .testTarget(name: "RaftCoreTests", dependencies: ["RaftCore"]),
         .testTarget(name: "ReplicaCoreTests", dependencies: ["ReplicaCore", "OrderedTasks", "TestRows"]),
         .testTarget(name: "SimulationTests", dependencies: ["Simulation"]),
+        .testTarget(name: "CertificatesTests", dependencies: ["Certificates"]),
         .testTarget(name: "StorageLogTests", dependencies: ["Storage"], exclude: ["Golden"]),
         .testTarget(name: "StorageTests", dependencies: ["Storage", "TestRows"]),
         .testTarget(

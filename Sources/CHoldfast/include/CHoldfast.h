@@ -22,6 +22,36 @@ void chf_sha256_start(chf_sha256_state *state);
 void chf_sha256_update(chf_sha256_state *state, const void *bytes, size_t count);
 void chf_sha256_finish(chf_sha256_state *state, uint8_t *digest);
 
+// P-256 keys. A private key is a number of 32 bytes, and a public key is a point of 65 bytes (SEC 1, uncompressed).
+// The point of a private key: 1, or 0 if the number is no key.
+int chf_key_point(const uint8_t *secret, uint8_t *point);
+// Whether the point is on the curve.
+int chf_key_is_point(const uint8_t *point);
+// ECDSA over a SHA-256 digest, as DER of at most 72 bytes: their count, or 0.
+size_t chf_key_sign(const uint8_t *secret, const uint8_t *digest, uint8_t *signature);
+int chf_key_verify(const uint8_t *point, const uint8_t *digest, const uint8_t *signature, size_t count);
+// 32 bytes by HKDF with SHA-256 and no salt (RFC 5869): 1, or 0.
+int chf_key_derive(const uint8_t *secret, size_t count, const char *purpose, uint8_t *derived);
+
+// An X.509 certificate for `point`, signed with `secret`, as DER: the count of its bytes, or 0. `subject` and `issuer`
+// are common names, `names` are alternative names as in x509v3_config(5), and times are seconds since 1970.
+size_t chf_certificate_make(
+    const uint8_t *point, const char *subject, const char *issuer, const char *names, int may_sign, int64_t from,
+    int64_t until, const uint8_t *secret, uint8_t *der, size_t capacity);
+// What a certificate says. Texts end with a zero byte.
+typedef struct {
+    uint8_t point[65];
+    char subject[65], issuer[65], uri[65];
+    int64_t from, until;
+    // The SHA-256 of the signed part, and the signature.
+    uint8_t digest[32], signature[72];
+    size_t signature_count;
+} chf_certificate;
+// 1, or 0 unless the bytes are one certificate with a P-256 key, and a URI as its first alternative name.
+int chf_certificate_read(const uint8_t *der, size_t count, chf_certificate *read);
+// Base 64 with a zero byte after it, into 4 * ((count + 2) / 3) + 1 bytes.
+void chf_certificate_text(const uint8_t *der, size_t count, uint8_t *text);
+
 // fallocate(2) with mode 0: 0, or the error number.
 int chf_fallocate(int descriptor, off_t offset, off_t length);
 // sync_file_range(2) that starts write-out without waiting: 0, or the error number.
