@@ -46,7 +46,19 @@ final class AcceptHandshake: HandshakeStage {
                     + "\(hello.protocolVersionMax); update the older one")
         }
         let remoteAddress = context.remoteAddress.map { String(describing: $0) } ?? "unknown"
-        switch core.admit(hello, remoteAddress) {
+        let origin = Origin(address: remoteAddress, isOwner: context.localAddress?.port == nil)
+        answer(core.admit(hello, origin), hello, version, driver, context)
+    }
+
+    private func answer(
+        _ admission: Admission, _ hello: Hello, _ version: UInt8, _ driver: FrameChannelHandler,
+        _ context: ChannelHandlerContext
+    ) {
+        switch admission {
+        case .later(let decide):
+            context.eventLoop.makeFutureWithTask(decide).assumeIsolated().whenSuccess {
+                self.answer($0, hello, version, driver, context)
+            }
         case .refuse(let code, let sentence):
             refuse(driver, context, code, sentence)
         case .accept(var welcome, let holder, let makeHandler):

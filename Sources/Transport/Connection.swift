@@ -28,6 +28,8 @@ package final class Connection: @unchecked Sendable {
     package let purpose: Purpose
     /// Who is at the other end, by its hello or welcome.
     package let peer: PeerIdentity
+    /// The certificates that the other end has shown, as DER; see `Origin.chain`.
+    package let peerChain: [[UInt8]] = []
     /// Protocol version that both ends use.
     package let protocolVersion: UInt8
     /// Counts what an accepted connection holds; nil if this end dialled.

@@ -3,12 +3,17 @@ internal import Logging
 package import NIOCore
 internal import NIOPosix
 
+/// Judges the certificates of the end that was dialled, and returns the hello for it. Nothing has been sent yet. The other
+/// end has the key of the first certificate; nothing else was checked. The chain is empty only on a Unix socket.
+package typealias Greeting = @Sendable (_ chain: [[UInt8]]) -> Result<Hello, TransportError>
+
 /// Makes outgoing connections: connect, hello, welcome.
 package enum Dialer {
     /// Dials `endpoint` on `loop`; `completion` is called once, on the loop, after `makeHandler`'s handler has heard
     /// `connected`. The deadline (the settings' own, or `deadline` if sooner) covers connect and handshake.
     package static func dial(
-        _ endpoint: Endpoint, hello: Hello, on loop: any EventLoop, settings: TransportSettings,
+        _ endpoint: Endpoint, purpose: Purpose, greeting: @escaping Greeting, on loop: any EventLoop,
+        settings: TransportSettings,
         deadline: TimeAmount? = nil, makeHandler: @escaping @Sendable (Connection) -> any ConnectionHandler,
         completion: @escaping @Sendable (Result<Connection, TransportError>) -> Void
     ) {
@@ -33,6 +38,13 @@ package enum Dialer {
             case .failure(let error):
                 completion(.failure(TransportError(connecting: error, endpoint)))
             case .success(let channel):
+                let hello: Hello
+                switch greeting([]) {
+                case .success(let made): hello = made
+                case .failure(let error):
+                    channel.close(promise: nil)
+                    return completion(.failure(error))
+                }
                 let sooner = min(settings.handshakeDeadline, deadline ?? settings.handshakeDeadline)
                 let handshake = DialHandshake(
                     hello: hello, deadline: deadline == nil ? .now() + sooner : started + sooner, settings: settings,
@@ -45,11 +57,15 @@ package enum Dialer {
 
     /// Dials and waits for the welcome.
     package static func dial(
-        _ endpoint: Endpoint, hello: Hello, on loop: any EventLoop, settings: TransportSettings,
+        _ endpoint: Endpoint, purpose: Purpose, greeting: @escaping Greeting, on loop: any EventLoop,
+        settings: TransportSettings,
         deadline: TimeAmount? = nil, makeHandler: @escaping @Sendable (Connection) -> any ConnectionHandler
     ) async throws(TransportError) -> Connection {
         let result = await withCheckedContinuation { (continuation: DialContinuation) in
-            dial(endpoint, hello: hello, on: loop, settings: settings, deadline: deadline, makeHandler: makeHandler) {
+            dial(
+                endpoint, purpose: purpose, greeting: greeting, on: loop, settings: settings, deadline: deadline,
+                makeHandler: makeHandler
+            ) {
                 continuation.resume(returning: $0)
             }
         }

@@ -39,6 +39,15 @@ package struct Endpoint: Sendable, Hashable, CustomStringConvertible {
     package var description: String { isSocket ? host : host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)" }
 }
 
+extension Channel {
+    /// `HOST:PORT` of the other end, or "local" on a Unix socket.
+    var peerAddress: String {
+        if case .unixDomainSocket = localAddress { return "local" }
+        guard let host = remoteAddress?.ipAddress, let port = remoteAddress?.port else { return "unknown" }
+        return "\(Endpoint(host: host, port: port))"
+    }
+}
+
 extension SocketAddress {
     /// Whether only processes of this machine can reach the address: 127.0.0.0/8, ::1, or the former inside the latter.
     var isLoopback: Bool {

@@ -85,8 +85,11 @@ package struct Hello: Sendable, Hashable {
     /// Node ID that the dialler expects at this address; zero for any.
     package var target: UInt64
     package var identity: PeerIdentity
+    /// The dialler's token, which is a secret; empty if it has none.
+    package var token: String
 
-    package init(purpose: Purpose, target: UInt64 = 0, identity: PeerIdentity) {
+    package init(purpose: Purpose, target: UInt64 = 0, identity: PeerIdentity, token: String = "") {
+        self.token = token
         self.protocolVersionMin = TransportLimits.protocolVersionMin
         self.protocolVersionMax = TransportLimits.protocolVersionMax
         self.purpose = purpose
@@ -136,6 +139,8 @@ package struct RefusalCode: RawRepresentable, Sendable, Hashable {
     package static let unavailable = RefusalCode(rawValue: 10)
     /// The cluster uses features that the node's build does not know.
     package static let featureVersion = RefusalCode(rawValue: 11)
+    /// The token or the certificate is missing or not valid.
+    package static let unauthenticated = RefusalCode(rawValue: 13)
 }
 
 /// The answer to a hello that is not let in.
@@ -162,13 +167,17 @@ enum HandshakeKind {
     static let refusal: UInt8 = 3
 }
 
-extension Hello {
+extension Hello: CustomStringConvertible {
+    /// Leaves the token out.
+    package var description: String { "hello for \(purpose) to node \(target) from \(identity)" }
+
     /// Appends the hello's payload.
     package func encode(into buffer: inout ByteBuffer) {
         buffer.writeInteger(protocolVersionMin)
         buffer.writeInteger(protocolVersionMax)
         buffer.writeInteger(purpose.rawValue)
         buffer.writeInteger(target, endianness: .little)
+        buffer.writeShortText(token)
         identity.encode(into: &buffer)
     }
 
@@ -182,7 +191,8 @@ extension Hello {
         guard let purpose = Purpose(rawValue: purposeValue) else {
             throw HandshakeFault(message: "the hello's purpose \(purposeValue) is unknown")
         }
-        self.init(purpose: purpose, target: target, identity: try PeerIdentity(decoding: &rest))
+        guard let token = rest.readShortText() else { throw HandshakeFault(message: "the hello's token is malformed") }
+        self.init(purpose: purpose, target: target, identity: try PeerIdentity(decoding: &rest), token: token)
         protocolVersionMin = oldest
         protocolVersionMax = newest
     }

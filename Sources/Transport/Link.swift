@@ -47,7 +47,7 @@ package final class Link: @unchecked Sendable {
     package let purpose: Purpose
     package let eventLoop: any EventLoop
     private let settings: TransportSettings
-    private let hello: @Sendable () -> Hello
+    private let greeting: Greeting
     private var endpoint: Endpoint
     private var backoff: Backoff
     private var state = State.idle
@@ -56,17 +56,17 @@ package final class Link: @unchecked Sendable {
     private var dialledAt = NIODeadline.uptimeNanoseconds(0)
     private weak var handler: (any LinkHandler)?
 
-    /// A link to `endpoint`; `hello` is asked before each dial, on the loop, since what a node knows of itself grows.
+    /// A link to `endpoint`; `greeting` is asked at each dial, on the loop, since what a node knows of itself grows.
     package init(
         to endpoint: Endpoint, purpose: Purpose, on eventLoop: any EventLoop, settings: TransportSettings,
-        backoff: Backoff, hello: @escaping @Sendable () -> Hello
+        backoff: Backoff, greeting: @escaping Greeting
     ) {
         self.endpoint = endpoint
         self.purpose = purpose
         self.eventLoop = eventLoop
         self.settings = settings
         self.backoff = backoff
-        self.hello = hello
+        self.greeting = greeting
     }
 
     /// Begins to dial; `handler` is held weakly.
@@ -132,7 +132,7 @@ package final class Link: @unchecked Sendable {
         state = .dialling
         dialledAt = .now()
         Dialer.dial(
-            endpoint, hello: hello(), on: eventLoop, settings: settings,
+            endpoint, purpose: purpose, greeting: greeting, on: eventLoop, settings: settings,
             makeHandler: { _ in LinkConnection(self) },
             completion: { result in
                 if case .failure(let error) = result { self.dialFailed(error) }

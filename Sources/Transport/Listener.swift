@@ -12,18 +12,6 @@ package import NIOCore
 internal import NIOPosix
 internal import Synchronization
 
-/// What a node answers to a hello.
-package enum Admission: Sendable {
-    /// Let the node in. The values are the welcome, the holder of the connection, and a closure that makes the handler.
-    /// The closure runs on the connection's own loop.
-    case accept(Welcome, for: ConnectionHolder = .client, @Sendable (Connection) -> any ConnectionHandler)
-    /// Not let in: the code and the sentence that the dialler is shown.
-    case refuse(RefusalCode, String)
-}
-
-/// Decides about a hello and the address it comes from; called on the control loop.
-package typealias Admit = @Sendable (_ hello: Hello, _ remoteAddress: String) -> Admission
-
 /// One listening address with its accepted connections.
 package final class Listener: Sendable {
     /// The bound address; its port is the one that the system chose if 0 was asked for.

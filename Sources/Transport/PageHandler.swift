@@ -1,8 +1,27 @@
 internal import NIOCore
 internal import NIOHTTP1
 
-/// Gives the text at an HTTP path, or nil if there is none.
-package typealias Pages = @Sendable (_ path: String) async throws -> String?
+/// Answers a request over HTTPS.
+package typealias Pages = @Sendable (PageRequest) async throws -> Page
+
+/// What somebody asks for over HTTPS.
+package struct PageRequest: Sendable {
+    package var path: String
+    /// What follows `Authorization: Bearer`; empty if there is no such header.
+    package var token: String
+    /// `HOST:PORT` of the other end.
+    package var address: String
+}
+
+/// The answer to a `PageRequest`.
+package enum Page: Sendable {
+    case text(String)
+    case notFound
+    /// The token is missing or not valid. The text says so in a sentence.
+    case unauthenticated(String)
+    /// The token does not allow this.
+    case forbidden(String)
+}
 
 /// Stands before the handler of frames, and looks at the first byte. If that begins a `GET`, the connection speaks HTTP.
 ///
@@ -52,11 +71,17 @@ private final class PageHandler: ChannelInboundHandler {
         switch unwrapInboundIn(data) {
         case .head(let request):
             guard let pages = pages.take() else { return context.close(promise: nil) }
-            let path = String(request.uri.prefix { $0 != "?" })
-            context.eventLoop.makeFutureWithTask { try await pages(path) }.assumeIsolated().whenComplete {
+            let words = request.headers.first(name: "Authorization")?.split(separator: " ") ?? []
+            let asked = PageRequest(
+                path: String(request.uri.prefix { $0 != "?" }),
+                token: words.count == 2 && words[0].lowercased() == "bearer" ? String(words[1]) : "",
+                address: context.channel.peerAddress)
+            context.eventLoop.makeFutureWithTask { try await pages(asked) }.assumeIsolated().whenComplete {
                 switch $0 {
-                case .success(let page?): self.answer(.ok, page, context)
-                case .success(nil): self.answer(.notFound, "There is no such page. Try /metrics.\n", context)
+                case .success(.text(let page)): self.answer(.ok, page, context)
+                case .success(.notFound): self.answer(.notFound, "There is no such page. Try /metrics.\n", context)
+                case .success(.unauthenticated(let sentence)): self.answer(.unauthorized, sentence + "\n", context)
+                case .success(.forbidden(let sentence)): self.answer(.forbidden, sentence + "\n", context)
                 case .failure(let error): self.answer(.serviceUnavailable, "\(error)\n", context)
                 }
             }

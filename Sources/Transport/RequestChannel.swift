@@ -71,12 +71,13 @@ package final class RequestChannel: ConnectionHandler, @unchecked Sendable {
 
     /// Dials `endpoint` and gives the channel once the handshake is over.
     package static func dial(
-        _ endpoint: Endpoint, hello: Hello, on loop: any EventLoop, settings: TransportSettings,
+        _ endpoint: Endpoint, purpose: Purpose, greeting: @escaping Greeting, on loop: any EventLoop,
+        settings: TransportSettings,
         deadline: TimeAmount? = nil, onClose: @escaping @Sendable (CloseReason) -> Void = { _ in }
     ) async throws(TransportError) -> RequestChannel {
         let made = Mutex<RequestChannel?>(nil)
         let connection = try await Dialer.dial(
-            endpoint, hello: hello, on: loop, settings: settings, deadline: deadline
+            endpoint, purpose: purpose, greeting: greeting, on: loop, settings: settings, deadline: deadline
         ) { connection in
             let channel = RequestChannel(connection, onClose: onClose)
             made.withLock { $0 = channel }

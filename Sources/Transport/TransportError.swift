@@ -8,6 +8,10 @@ package enum TransportError: Error, Sendable, Hashable {
     case refused(RefusalCode, String)
     /// The other end took the connection and then did not complete the handshake.
     case handshakeFailed(String)
+    /// This end does not believe the other end's certificates, and has sent nothing. The text is a full sentence.
+    case untrusted(String)
+    /// TLS cannot use this process's own certificates or key.
+    case unusableCertificate(String)
     /// The deadline passed; a request may have been carried out.
     case deadlineExceeded
     /// The connection ended after the request was handed to the socket; it may have been carried out.
@@ -53,8 +57,10 @@ extension TransportError: CustomStringConvertible {
             "nobody listens at \(endpoint); is the node running?"
         case .unreachable(let endpoint, let message):
             "\(endpoint) cannot be reached: \(message)"
-        case .refused(_, let sentence):
+        case .refused(_, let sentence), .untrusted(let sentence):
             sentence
+        case .unusableCertificate(let message):
+            "The node cannot use its certificate: \(message)."
         case .handshakeFailed(let message):
             "handshake failed: \(message)"
         case .deadlineExceeded:

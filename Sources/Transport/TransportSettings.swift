@@ -5,6 +5,8 @@ package import NIOCore
 package struct TransportSettings: Sendable {
     package var logger: Logger
     package var meter: TransportMeter
+    /// What this process shows in TLS handshakes. Copies of the settings share it.
+    package var identity = TLSIdentity()
     /// From accept to hello, and from connect to welcome.
     package var handshakeDeadline = TimeAmount.milliseconds(TransportLimits.handshakeMilliseconds)
     package var connectDeadline = TimeAmount.milliseconds(TransportLimits.connectMilliseconds)

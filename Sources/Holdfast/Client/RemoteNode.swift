@@ -43,22 +43,32 @@ final class RemoteNode: RequestTarget {
     private let lines: [Purpose: Mutex<Line>.Box]
     private let loops: ClientLoops
     private let settings: TransportSettings
-    private let hello: @Sendable (Purpose) -> Hello
+    private let greeting: @Sendable (Purpose, _ chain: [[UInt8]]) -> Result<Hello, TransportError>
     /// Checks the answer to a hello before the first request. A member refuses a node with another disk than before. A
     /// client refuses a node of another history.
     private let check: @Sendable (PeerIdentity) -> TransportError?
 
     var name: String { "\(endpoint)" }
 
-    init(
+    convenience init(
         _ endpoint: Endpoint, loops: ClientLoops, settings: TransportSettings,
         check: @escaping @Sendable (PeerIdentity) -> TransportError?,
         hello: @escaping @Sendable (Purpose) -> Hello
     ) {
+        self.init(
+            endpoint, loops: loops, settings: settings, check: check,
+            greeting: { purpose, _ in .success(hello(purpose)) })
+    }
+
+    init(
+        _ endpoint: Endpoint, loops: ClientLoops, settings: TransportSettings,
+        check: @escaping @Sendable (PeerIdentity) -> TransportError?,
+        greeting: @escaping @Sendable (Purpose, _ chain: [[UInt8]]) -> Result<Hello, TransportError>
+    ) {
         self.endpoint = endpoint
         self.loops = loops
         self.settings = settings
-        self.hello = hello
+        self.greeting = greeting
         self.check = check
         lines = [.request: .init(.idle), .bulk: .init(.idle)]
     }
@@ -203,7 +213,8 @@ final class RemoteNode: RequestTarget {
             var result: Result<RequestChannel, TransportError>
             do throws(TransportError) {
                 let channel = try await RequestChannel.dial(
-                    endpoint, hello: hello(purpose), on: loops.loop(for: purpose), settings: settings,
+                    endpoint, purpose: purpose, greeting: { [greeting] in greeting(purpose, $0) },
+                    on: loops.loop(for: purpose), settings: settings,
                     deadline: max(deadline - .now(), .milliseconds(100)),
                     onClose: { _ in Self.ended(line) })
                 if let refusal = check(channel.connection.peer) {

@@ -114,7 +114,7 @@ final class Doorway: Sendable {
         throw HoldfastError(.invalidArgument, "This node was formatted without an address. Add --listen HOST:PORT.")
     }
 
-    private func admit(_ hello: Hello, _ remote: String) -> Admission {
+    private func admit(_ hello: Hello, _ remote: Origin) -> Admission {
         if let member = inbox.member { return member.admit(hello, remote) }
         if let claim = Claim(hello) { heard.withLock { $0 = claim } }
         return .refuse(.unavailable, "The node is starting. Try again in a moment.")

@@ -23,7 +23,7 @@ final class Inbox: Sendable {
     var member: Member? { opened.withLock { $0.member } }
 
     /// The member's answer to a hello.
-    func admit(_ hello: Hello, _ remote: String) -> Admission {
+    func admit(_ hello: Hello, _ remote: Origin) -> Admission {
         member?.admit(hello, remote) ?? .refuse(.unavailable, "The node is starting. Try again in a moment.")
     }
 

@@ -435,7 +435,7 @@ final class Member: Sendable {
     }
 
     /// This node's word on a hello (on the control loop).
-    func admit(_ hello: Hello, _ remote: String) -> Admission {
+    func admit(_ hello: Hello, _ remote: Origin) -> Admission {
         hearClaim(in: hello)
         guard running.withLock({ $0.isOpen }) else { return .refuse(.unavailable, closedSentence) }
         if let (code, sentence) = rules.refusal(of: hello) {
