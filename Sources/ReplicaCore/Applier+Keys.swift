@@ -85,6 +85,7 @@ extension Applier {
             into: &group.rowHead)
         group.overlay.put(group.rowKey, group.rowHead, value)
         know(versions, new, &group)
+        if case .system = space { try access.take(key: key, value: value, revision: revision) }
         group.effects.put(space, key: key, value: value, lease: lease)
     }
 

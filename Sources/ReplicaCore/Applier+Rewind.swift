@@ -24,6 +24,7 @@ extension Applier {
         group.overlay.putUnread(RowKey.site, site.encoded())
         group.overlay.settle()
         publishedRevision = try ModelReader.lastPublish(at: state, rows: group.overlay)
+        try reloadSystemKeys(&group)
         group.output.rewound = ApplyOutput.Rewound(revision: state.revision, isSeed: false)
         return .done(revision: state.revision)
     }

@@ -155,6 +155,7 @@ extension Applier {
         group.output.compacted = revision
         group.overlay.settle()
         publishedRevision = try ModelReader.lastPublish(at: state, rows: group.overlay)
+        try reloadSystemKeys(&group)
         group.output.rewound = ApplyOutput.Rewound(revision: revision, isSeed: true)
         return .done(revision: revision)
     }

@@ -23,6 +23,8 @@ package struct Applier: Sendable {
     package internal(set) var completeness: [Completeness] = []
     /// This cluster's part in a pair of sites.
     package internal(set) var site = SiteRecord()
+    /// Tokens and roles.
+    package internal(set) var access = AccessTable()
     /// How far the other site has followed.
     package internal(set) var siteProgress = SiteProgress()
     /// The seed that this site is brought up by, or that is being removed.
@@ -77,6 +79,7 @@ package struct Applier: Sendable {
         seed = try rows.value(SeedRecord.self, at: RowKey.seed)
         leapDue = try rows.get(RowKey.leapDue).map { $0.first.flatMap(Leaps.Due.init) ?? .overLostWrites }
         publishedRevision = try ModelReader.lastPublish(at: state, rows: rows)
+        access = try AccessTable(at: ReadPoint(state), rows: rows)
         self.sessions = sessions
         try self.sessions.load(rows)
         uploads = try ModelReader.records(rows: rows).filter { !$0.isPublished }
@@ -193,20 +196,27 @@ package struct Applier: Sendable {
         group.session = envelope.session
         group.sequence = envelope.sequence
         group.time = envelope.time
+        group.sender = .cluster
         try leapIfDue(&group)
+        group.sender = envelope.sender
+        let holder = envelope.sender.token
         switch envelope.command {
         case .openSession:
             if !site.acknowledges, let fence = site.refusalOfWrites {
                 group.answer(.refused(fence))
             } else if envelope.session == 0 {
                 group.answer(.refused(Refusal(.invalidArgument, "a client session ID must not be zero")))
-            } else {
-                sessions.open(envelope.session, command: state.commands)
+            } else if let refusal = refusal(of: envelope.command.access, group) {
+                group.answer(.refused(refusal))
+            } else if sessions.open(envelope.session, for: holder, command: state.commands) {
                 group.answer(.done(revision: state.revision))
+            } else {
+                group.answer(.refused(Refusal(.alreadyExists, "Another client has this session ID. Try again.")))
             }
             return
         case .closeSession:
-            let wasOpen = sessions.close(envelope.session)
+            if let refusal = refusal(of: envelope.command.access, group) { return group.answer(.refused(refusal)) }
+            let wasOpen = sessions.isOpen(envelope.session, for: holder) && sessions.close(envelope.session)
             group.answer(
                 wasOpen
                     ? .done(revision: state.revision)
@@ -225,7 +235,7 @@ package struct Applier: Sendable {
             return
         }
         let admission = sessions.admit(
-            envelope.session, sequence: envelope.sequence, lowestUnanswered: envelope.lowestUnanswered,
+            envelope.session, for: holder, sequence: envelope.sequence, lowestUnanswered: envelope.lowestUnanswered,
             command: state.commands)
         switch admission {
         case .refused(let refusal):
@@ -250,7 +260,7 @@ package struct Applier: Sendable {
 
     /// Does what a command says, or refuses it whole: keeps (4).
     private mutating func perform(_ command: Command, _ group: inout ApplyGroup) throws(RowError) -> Outcome {
-        if let refusal = command.refusal { return .refused(refusal) }
+        if let refusal = command.refusal ?? refusal(of: command.access, group) { return .refused(refusal) }
         switch renumbering == nil ? command : try renumber(command, &group) {
         case .put(let key, let value, let lease):
             begin(&group)
@@ -273,6 +283,7 @@ package struct Applier: Sendable {
         case .complete(let node, let incarnation, let through, let rewound):
             return complete(
                 Completeness(node: node, incarnation: incarnation, through: through), rewound: rewound, &group)
+        case .access(let command): return try perform(command, &group)
         case .alias(let asked): return try change(asked, &group)
         case .raiseFeatures(let version): return raiseFeatures(to: version, &group)
         case .site(let command): return try perform(command, &group)

@@ -10,6 +10,7 @@ struct ApplyGroup: ~Copyable {
     var session: UInt64 = 0
     var sequence: UInt64 = 0
     var time: UInt64 = 0
+    var sender = Sender.cluster
     /// Where the command at hand began, if it may have to be undone.
     var start: CommandStart?
     /// Reused for the key and the head of every row.

@@ -19,6 +19,7 @@ extension Command: Coded {
         static let complete: UInt8 = 14
         static let alias: UInt8 = 20
         static let free: UInt8 = 21
+        static let access: UInt8 = 33
         static let raiseFeatures: UInt8 = 38
         static let site: UInt8 = 40
     }
@@ -77,6 +78,9 @@ extension Command: Coded {
             writer.identifier(incarnation)
             writer.varint(through)
             writer.varint(rewound)
+        case .access(let command):
+            writer.byte(Tag.access)
+            command.encode(into: &writer)
         case .alias(let change):
             writer.byte(Tag.alias)
             change.encode(into: &writer)
@@ -114,6 +118,7 @@ extension Command: Coded {
             return .complete(
                 node: try reader.varint(), incarnation: try reader.identifier(), through: try reader.varint(),
                 rewound: try reader.varint())
+        case Tag.access: return .access(try AccessCommand.decode(from: &reader))
         case Tag.alias: return .alias(try AliasChange.decode(from: &reader))
         case Tag.raiseFeatures: return .raiseFeatures(to: try reader.fixed32())
         case Tag.site: return .site(try SiteCommand.decode(from: &reader))

@@ -9,15 +9,19 @@ package struct Envelope: Sendable, Hashable {
     /// Milliseconds since 1970, stamped by the leader.
     package var time: UInt64
     package var command: Command
+    /// Stamped by the leader.
+    package var sender: Sender
 
     package init(
-        session: UInt64 = 0, sequence: UInt64 = 0, lowestUnanswered: UInt64 = 0, time: UInt64, command: Command
+        session: UInt64 = 0, sequence: UInt64 = 0, lowestUnanswered: UInt64 = 0, time: UInt64, command: Command,
+        sender: Sender = .cluster
     ) {
         self.session = session
         self.sequence = sequence
         self.lowestUnanswered = lowestUnanswered
         self.time = time
         self.command = command
+        self.sender = sender
     }
 }
 
@@ -47,6 +51,7 @@ package enum Command: Sendable, Hashable {
     /// Frees a version that has been deleted since this revision: its day is over, or a member's disk is full.
     case free(name: String, version: String, deletedAt: UInt64)
     case alias(AliasChange)
+    case access(AccessCommand)
     /// A node holds every byte that revisions through `through` name. `rewound` is the log index of the last rewind
     /// that the node knew when it looked; 0 for none. A report from before a later rewind does not count, because it is
     /// about a history that was undone.
@@ -59,16 +64,6 @@ package enum Command: Sendable, Hashable {
 }
 
 extension Command {
-    /// Who may send this command over a connection.
-    package var access: Access {
-        switch self {
-        case .put, .delete, .transaction, .compact, .openSession, .closeSession, .uploadBegin, .uploadAdd, .uploadAbort,
-            .deletion, .alias:
-            .anyone
-        case .complete, .lineage, .uploadExpire, .publish, .raiseFeatures, .site, .free: .members
-        }
-    }
-
     /// The only sender, of those who have access, whose word counts.
     package enum Author: Sendable, Hashable {
         /// This member: the command is about this member.
@@ -84,6 +79,8 @@ extension Command {
         case .put, .delete, .transaction, .compact, .openSession, .closeSession, .uploadBegin, .uploadAdd, .uploadAbort,
             .deletion, .free, .alias:
             nil
+        case .access(.found): .leader
+        case .access: nil
         case .complete(let node, let incarnation, _, _): .member(node, incarnation)
         // A member that does not lead sends `holdForSeed` when a standby asks it for history, and `drilled` when it led
         // at the beginning of a drill.

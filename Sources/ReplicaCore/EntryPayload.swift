@@ -33,7 +33,7 @@ package enum EntryPayload {
     static func next(from reader: inout ByteReader) throws(DecodeError) -> Bytes {
         let length = try reader.fixed32()
         // Shipments may be a little larger than what clients ask for.
-        guard length <= UInt32(Limits.envelopeBytesMax + Limits.shipmentFieldsMax) else {
+        guard length <= UInt32(Limits.envelopeBytesMax + Limits.shipmentFieldsMax + Sender.bytesMax) else {
             throw .invalid(what: "envelope length")
         }
         return try reader.take(Int(length))

@@ -7,6 +7,7 @@ extension Envelope: Coded {
         writer.fixed64(lowestUnanswered)
         writer.fixed64(time)
         command.encode(into: &writer)
+        if sender != .cluster { sender.encode(into: &writer) }
     }
 
     package static func decode(from reader: inout ByteReader) throws(DecodeError) -> Envelope {
@@ -15,6 +16,15 @@ extension Envelope: Coded {
             sequence: try reader.fixed64(),
             lowestUnanswered: try reader.fixed64(),
             time: try reader.fixed64(),
-            command: try Command.decode(from: &reader))
+            command: try Command.decode(from: &reader),
+            sender: try sender(from: &reader))
+    }
+
+    /// The sender ends the envelope, so that a leader can append it. The cluster itself is left out.
+    private static func sender(from reader: inout ByteReader) throws(DecodeError) -> Sender {
+        guard reader.remaining > 0 else { return .cluster }
+        let sender = try Sender.decode(from: &reader)
+        guard sender != .cluster else { throw .invalid(what: Sender.codedName) }
+        return sender
     }
 }

@@ -9,4 +9,13 @@ extension Envelope {
             encoded[timeOffset + place] = UInt8(truncatingIfNeeded: milliseconds >> (8 * UInt64(place)))
         }
     }
+
+    /// Appends the sender to an encoded envelope that names none.
+    package static func stamp(_ sender: Sender, onto encoded: inout [UInt8]) {
+        guard sender != .cluster else { return }
+        var writer = ByteWriter()
+        swap(&writer.bytes, &encoded)
+        sender.encode(into: &writer)
+        swap(&writer.bytes, &encoded)
+    }
 }

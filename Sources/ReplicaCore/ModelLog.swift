@@ -37,7 +37,7 @@ package enum ModelLog {
         }
     }
 
-    private static let allKeys: Bytes = Array("log/".utf8)[...]
+    static let allKeys: Bytes = Array("log/".utf8)[...]
 
     /// What the keys of a model's entries begin with.
     package static func keys(of name: String) -> Bytes { allKeys + "\(name)@".utf8 }
@@ -81,10 +81,11 @@ package enum ModelLog {
         return (name, entry)
     }
 
-    /// Throws if a system key from the other site holds aliases or history that nobody could read later.
+    /// Throws if a system key from the other site holds something that nobody could read later.
     static func check(key: Bytes, value: Bytes) throws(DecodeError) {
         if key.starts(with: AliasTable.allKeys) { _ = try AliasTable(decoding: value) }
         _ = try entry(key: key, value: value)
+        _ = try AccessTable.Change(key: key, value: value)
     }
 }
 

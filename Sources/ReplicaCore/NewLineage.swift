@@ -10,6 +10,8 @@ package enum NewLineage {
         for all in [RowKey.sessions, RowKey.completenesses, RowKey.membership] {
             batch.deleteRange(from: all.from, below: all.below)
         }
+        // It gets a first administrator of its own.
+        batch.deleteRange(from: RowKey.localTokens, below: RowKey.firstToken + [0])
         // It belongs to no pair of sites, whatever the old cluster was.
         batch.delete(RowKey.site)
         batch.delete(RowKey.siteProgress)

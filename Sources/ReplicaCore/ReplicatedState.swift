@@ -15,6 +15,8 @@ package struct ReplicatedState: Sendable {
     package var featureVersion = FeatureVersion.first
     /// This cluster's part in a pair of sites.
     package var site = SiteRecord()
+    /// Tokens and roles.
+    package var access = AccessTable()
     /// Whether rows of a seed are staged here.
     package var isSeeding = false
     /// Through this revision, a member must be complete to have everything that is kept.
@@ -38,6 +40,7 @@ extension Applier {
         replicated.lineage = lineage
         replicated.featureVersion = featureVersion
         replicated.site = site
+        replicated.access = access
         replicated.isSeeding = seed != nil
         replicated.publishedRevision = publishedRevision
         return replicated

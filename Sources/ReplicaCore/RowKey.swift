@@ -225,6 +225,11 @@ enum RowKey {
     /// If this row exists, the next revision begins a new history.
     static let leapDue: [UInt8] = [metaByte, 40]
 
+    /// What the rows of this site's own tokens begin with; the ID follows.
+    static let localTokens: [UInt8] = [metaByte, 48]
+    /// The ID of the first administrator's token. This row follows those of `localTokens`.
+    static let firstToken: [UInt8] = [metaByte, 49]
+
     /// What one revision did that the `rewind`-th command undid.
     static func orphan(rewind: UInt64, revision: UInt64) -> [UInt8] {
         var row = numbered(orphanByte, rewind)

@@ -4,6 +4,7 @@
 /// 1. An answer is kept exactly for the sequence numbers >= `lowestUnanswered` whose command was applied.
 /// 2. `keptBytes` of a session, and of the table, is the sum over the answers kept.
 /// 3. No two sessions were last used by the same command, so "least recently used" means one session.
+/// 4. A session belongs to the token that opened it, or to all members and owners. For others it does not exist.
 struct SessionTable: Sendable {
     /// What to do with a command that names a session.
     enum Admission {
@@ -51,15 +52,22 @@ struct SessionTable: Sendable {
     }
 
     /// Opens a session, or finds it open; evicts the least recently used ones when there are too many.
-    mutating func open(_ id: UInt64, command: UInt64) {
+    /// Returns false if it is somebody else's.
+    @discardableResult
+    mutating func open(_ id: UInt64, for holder: TokenID? = nil, command: UInt64) -> Bool {
         if let place = places[id] {
+            guard slots[place].holder == holder else { return false }
             use(place, command)
-            return
+            return true
         }
         if count >= countMax { evict(atLeast: min(evictedTogether, countMax), except: id) }
-        insert(ClientSession(id: id, lastUsed: command))
+        insert(ClientSession(id: id, lastUsed: command, holder: holder))
         if let place = places[id] { touch(place) }
+        return true
     }
+
+    /// Keeps (4).
+    func isOpen(_ id: UInt64, for holder: TokenID?) -> Bool { places[id].map { slots[$0].holder == holder } ?? false }
 
     /// Closes a session; false if it was not open.
     mutating func close(_ id: UInt64) -> Bool {
@@ -77,8 +85,10 @@ struct SessionTable: Sendable {
     }
 
     /// Decides about command `sequence` of a session; drops the answers below `lowestUnanswered`.
-    mutating func admit(_ id: UInt64, sequence: UInt64, lowestUnanswered: UInt64, command: UInt64) -> Admission {
-        guard let place = places[id] else {
+    mutating func admit(
+        _ id: UInt64, for holder: TokenID? = nil, sequence: UInt64, lowestUnanswered: UInt64, command: UInt64
+    ) -> Admission {
+        guard let place = places[id], slots[place].holder == holder else {
             return .refused(
                 Refusal(.sessionExpired, "The cluster does not know client session \(id). Open a new one."))
         }
@@ -178,6 +188,8 @@ struct ClientSession: Sendable {
     var id: UInt64
     /// The number of the command that used it last.
     var lastUsed: UInt64
+    /// The token that opened it; nil for a member or an owner.
+    private(set) var holder: TokenID?
     private(set) var lowestUnanswered: UInt64 = 1
     private(set) var keptBytes = 0
     /// Its row is not written yet.
@@ -186,7 +198,8 @@ struct ClientSession: Sendable {
     private var answers: [Answer?] = []
     private var head = 0
 
-    init(id: UInt64, lastUsed: UInt64) {
+    init(id: UInt64, lastUsed: UInt64, holder: TokenID? = nil) {
+        self.holder = holder
         self.id = id
         self.lastUsed = lastUsed
     }
@@ -275,6 +288,7 @@ extension ClientSession: Coded {
                 writer.string(bytes[...])
             }
         }
+        holder?.encode(into: &writer)
     }
 
     static func decode(from reader: inout ByteReader) throws(DecodeError) -> ClientSession {
@@ -302,6 +316,7 @@ extension ClientSession: Coded {
             session.answers.append(answer)
             session.keptBytes += answer.byteCount
         }
+        if reader.remaining > 0 { session.holder = try TokenID.decode(from: &reader) }
         return session
     }
 }

@@ -28,6 +28,7 @@ extension Command {
         case .deletion(let deletion):
             return deletion.refusal ?? Check.name(deletion.name) ?? deletion.versions.compactMap(Check.version).first
         case .free(let name, let version, _): return Check.name(name) ?? Check.version(version)
+        case .access(let command): return command.refusal
         case .alias(let change):
             return Check.name(change.name) ?? change.refusalOfAlias ?? change.versions.compactMap(Check.version).first
         case .lineage(let lineage):

@@ -21,10 +21,10 @@ import Testing
         let ofLeader: [Command] = [
             .publish(publication), .site(.apply(shipment)), .site(.tick), .uploadExpire(before: .max),
         ]
-        for command in ofLeader { #expect(command.access == .members && command.author == .leader) }
+        for command in ofLeader { #expect(command.author == .leader) }
         let word = Command.complete(node: 3, incarnation: Incarnation(3, 1), through: 9)
         #expect(word.access == .members && word.author == .member(3, Incarnation(3, 1)))
-        #expect(then([]).access == .anyone && then([]).author == nil)
+        #expect(then([]).author == nil)
     }
 
     @Test func `keys and values have bounds`() throws {

@@ -16,7 +16,7 @@ extension ChunkRequest: Coded {
     static func access(to encoded: some Collection<UInt8>) -> Access {
         switch encoded.dropFirst().first.flatMap(Tag.init) {
         case .receipt, .announce, .ensure: .members
-        case .have, .locate, .suspect, nil: .anyone
+        case .have, .locate, .suspect, nil: .clients
         }
     }
 

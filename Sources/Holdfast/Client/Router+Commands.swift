@@ -38,13 +38,13 @@ extension Router {
 
     /// Proposes a command that repeats harmlessly, without a session: the node's own.
     func proposeUnnumbered(_ command: Command, deadline: NIODeadline) async throws(HoldfastError) -> Outcome {
-        try await propose(Envelope(time: 0, command: command), deadline: deadline, in: history)
+        try await propose(Self.unnumbered(command), deadline: deadline, in: history)
     }
 
     /// Proposes a command only at the first target, which is this node itself.
     func proposeHere(_ command: Command, deadline: NIODeadline) async throws(HoldfastError) -> Outcome {
         guard let own = state.withLock({ $0.targets.first }) else { throw Self.closed }
-        let envelope = Envelope(time: 0, command: command).encoded()
+        let envelope = Self.unnumbered(command).encoded()
         let answer: ByteBuffer
         do throws(CallFailure) {
             answer = try await own.call(.command, ByteBuffer(bytes: envelope), deadline: deadline)
@@ -52,6 +52,10 @@ extension Router {
             throw error.error
         }
         return try Self.outcome(in: answer)
+    }
+
+    private static func unnumbered(_ command: Command) -> Envelope {
+        Envelope(time: 0, command: command, sender: command.access == .members ? .cluster : Sender.ofCall ?? .cluster)
     }
 
     private func propose(

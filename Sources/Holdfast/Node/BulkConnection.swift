@@ -18,6 +18,8 @@ final class BulkConnection: ConnectionHandler, @unchecked Sendable {
     private let chunks: NodeChunks
     private let snapshots: SnapshotShelf
     private let table: RequestTable
+    private let state: MemberState
+    private let sender: Sender
     private let account: ConnectionAccount?
     private var connection: Connection?
     private var underWay = 0
@@ -32,10 +34,15 @@ final class BulkConnection: ConnectionHandler, @unchecked Sendable {
     }
 
     /// Handles a connection that has this account.
-    init(chunks: NodeChunks, snapshots: SnapshotShelf, table: RequestTable, account: ConnectionAccount?) {
+    init(
+        chunks: NodeChunks, snapshots: SnapshotShelf, table: RequestTable, state: MemberState, sender: Sender,
+        account: ConnectionAccount?
+    ) {
         self.chunks = chunks
         self.snapshots = snapshots
         self.table = table
+        self.state = state
+        self.sender = sender
         self.account = account
     }
 
@@ -53,12 +60,12 @@ final class BulkConnection: ConnectionHandler, @unchecked Sendable {
             isReadHeld = true
             connection.pauseReading()
         }
-        Task { [chunks, snapshots, table, account] in
+        Task { [chunks, snapshots, account] in
             let answer: BulkAnswer
             do throws(HoldfastError) {
-                try Self.check(header, table)
+                try check(header)
                 answer = try await Self.carryOut(
-                    header, payload, chunks, snapshots, isMember: connection.peer.role == .member)
+                    header, payload, chunks, snapshots, isMember: sender.isMember)
             } catch {
                 answer = .failure(error)
             }
@@ -102,15 +109,12 @@ final class BulkConnection: ConnectionHandler, @unchecked Sendable {
         }
     }
 
-    /// Refuses what is no request of a bulk connection. Nobody makes sure here that a sender is a member, so only what anybody may ask for is
-    /// answered.
-    private static func check(_ header: FrameHeader, _ table: RequestTable) throws(HoldfastError) {
+    /// Refuses what is no request of a bulk connection. Refuses a sender without its access.
+    private func check(_ header: FrameHeader) throws(HoldfastError) {
         guard let entry = FrameKind(rawValue: header.kind).flatMap({ table[$0] }), case .bulk = entry.handler.place
         else { throw HoldfastError(.incompatible, "this request is unknown on a bulk connection") }
         entry.count.increment()
-        guard entry.handler.access == .anyone else {
-            throw HoldfastError(.permissionDenied, "'\(entry.handler.name)' is not for everybody")
-        }
+        try state.require(entry.handler.access, of: sender)
     }
 
     private static func carryOut(

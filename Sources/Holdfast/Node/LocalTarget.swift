@@ -32,7 +32,7 @@ final class LocalTarget: RequestTarget {
             let timer = inbox.loop.scheduleTask(deadline: deadline) { once.resume(.failure(late)) }
             inbox.loop.execute {
                 member.service.handle(
-                    kind, request, from: member.identity,
+                    kind, request, from: Sender(.node(member.service.parts.identity.node)),
                     reply: .local {
                         timer.cancel()
                         once.resume($0)

@@ -455,11 +455,15 @@ final class Member: Sendable {
         let unconfirmed: ConnectionHolder = hello.purpose == .consensus ? .unconfirmed : .client
         let holder =
             peer.role == .client ? .client : peers.confirms(peer) ? .member(peer.nodeID) : unconfirmed
+        let sender = Sender(peer.role == .member ? .node(peer.nodeID) : .owner)
         if hello.purpose == .bulk {
-            return .accept(welcome, for: holder) { [chunks, shelf, table = service.table] in
-                BulkConnection(chunks: chunks, snapshots: shelf, table: table, account: $0.account)
+            return .accept(welcome, for: holder) { [chunks, shelf, state, table = service.table] in
+                BulkConnection(
+                    chunks: chunks, snapshots: shelf, table: table, state: state, sender: sender, account: $0.account)
             }
         }
-        return .accept(welcome, for: holder) { [service] in ServerConnection(service: service, account: $0.account) }
+        return .accept(welcome, for: holder) { [service] in
+            ServerConnection(service: service, sender: sender, account: $0.account)
+        }
     }
 }

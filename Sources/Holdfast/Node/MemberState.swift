@@ -107,6 +107,19 @@ final class MemberState: Sendable {
 
     var now: Values { values.withLock { $0 } }
 
+    /// Tokens and roles. This copies less than `now`.
+    var access: AccessTable { values.withLock { $0.replicated.access } }
+
+    /// What a sender may do now.
+    func rights(of sender: Sender) -> Rights { access.rights(of: sender.who, at: WallClock.milliseconds) }
+
+    /// Refuses a sender without this access.
+    func require(_ needed: Access, of sender: Sender) throws(HoldfastError) {
+        if let refusal = access.refusal(of: needed, for: sender.who, at: WallClock.milliseconds) {
+            throw HoldfastError(refusal)
+        }
+    }
+
     func update(_ body: (inout Values) -> Void) { values.withLock { body(&$0) } }
 }
 

@@ -6,18 +6,20 @@ internal import Transport
 /// Requests about the cluster and its members.
 enum ClusterRequests {
     /// What every member says of itself.
-    static let status = Request("cluster.status", Nothing.self, answers: ClusterStatus.self, for: .anyone)
+    static let status = Request("cluster.status", Nothing.self, answers: ClusterStatus.self, for: .cluster(.status))
     /// Who is a member, as the node that is asked has applied it.
-    static let members = Request("cluster.members", Nothing.self, answers: MembershipReport.self, for: .anyone)
+    static let members = Request(
+        "cluster.members", Nothing.self, answers: MembershipReport.self,
+        for: .either([.clients, .otherSite, .joining, .enrolling]))
     /// A new disk asks for an ID. It finds itself in the answer by its incarnation.
-    static let join = change("cluster.join", Applicant.self)
+    static let join = change("cluster.join", Applicant.self, for: .either([.joining, .everything]))
     static let addLearner = change("cluster.addLearner", MemberPlace.self)
     static let promote = change("cluster.promote", NodeNumber.self)
     static let remove = change("cluster.remove", NodeNumber.self)
     static let replace = change("cluster.replace", MemberReplacement.self)
     /// Hands leadership to a voter. Answered once it leads.
     static let transferLeadership = Request(
-        "cluster.transferLeadership", NodeNumber.self, answers: Nothing.self, for: .anyone, at: .leader)
+        "cluster.transferLeadership", NodeNumber.self, answers: Nothing.self, for: .cluster(.members), at: .leader)
     /// The log of this member was damaged: forget what it acknowledged. The answer is the index through which its log must hold everything
     /// before it may vote.
     static let forgetProgress = Request(
@@ -63,8 +65,10 @@ enum ClusterRequests {
     }
 
     /// A change of the members. The answer names the members after it.
-    private static func change<Input>(_ name: String, _ input: Input.Type) -> Request<Input, MembershipReport> {
-        Request(name, input, answers: MembershipReport.self, for: .anyone, at: .leader, isWrite: true)
+    private static func change<Input>(_ name: String, _ input: Input.Type, for access: Access = .cluster(.members))
+        -> Request<Input, MembershipReport>
+    {
+        Request(name, input, answers: MembershipReport.self, for: access, at: .leader, isWrite: true)
     }
 
     private static func carryOut(

@@ -49,7 +49,7 @@ struct Handler: Sendable {
         _ body: @escaping @Sendable (Input, Call) async throws(HoldfastError) -> Answer
     ) -> Handler {
         frame(.call, request.name, for: request.access) { (payload, call) async throws(HoldfastError) in
-            try JSONForm.encode(try await body(try request.input(in: payload), call))
+            try JSONForm.encode(try await body(try await request.input(in: payload, of: call), call))
         }
     }
 
@@ -88,13 +88,21 @@ struct Handler: Sendable {
         _ request: Request<Input, Answer>,
         _ body: @escaping @Sendable (Input, borrowing ReadView) throws(HoldfastError) -> Answer?
     ) -> Handler {
+        read(request) { (input, view, _) throws(HoldfastError) in try body(input, view) }
+    }
+
+    /// The same for an answer that depends on who asks.
+    static func read<Input, Answer>(
+        _ request: Request<Input, Answer>,
+        _ body: @escaping @Sendable (Input, borrowing ReadView, Call) throws(HoldfastError) -> Answer?
+    ) -> Handler {
         Handler(
             .call, request.name, for: request.access,
             at: .task { (payload, call) async throws(HoldfastError) in
-                let input = try request.input(in: payload)
+                let input = try await request.input(in: payload, of: call)
                 call.service.replica.loop.execute {
                     call.service.read(call.consistency, call.deadline, call.reply) { (view) throws(HoldfastError) in
-                        guard let answer = try body(input, view) else { return nil }
+                        guard let answer = try body(input, view, call) else { return nil }
                         return try JSONForm.encode(answer)
                     }
                 }
@@ -105,8 +113,7 @@ struct Handler: Sendable {
 /// One request on its way to its answer.
 struct Call: Sendable {
     let service: RequestService
-    /// Whether the caller says that it is a member. Only the access of a request makes sure of it.
-    let isMember: Bool
+    let sender: Sender
     let consistency: ReadConsistency
     let deadline: NIODeadline
     let reply: Reply
@@ -114,5 +121,18 @@ struct Call: Sendable {
     /// What the handlers of this node use.
     var parts: NodeParts { service.parts }
 
+    var isMember: Bool { sender.isMember }
+
+    /// What the caller may do now.
+    var rights: Rights { parts.state.rights(of: sender) }
+
+    /// Refuses a caller without this access.
+    func require(_ access: Access) throws(HoldfastError) { try parts.state.require(access, of: sender) }
+
     func answer(_ payload: ByteBuffer) { service.replies.post(reply, .success(payload)) }
+}
+
+extension Sender {
+    /// Whose request this task answers. What the task proposes for that caller carries the caller's name.
+    @TaskLocal static var ofCall: Sender?
 }

@@ -4,15 +4,16 @@ internal import ReplicaCore
 enum KeyRequests {
     /// The changes of one key that are kept.
     static let history = Request(
-        "key.history", KeyHistoryQuery.self, answers: KeyHistoryAnswer.self, for: .anyone, isOfPrimary: true)
+        "key.history", KeyHistoryQuery.self, answers: KeyHistoryAnswer.self, for: .somewhere(.get),
+        on: { .keys(.get, .key($0.key.bytes[...])) }, isOfPrimary: true)
 
     static var handlers: [Handler] {
         [
             // `Command.access` says who may send which command.
-            Handler(.command, "command", for: .anyone, at: .command),
-            Handler(.range, "key.range", for: .anyone, at: .range),
-            Handler(.watch, "key.watch", for: .anyone, at: .watch),
-            Handler(.stopWatch, "key.stopWatch", for: .anyone, at: .stopWatch),
+            Handler(.command, "command", for: .clients, at: .command),
+            Handler(.range, "key.range", for: .clients, at: .range),
+            Handler(.watch, "key.watch", for: .clients, at: .watch),
+            Handler(.stopWatch, "key.stopWatch", for: .clients, at: .stopWatch),
             .read(history) { (asked, view) throws(HoldfastError) in
                 let found = try RequestService.query { () throws(QueryError) in
                     try History.versions(

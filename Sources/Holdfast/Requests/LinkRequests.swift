@@ -4,27 +4,29 @@ internal import ReplicaCore
 /// What one site asks the other. The sender may be anybody, so no handler believes what it says about itself without a token.
 enum LinkRequests {
     /// A cluster that has a token asks to become the standby.
-    static let admit = Request("site.admit", SiteApplicant.self, answers: SiteWelcome.self, for: .anyone, at: .leader)
+    static let admit = Request(
+        "site.admit", SiteApplicant.self, answers: SiteWelcome.self, for: .enrolling, at: .leader)
     /// Which published versions may lack chunks at your site? The members look at their disks first.
     static let missingVersions = Request(
-        "site.missingVersions", Nothing.self, answers: VersionNames.self, for: .anyone, at: .leader)
+        "site.missingVersions", Nothing.self, answers: VersionNames.self, for: .otherSite, at: .leader)
     /// A client has seen this epoch at the other site. The node answers once its own site has heard of the epoch.
-    static let epoch = Request("site.epoch", SiteWord.self, answers: Nothing.self, for: .anyone)
+    static let epoch = Request("site.epoch", SiteWord.self, answers: Nothing.self, for: .clients)
     /// Your chain hashes after these revisions.
-    static let hashes = Request("site.hashes", RevisionList.self, answers: HashList.self, for: .anyone)
+    static let hashes = Request("site.hashes", RevisionList.self, answers: HashList.self, for: .otherSite)
     /// What is being pushed at your site?
-    static let uploads = Request("site.uploads", Nothing.self, answers: SiteUploads.self, for: .anyone)
+    static let uploads = Request("site.uploads", Nothing.self, answers: SiteUploads.self, for: .otherSite)
 
     // These carry the feed, rows, or thousands of chunk IDs.
     /// Where does your site stand, and what are the next revisions of its feed?
-    static let poll = BinaryRequest<SitePoll, SitePollAnswer>(kind: .sitePoll, name: "site.poll", access: .anyone)
+    static let poll = BinaryRequest<SitePoll, SitePollAnswer>(kind: .sitePoll, name: "site.poll", access: .otherSite)
     /// The next chunk IDs of an upload; none at the end.
     static let chunks = BinaryRequest<SiteChunksRequest, [ChunkID]>(
-        kind: .siteChunks, name: "site.chunks", access: .anyone)
+        kind: .siteChunks, name: "site.chunks", access: .otherSite)
     /// Your feed does not reach back to this standby. Name the revision that it is seeded to, with its feed row.
-    static let seed = BinaryRequest<SiteReport, SeedTarget>(kind: .siteSeed, name: "site.seed", access: .anyone)
+    static let seed = BinaryRequest<SiteReport, SeedTarget>(kind: .siteSeed, name: "site.seed", access: .otherSite)
     /// Your rows in those of these ranges that differ.
-    static let rows = BinaryRequest<SeedRowsRequest, [SeedOffer]>(kind: .siteRows, name: "site.rows", access: .anyone)
+    static let rows = BinaryRequest<SeedRowsRequest, [SeedOffer]>(
+        kind: .siteRows, name: "site.rows", access: .otherSite)
 
     static var handlers: [Handler] {
         [
@@ -61,7 +63,7 @@ enum LinkRequests {
             answer(rows) { (asked, source, patience) async throws(Refusal) in
                 try await source.seedOffers(on: asked, patience: patience)
             },
-            Handler(.siteChunk, "site.chunk", for: .anyone, at: .bulk),
+            Handler(.siteChunk, "site.chunk", for: .otherSite, at: .bulk),
         ]
     }
 

@@ -4,10 +4,11 @@ internal import ReplicaCore
 enum ModelLogRequests {
     /// One page of the history.
     static let log = Request(
-        "model.log", ModelLogQuestion.self, answers: ModelLogPage.self, for: .anyone, isOfPrimary: true)
+        "model.log", ModelLogQuestion.self, answers: ModelLogPage.self, for: .somewhere(.pull),
+        on: { .model(.pull, $0.name) }, isOfPrimary: true)
     /// Which chunks of an open upload no version has. From them a push knows the new bytes that the history shows.
     static let newChunks = Request(
-        "model.newChunks", UploadPage.self, answers: Ordinals.self, for: .anyone, isOfPrimary: true)
+        "model.newChunks", UploadPage.self, answers: Ordinals.self, for: .somewhere(.push), isOfPrimary: true)
 
     static var handlers: [Handler] {
         [

@@ -5,19 +5,22 @@ internal import ReplicaCore
 enum ModelRequests {
     /// The published versions, with the deleted ones that can be undeleted.
     static let list = Request(
-        "model.list", ModelFilter.self, answers: ModelList.self, for: .anyone, isOfPrimary: true)
+        "model.list", ModelFilter.self, answers: ModelList.self, for: .somewhere(.pull),
+        on: { $0.name.map { .model(.pull, $0) } ?? .clients }, isOfPrimary: true)
     /// One version, or the newest one that is not deleted.
     static let find = Request(
-        "model.find", ModelQuestion.self, answers: ModelVersion.self, for: .anyone, isOfPrimary: true)
+        "model.find", ModelQuestion.self, answers: ModelVersion.self, for: .somewhere(.pull),
+        on: { .model(.pull, $0.name) }, isOfPrimary: true)
     /// The uploads that are neither published nor given up.
     static let uploads = Request(
-        "model.uploads", Nothing.self, answers: UploadList.self, for: .anyone, isOfPrimary: true)
+        "model.uploads", Nothing.self, answers: UploadList.self, for: .clients, isOfPrimary: true)
     /// How many new bytes a quorum can still store.
     static let room = Request(
-        "model.room", Nothing.self, answers: PushRoom.self, for: .anyone, at: .leader, isOfPrimary: true)
+        "model.room", Nothing.self, answers: PushRoom.self, for: .somewhere(.push), at: .leader, isOfPrimary: true)
     /// Makes an upload a version. Answered once a quorum has every chunk.
     static let publish = Request(
-        "model.publish", PublishRequest.self, answers: ModelVersion.self, for: .anyone, at: .leader, isWrite: true,
+        "model.publish", PublishRequest.self, answers: ModelVersion.self, for: .somewhere(.push),
+        on: { .model(.push, $0.name) }, at: .leader, isWrite: true,
         isOfPrimary: true)
 
     /// More items than this are written as JSON on a thread of their own: 100 take about 2 ms.
@@ -51,11 +54,11 @@ enum ModelRequests {
                         asked.upload, name: asked.name, version: asked.version, root: asked.root,
                         totals: try asked.totals, notes: asked.notes ?? VersionNotes(), deadline: call.deadline))
             },
-            .frame(.chunkMessage, "chunk.message", for: .anyone) { (payload, call) async throws(HoldfastError) in
+            .frame(.chunkMessage, "chunk.message", for: .clients) { (payload, call) async throws(HoldfastError) in
                 try await answer(payload, call)
             },
-            Handler(.putChunk, "chunk.put", for: .anyone, at: .bulk),
-            Handler(.getChunk, "chunk.get", for: .anyone, at: .bulk),
+            Handler(.putChunk, "chunk.put", for: .somewhere(.push), at: .bulk),
+            Handler(.getChunk, "chunk.get", for: .somewhere(.pull), at: .bulk),
         ]
     }
 

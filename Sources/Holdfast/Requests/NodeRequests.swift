@@ -4,15 +4,16 @@ internal import ReplicaCore
 /// Requests about one node: its state, its disk, and what it has that others lack.
 enum NodeRequests {
     /// What the node says of itself.
-    static let status = Request("node.status", Nothing.self, answers: NodeReport.self, for: .anyone)
+    static let status = Request("node.status", Nothing.self, answers: NodeReport.self, for: .cluster(.status))
     /// Its metrics in the text format of Prometheus.
-    static let metrics = Request("node.metrics", Nothing.self, answers: MetricsText.self, for: .anyone)
+    static let metrics = Request("node.metrics", Nothing.self, answers: MetricsText.self, for: .cluster(.metrics))
     /// Raise the format version of your directory: the leader is about to raise the cluster's feature version.
     static let seal = Request("node.seal", FeatureSealing.self, answers: Nothing.self, for: .members)
     /// Look at your disk. Up to which revision do you have everything that was published?
     static let look = Request("node.look", DiskLook.self, answers: RevisionReached.self, for: .members)
     /// The manifest of a checkpoint that includes a log index. The node makes one if it has none.
-    static let snapshot = Request("node.snapshot", LogPlace.self, answers: EncodedManifest.self, for: .anyone)
+    static let snapshot = Request(
+        "node.snapshot", LogPlace.self, answers: EncodedManifest.self, for: .cluster(.snapshot))
 
     // Comparing histories.
     /// Your chain hash after a revision, once you have applied an index.
@@ -26,15 +27,18 @@ enum NodeRequests {
 
     // Any node passes these on to the one that they name.
     /// Fetch your rows anew. Answered once the node serves again.
-    static let rebuild = Request("node.rebuild", NodeNumber.self, answers: Nothing.self, for: .anyone)
+    static let rebuild = Request("node.rebuild", NodeNumber.self, answers: Nothing.self, for: .cluster(.repair))
     /// Read everything that you keep at rest. Answered when this has begun.
-    static let scrub = Request("node.scrub", NodeNumber.self, answers: Nothing.self, for: .anyone)
+    static let scrub = Request("node.scrub", NodeNumber.self, answers: Nothing.self, for: .cluster(.repair))
     /// What did your last scrub find?
-    static let scrubReport = Request("node.scrubReport", NodeNumber.self, answers: ScrubReport.self, for: .anyone)
+    static let scrubReport = Request(
+        "node.scrubReport", NodeNumber.self, answers: ScrubReport.self, for: .cluster(.repair))
     /// The next revisions that only you have.
-    static let orphans = Request("node.orphans", OrphanQuestion.self, answers: OrphanList.self, for: .anyone)
+    static let orphans = Request(
+        "node.orphans", OrphanQuestion.self, answers: OrphanList.self, for: .cluster(.snapshot))
     /// An operator has exported your orphans, or given them up.
-    static let settleOrphans = Request("node.settleOrphans", NodeNumber.self, answers: Nothing.self, for: .anyone)
+    static let settleOrphans = Request(
+        "node.settleOrphans", NodeNumber.self, answers: Nothing.self, for: .cluster(.repair))
     /// The same about a node that cannot be reached: stop protecting its orphans.
     static let forgetOrphans = Request("node.forgetOrphans", NodeNumber.self, answers: Nothing.self, for: .members)
 
@@ -53,7 +57,7 @@ enum NodeRequests {
                 let kept = try await call.parts.snapshots.checkpoint(atLeast: asked.index, forClient: !call.isMember)
                 return EncodedManifest(manifest: Base64(kept.encoded))
             },
-            Handler(.snapshotPart, "snapshot.part", for: .anyone, at: .bulk),
+            Handler(.snapshotPart, "snapshot.part", for: .cluster(.snapshot), at: .bulk),
             .task(feedHash) { (asked, call) async throws(HoldfastError) in
                 FeedHash(
                     hash: try await call.parts.integrity.feedHash(

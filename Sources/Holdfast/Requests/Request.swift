@@ -11,6 +11,8 @@ struct Request<Input: Codable & Sendable, Answer: Codable & Sendable>: Sendable 
     let name: String
     /// Who may send it.
     let access: Access
+    /// What the sender needs besides, for the names in one input.
+    let accessToInput: (@Sendable (Input) -> Access)?
     /// Which node answers it.
     let route: Router.Route
     /// Whether it changes something. If no answer comes, the caller is told that it may have happened.
@@ -19,11 +21,13 @@ struct Request<Input: Codable & Sendable, Answer: Codable & Sendable>: Sendable 
     let isOfPrimary: Bool
 
     init(
-        _ name: String, _ input: Input.Type, answers: Answer.Type, for access: Access, at route: Router.Route = .any,
+        _ name: String, _ input: Input.Type, answers: Answer.Type, for access: Access,
+        on accessToInput: (@Sendable (Input) -> Access)? = nil, at route: Router.Route = .any,
         isWrite: Bool = false, isOfPrimary: Bool = false
     ) {
         self.name = name
         self.access = access
+        self.accessToInput = accessToInput
         self.route = route
         self.isWrite = isWrite
         self.isOfPrimary = isOfPrimary
@@ -48,6 +52,13 @@ struct Request<Input: Codable & Sendable, Answer: Codable & Sendable>: Sendable 
         } catch {
             throw HoldfastError(.invalidArgument, "the input of '\(name)' is malformed: \(error)")
         }
+    }
+
+    /// Reads the input, and checks that the caller may use the names in it.
+    func input(in payload: ByteBuffer, of call: Call) async throws(HoldfastError) -> Input {
+        let input = try input(in: payload)
+        if let accessToInput { try call.require(accessToInput(input)) }
+        return input
     }
 
     /// Reads the answer that a node sent.

@@ -78,11 +78,11 @@ final class RequestService: @unchecked Sendable {
     }
 
     /// Takes one request; it is answered through `reply`, now or later.
-    func handle(_ kind: FrameKind, _ payload: ByteBuffer, from peer: PeerIdentity, reply: Reply) {
+    func handle(_ kind: FrameKind, _ payload: ByteBuffer, from sender: Sender, reply: Reply) {
         var body = payload
         do throws(HoldfastError) {
             let deadline = try RequestHead.decode(&body)
-            try dispatch(kind, &body, from: peer, deadline: deadline, reply: reply)
+            try dispatch(kind, &body, from: sender, deadline: deadline, reply: reply)
         } catch {
             figures.requestsRefused.increment()
             reply.fail(error)
@@ -92,7 +92,7 @@ final class RequestService: @unchecked Sendable {
     }
 
     private func dispatch(
-        _ kind: FrameKind, _ body: inout ByteBuffer, from peer: PeerIdentity, deadline: NIODeadline, reply: Reply
+        _ kind: FrameKind, _ body: inout ByteBuffer, from sender: Sender, deadline: NIODeadline, reply: Reply
     ) throws(HoldfastError) {
         let head = kind == .call ? try CallHead.decode(&body) : nil
         guard let entry = head.map({ table[$0.name] }) ?? table[kind] else {
@@ -102,36 +102,27 @@ final class RequestService: @unchecked Sendable {
             throw HoldfastError(.invalidArgument, "frame kind \(kind) is no request")
         }
         entry.count.increment()
-        try check(entry.handler.access, of: peer)
+        try state.require(entry.handler.access, of: sender)
         switch entry.handler.place {
-        case .command: try command(&body, from: peer, reply: reply)
-        case .range: try range(&body, deadline: deadline, reply: reply)
-        case .watch: try watch(&body, deadline: deadline, reply: reply)
+        case .command: try command(&body, from: sender, reply: reply)
+        case .range: try range(&body, from: sender, deadline: deadline, reply: reply)
+        case .watch: try watch(&body, from: sender, deadline: deadline, reply: reply)
         case .stopWatch: try stopWatch(&body, reply: reply)
         case .bulk:
             throw HoldfastError(.invalidArgument, "'\(entry.handler.name)' is no request of a request connection")
         case .task(let answer):
-            if kind == .chunkMessage { try check(ChunkRequest.access(to: body.readableBytesView), of: peer) }
+            if kind == .chunkMessage { try state.require(ChunkRequest.access(to: body.readableBytesView), of: sender) }
             let call = Call(
-                service: self, isMember: peer.role == .member, consistency: head?.consistency ?? .linearizable,
+                service: self, sender: sender, consistency: head?.consistency ?? .linearizable,
                 deadline: deadline, reply: reply)
             Task { [payload = body.kept, replies] in
-                do throws(HoldfastError) {
-                    try await answer(payload, call)
-                } catch {
-                    replies.post(reply, .failure(error))
+                await Sender.$ofCall.withValue(sender) {
+                    do throws(HoldfastError) {
+                        try await answer(payload, call)
+                    } catch {
+                        replies.post(reply, .failure(error))
+                    }
                 }
-            }
-        }
-    }
-
-    /// Refuses a sender without this access. Throws `unavailable` if the sender may be a member and has not confirmed it yet.
-    private func check(_ access: Access, of peer: PeerIdentity) throws(HoldfastError) {
-        switch access {
-        case .anyone: return
-        case .members:
-            guard try isMember(peer) else {
-                throw HoldfastError(.permissionDenied, "Only members of the cluster may send this request.")
             }
         }
     }
@@ -139,26 +130,15 @@ final class RequestService: @unchecked Sendable {
     /// Whether the member that a hello names has confirmed the connection. Nothing on it is believed before.
     func isConfirmed(_ peer: PeerIdentity) -> Bool { replica.peers.confirms(peer) }
 
-    /// Whether the sender is a member. Throws if the member has not confirmed the connection yet.
-    private func isMember(_ peer: PeerIdentity) throws(HoldfastError) -> Bool {
-        guard peer.role == .member else { return false }
-        guard isConfirmed(peer) else {
-            visited(by: peer)
-            throw HoldfastError(
-                .unavailable,
-                "node \(peer.nodeID) has not confirmed yet that this connection is its own; try again")
-        }
-        return true
-    }
-
     // MARK: Writes
 
-    private func command(_ body: inout ByteBuffer, from peer: PeerIdentity, reply: Reply) throws(HoldfastError) {
-        let isMember = peer.role == .member
-        var bytes = body.readBytes(length: body.readableBytes) ?? []
+    private func command(_ body: inout ByteBuffer, from sender: Sender, reply: Reply) throws(HoldfastError) {
+        var bytes: [UInt8] = []
+        bytes.reserveCapacity(body.readableBytes + Sender.bytesMax)
+        body.withUnsafeReadableBytes { bytes.append(contentsOf: $0) }
         // Commands that apply would refuse must not enter the log. A longer entry might not fit the frames to the
         // followers.
-        let bytesMax = Limits.envelopeBytesMax + (isMember ? Limits.shipmentFieldsMax : 0)
+        let bytesMax = Limits.envelopeBytesMax + (sender.isMember ? Limits.shipmentFieldsMax : 0)
         guard bytes.count <= bytesMax else {
             throw HoldfastError(
                 .invalidArgument,
@@ -170,8 +150,11 @@ final class RequestService: @unchecked Sendable {
         } catch {
             throw HoldfastError(error, "command")
         }
+        try state.require(envelope.command.access, of: sender)
+        // Only a member may say for whom it proposes.
+        if envelope.sender != .cluster { try state.require(.members, of: sender) }
         // Commands that this node proposes itself do not come over a connection.
-        if case .connection = reply { try checkAuthor(of: envelope.command, peer) }
+        if case .connection = reply { try checkAuthor(of: envelope.command, sender) }
         if let refusal = envelope.command.refusal { throw HoldfastError(refusal) }
         // Only the leader decides: another node's caller goes to the leader.
         if envelope.command.needsRoom, replica.raft.role == .leader,
@@ -183,6 +166,11 @@ final class RequestService: @unchecked Sendable {
             replica.heardEpoch = max(replica.heardEpoch, epoch)
         }
         Envelope.stamp(WallClock.milliseconds, onto: &bytes)
+        if envelope.sender == .cluster {
+            // A member's own commands have no session. The others come from the process that embeds it.
+            let isOfOwner = sender.isMember && envelope.session != 0
+            Envelope.stamp(isOfOwner ? Sender(.owner, address: sender.address) : sender, onto: &bytes)
+        }
         replica.propose(
             ReadingCommands.Waiting(
                 envelope: bytes, weight: envelope.command.readingWeight, isWrite: envelope.command.isWrite,
@@ -190,15 +178,15 @@ final class RequestService: @unchecked Sendable {
     }
 
     /// Refuses a command that this sender may not send.
-    private func checkAuthor(of command: Command, _ peer: PeerIdentity) throws(HoldfastError) {
-        try check(command.access, of: peer)
+    private func checkAuthor(of command: Command, _ sender: Sender) throws(HoldfastError) {
         switch command.author {
         case nil: return
-        case .member(let node, let incarnation):
-            guard peer.nodeID == node, Incarnation(peer.incarnation) == incarnation else {
+        case .member(let node, _):
+            guard sender.who == .node(node) else {
                 throw HoldfastError(.permissionDenied, "only node \(node) itself may send this command")
             }
         case .leader:
+            try state.require(.members, of: sender)
             // A leader that has just lost its role may send such a command here. Its client then asks this node.
             throw HoldfastError(.unavailable, "only the leader itself can propose this command")
         }
@@ -210,12 +198,15 @@ final class RequestService: @unchecked Sendable {
     /// than a frame (8 MiB).
     private static let rangeKeysMax: UInt64 = 100_000
 
-    private func range(_ body: inout ByteBuffer, deadline: NIODeadline, reply: Reply) throws(HoldfastError) {
+    private func range(_ body: inout ByteBuffer, from sender: Sender, deadline: NIODeadline, reply: Reply)
+        throws(HoldfastError)
+    {
         let (asked, query) = try decode(&body, "read") { reader throws(DecodeError) in
             try ReadConsistency.decode(from: &reader) { (reader) throws(DecodeError) in
                 try RangeQuery.decode(from: &reader)
             }
         }
+        try state.require(.reading(query.keys, in: query.space), of: sender)
         // A revision far above what this node has: only the newest state tells what it is.
         let consistency = Leaps.isFar(query.revision, above: watches.revision) ? .linearizable : asked
         var bounded = query
@@ -308,13 +299,16 @@ final class RequestService: @unchecked Sendable {
         return number
     }
 
-    private func watch(_ body: inout ByteBuffer, deadline: NIODeadline, reply: Reply) throws(HoldfastError) {
+    private func watch(_ body: inout ByteBuffer, from sender: Sender, deadline: NIODeadline, reply: Reply)
+        throws(HoldfastError)
+    {
         let request = try decode(&body, "watch") { reader throws(DecodeError) in
             try WatchRequest.decode(from: &reader)
         }
         guard case .connection(let connection, let id, _) = reply else {
             throw HoldfastError(.invalidArgument, "a watch needs a connection")
         }
+        try state.require(.reading(request.keys, in: request.space), of: sender)
         _ = try begin(request, sink: .connection(connection, id: id), deadline: deadline)
         reply.becomesStream()
     }

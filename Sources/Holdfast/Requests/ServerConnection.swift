@@ -1,5 +1,6 @@
 internal import NIOCore
 internal import RaftCore
+internal import ReplicaCore
 internal import Transport
 
 /// One accepted consensus or request connection, on the control loop.
@@ -12,6 +13,7 @@ internal import Transport
 final class ServerConnection: ConnectionHandler, @unchecked Sendable {
     /// Counts what the connection holds of the clients' common memory. May be used from any thread.
     let account: ConnectionAccount?
+    let sender: Sender
     private let service: RequestService
     private var connection: Connection?
     private var isDirty = false
@@ -27,8 +29,9 @@ final class ServerConnection: ConnectionHandler, @unchecked Sendable {
     var watches = 0 { didSet { showUse() } }
 
     /// Handles a connection that has this account.
-    init(service: RequestService, account: ConnectionAccount?) {
+    init(service: RequestService, sender: Sender, account: ConnectionAccount?) {
         self.service = service
+        self.sender = sender
         self.account = account
     }
 
@@ -133,7 +136,7 @@ final class ServerConnection: ConnectionHandler, @unchecked Sendable {
                     "The node has too many open requests, and most are from this client. "
                         + "Wait for their answers, then ask again."))
         }
-        service.handle(kind, payload, from: connection.peer, reply: reply)
+        service.handle(kind, payload, from: sender, reply: reply)
     }
 
     func writabilityChanged(_ connection: Connection) {

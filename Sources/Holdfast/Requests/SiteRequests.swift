@@ -4,11 +4,11 @@ internal import ReplicaCore
 /// What an operator asks of a site. `LinkRequests` has what one site asks the other.
 enum SiteRequests {
     /// What this site is, as its leader knows it.
-    static let status = question("site.status", Nothing.self, answers: SiteStatus.self)
+    static let status = question("site.status", Nothing.self, answers: SiteStatus.self, for: .cluster(.status))
     /// Makes a token with which one other cluster may follow this one.
-    static let enroll = verb("site.enroll", TokenLife.self, answers: SiteToken.self)
+    static let enroll = verb("site.enroll", TokenLife.self, answers: SiteToken.self, for: .everything)
     /// Makes this cluster the standby of another one.
-    static let follow = verb("site.follow", PrimaryPlace.self)
+    static let follow = verb("site.follow", PrimaryPlace.self, for: .everything)
     /// Hands the role of the primary to the standby.
     static let switchOver = verb("site.switchover", Nothing.self)
     /// Makes this site the primary by force.
@@ -16,7 +16,8 @@ enum SiteRequests {
     /// Undoes what only this site has, and follows the other one again.
     static let rejoin = verb("site.rejoin", Nothing.self)
     /// The next revisions that a rejoin has undone.
-    static let orphans = question("site.orphans", OrphanPlace.self, answers: SiteOrphanList.self)
+    static let orphans = question(
+        "site.orphans", OrphanPlace.self, answers: SiteOrphanList.self, for: .cluster(.snapshot))
     static let dropOrphans = verb("site.dropOrphans", RewindNumber.self)
     /// Sets how much of the feed the primary keeps for the standby.
     static let limit = verb("site.limit", SiteCaps.self)
@@ -82,16 +83,20 @@ enum SiteRequests {
         ]
     }
 
-    private static func question<Input, Answer>(_ name: String, _ input: Input.Type, answers: Answer.Type) -> Request<
+    private static func question<Input, Answer>(
+        _ name: String, _ input: Input.Type, answers: Answer.Type, for access: Access = .cluster(.sites)
+    ) -> Request<
         Input, Answer
     > {
-        Request(name, input, answers: answers, for: .anyone, at: .leader)
+        Request(name, input, answers: answers, for: access, at: .leader)
     }
 
-    private static func verb<Input, Answer>(_ name: String, _ input: Input.Type, answers: Answer.Type = Nothing.self)
+    private static func verb<Input, Answer>(
+        _ name: String, _ input: Input.Type, answers: Answer.Type = Nothing.self, for access: Access = .cluster(.sites)
+    )
         -> Request<Input, Answer>
     {
-        Request(name, input, answers: answers, for: .anyone, at: .leader, isWrite: true)
+        Request(name, input, answers: answers, for: access, at: .leader, isWrite: true)
     }
 
     /// The handler of a verb whose answer is empty.

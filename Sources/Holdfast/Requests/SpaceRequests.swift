@@ -5,7 +5,8 @@ internal import ReplicaCore
 enum SpaceRequests {
     /// How many bytes some versions take beyond what they share with others.
     static let cost = Request(
-        "model.cost", CostQuestion.self, answers: CostAnswer.self, for: .anyone, isOfPrimary: true)
+        "model.cost", CostQuestion.self, answers: CostAnswer.self, for: .somewhere(.pull),
+        on: { .all($0.groups.map { .model(.pull, $0.name) }) }, isOfPrimary: true)
     /// The leader is about to remove what is old. What time is it, and what do your watches need?
     static let needs = Request("node.needs", Nothing.self, answers: NodeNeeds.self, for: .members)
 

@@ -70,7 +70,7 @@ extension ClusterTests {
         @Test func `a node that does not know a request says so`() async throws {
             try await withCluster(1) { cluster in
                 let client = try await cluster.client()
-                let request = Request("key.ofALaterRelease", Nothing.self, answers: Nothing.self, for: .anyone)
+                let request = Request("key.ofALaterRelease", Nothing.self, answers: Nothing.self, for: .clients)
                 let error = await refusal {
                     _ = try await client.router.call(request, Nothing(), deadline: .now() + .seconds(10))
                 }
