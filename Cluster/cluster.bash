@@ -133,14 +133,18 @@ PYTHON
 # Formats three nodes below $work; the first members must know each other's ports.
 format_nodes() {
     local ports members="" id bootstrap first=""
+    # The nodes save their login here, and leave the user's own logins alone.
+    export XDG_CONFIG_HOME=$work/config
+    unset HOLDFAST_TOKEN HOLDFAST_TOKEN_FILE HOLDFAST_LOGIN
+    [[ -f $work/secret ]] || "$holdfast" node secret "$work/secret" >/dev/null
     read -r -a ports <<<"$(free_ports 3)"
     for id in 1 2 3; do
         node_endpoint[$id]="127.0.0.1:${ports[$((id - 1))]}"
         members+="${members:+,}$id=${node_endpoint[$id]}"
     done
     for id in 1 2 3; do
-        bootstrap=$("$holdfast" node format --data "$work/n$id" --id "$id" --cluster "$1" --members "$members" |
-            grep -Eo '[0-9a-f]{64}$')
+        bootstrap=$("$holdfast" node format --data "$work/n$id" --id "$id" --cluster "$1" --members "$members" \
+            --secret-file "$work/secret" | grep -Eo '[0-9a-f]{64}$')
         [[ -z $first || $bootstrap == "$first" ]] || fail "nodes 1 and $id disagree on the bootstrap ID"
         first=$bootstrap
     done

@@ -122,8 +122,7 @@ struct BenchCommand: AsyncParsableCommand {
     /// One node for each connection; a directory has one, whatever was asked for.
     private func open() async throws -> [HoldfastNode] {
         let place = try global.place()
-        var configuration = NodeConfiguration(place.kind)
-        configuration.timeoutMilliseconds = try global.timeoutMilliseconds()
+        let configuration = try global.configuration(for: place)
         var count = min(connections, clients)
         if case .local = place { count = 1 }
         let logger = try global.logger(default: .error)

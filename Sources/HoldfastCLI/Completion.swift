@@ -61,7 +61,8 @@ struct Completion {
     }
 
     private func candidates() async throws -> [String]? {
-        if typed.last == "--local" { return nil }
+        if typed.last == "--local" || typed.last == "--token-file" { return nil }
+        if typed.last == "--login" { return try Logins.read().all.map(\.name) }
         if typed.last == "--log-level" { return ["trace", "debug", "info", "notice", "warning", "error", "critical"] }
         if GlobalOptions.namesWithValue.contains(typed.last ?? "") { return [] }
         let (verb, end) = VerbPath.find(in: typed)

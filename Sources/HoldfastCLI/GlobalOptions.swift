@@ -6,7 +6,7 @@ internal import Logging
 /// The options that every verb takes, before or after it. `Help` explains them once, and not under each verb.
 struct GlobalOptions: ParsableArguments {
     /// The options below that take a value, and all of them.
-    static let namesWithValue = ["--endpoint", "--local", "--timeout", "--log-level"]
+    static let namesWithValue = ["--endpoint", "--local", "--login", "--token-file", "--timeout", "--log-level"]
     static let names = namesWithValue + ["--json", "--wide"]
 
     @Option(help: .hidden)
@@ -14,6 +14,12 @@ struct GlobalOptions: ParsableArguments {
 
     @Option(help: .hidden)
     var local: String?
+
+    @Option(help: .hidden)
+    var login: String?
+
+    @Option(help: .hidden)
+    var tokenFile: String?
 
     @Flag(help: .hidden)
     var json = false
@@ -37,9 +43,10 @@ struct GlobalOptions: ParsableArguments {
 }
 
 extension GlobalOptions {
-    /// The place that the flags or `environment` name.
-    func place(_ environment: [String: String] = ProcessInfo.processInfo.environment) throws(Failure) -> Place {
-        try Place(endpoints: endpoint, local: local, environment: environment)
+    /// The place that the flags, `environment` or the current login name.
+    func place(_ environment: [String: String] = ProcessInfo.processInfo.environment) throws -> Place {
+        if let login = try placeLogin(environment) { return .endpoints(login.allEndpoints) }
+        return try Place(endpoints: endpoint, local: local, environment: environment)
     }
 
     /// How long one request may take, in milliseconds: flag, then environment, then 30 s.
@@ -92,10 +99,10 @@ extension GlobalOptions {
         }
     }
 
-    /// The words of a command line that name a cluster or a directory.
+    /// The words of a command line that name a cluster or a directory, and who uses it.
     static func placeWords(in arguments: [String]) -> [String] {
         let words = Array(arguments.prefix { $0 != "--" })
-        let names = ["--endpoint", "--local"]
+        let names = ["--endpoint", "--local", "--login", "--token-file"]
         return zip([""] + words, words).filter { before, word in
             names.contains(before) || names.contains(String(word.prefix { $0 != "=" }))
         }.map(\.1)
@@ -106,12 +113,11 @@ extension GlobalOptions {
     /// - Parameter creating: makes a local store if there is none. Only verbs that add something do so.
     func withStore<Result>(creating: Bool = false, _ body: (Store) async throws -> Result) async throws -> Result {
         let place = try place()
-        var configuration = NodeConfiguration(place.kind)
+        var configuration = try configuration(for: place)
         configuration.createsStore = creating
         // A command that opens a directory by itself compacts it when it ends.
         try ServeSettings(flags: [:], environment: ProcessInfo.processInfo.environment)
             .set(.historyMilliseconds, &configuration.historyMilliseconds)
-        configuration.timeoutMilliseconds = try timeoutMilliseconds()
         let node = try await place.open(configuration, logger: try logger(default: .error))
         do {
             let result = try await observing(node.store, body)

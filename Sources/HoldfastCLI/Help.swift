@@ -17,21 +17,22 @@ enum Help {
 
     /// With the prompt after it, this fits a screen of 24 lines.
     private static var overview: String {
-        let verbs = VerbPath().children.map { verb in
+        let rare = ["bench", "completion", "version"]
+        let verbs = VerbPath().children.filter { !rare.contains($0.name) }.map { verb in
             "  \(verb.name)\(String(repeating: " ", count: max(1, 12 - verb.name.count)))\(verb.command.configuration.abstract)"
         }
         return """
             \(HoldfastCommand.configuration.abstract)
 
             \(verbs.joined(separator: "\n"))
+              \(rare.joined(separator: ", "))
 
               --endpoint HOST:PORT  Use this cluster (or set HOLDFAST_ENDPOINT).
+              --token-file FILE     Use the token in this file (or set HOLDFAST_TOKEN).
+              --login NAME          Use this saved cluster and token (or HOLDFAST_LOGIN).
               --local DIR           Use this directory, with no server (or HOLDFAST_LOCAL).
               --timeout SECONDS     Wait this long for an answer, even if nodes are down.
-              --json                Print JSON, for scripts.
-              --wide                Show all columns of tables, and the details of errors.
-              --log-level LEVEL     Log more or less: debug, info, warning or error.
-
+              --json  --wide  --log-level LEVEL   Print JSON, all details, or more log.
             Example: holdfast model push llama ./llama --local ./store
             More about a verb: holdfast VERB --help
             """

@@ -24,7 +24,7 @@ enum Place: Equatable {
         } else {
             throw .usage(
                 "Which store? Name a cluster with --endpoint HOST:PORT or a directory with --local DIR, "
-                    + "or set HOLDFAST_ENDPOINT or HOLDFAST_LOCAL."
+                    + "or set HOLDFAST_ENDPOINT or HOLDFAST_LOCAL. To save a cluster, see: holdfast login --help"
             )
         }
     }
@@ -65,12 +65,14 @@ enum Place: Equatable {
     }
 }
 
-/// Addresses as people write them: `HOST` or `HOST:PORT`, an IPv6 host in brackets, perhaps after `http://`.
+/// Addresses as people write them: `HOST` or `HOST:PORT`, an IPv6 host in brackets, perhaps after `https://` or `http://`.
 enum Endpoint {
     /// Returns the address as `HOST:PORT`, or refuses it. Port 0 is allowed only where the system may choose.
     static func check(_ text: String, portZero: Bool) throws(Failure) -> String {
         var host = text[...]
-        if host.hasPrefix("http://") { host = host.dropFirst("http://".count).dropLast(host.hasSuffix("/") ? 1 : 0) }
+        for scheme in ["https://", "http://"] where text.hasPrefix(scheme) {
+            host = host.dropFirst(scheme.count).dropLast(host.hasSuffix("/") ? 1 : 0)
+        }
         var port = UInt16(exactly: NodeConfiguration.defaultPort)
         if !host.hasSuffix("]"), let colon = host.lastIndex(of: ":") {
             (host, port) = (host[..<colon], UInt16(host[colon...].dropFirst()))

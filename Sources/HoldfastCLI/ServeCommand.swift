@@ -98,7 +98,7 @@ struct ServeCommand: AsyncParsableCommand {
                 try settings.diskKey()?.unlock(directory, encrypting: true)
             }
             let node = try HoldfastNode(configuration, logger: logger)
-            let daemon = Daemon(node: node, configuration: configuration, invites: !global.json)
+            let daemon = Daemon(node: node, configuration: configuration, invites: !global.json, logger: logger)
             try await Interrupt.cancelling(within: Self.shutdownLimit) { try await daemon.run() }
         } catch let error as HoldfastError where error.code != .invalidArgument {
             // A daemon that cannot go on has failed, whatever the reason is for a client.
@@ -151,6 +151,7 @@ private struct Daemon {
     let configuration: NodeConfiguration
     /// Whether a person reads the output.
     let invites: Bool
+    let logger: Logger
 
     func run() async throws {
         do {
@@ -159,6 +160,9 @@ private struct Daemon {
             // A signal has ended a wait for other nodes.
             if Task.isCancelled, error.code == .unavailable { return }
             throw error
+        }
+        if case .member(let directory) = configuration.kind, let endpoint = node.invitation ?? node.endpoint {
+            FirstLogin.save(from: directory, at: endpoint, logger: logger)
         }
         await node.ready()
         guard !Task.isCancelled else { return await node.stop() }

@@ -47,6 +47,7 @@ extension TransportError: CustomStringConvertible {
         case .handshakeFailed: "The program at \(address) does not answer as a Holdfast node does."
         case .deadlineExceeded: "The node at \(address) did not answer in time."
         case .connectionLost(let reason), .notSent(let reason): "The connection to \(address) was lost (\(reason))."
+        case .untrusted(let sentence), .refused(.unauthenticated, let sentence): sentence
         default: "\(address): \(self)"
         }
     }

@@ -33,7 +33,7 @@ import Testing
         #expect(failure?.status == 64)
     }
 
-    @Test(arguments: ["7001", "https://a", "http://", "a:", ":1", "a:0", "a:65536", "a:b", "::1:7", "a b:1", "[]:1"])
+    @Test(arguments: ["7001", "ftp://a", "http://", "a:", ":1", "a:0", "a:65536", "a:b", "::1:7", "a b:1", "[]:1"])
     func whatIsNoAddressIsRefused(_ text: String) {
         #expect(throws: Failure.self) { try Place(endpoints: [text], local: nil, environment: [:]) }
     }
@@ -45,7 +45,7 @@ import Testing
 
     @Test func anAddressWithoutAPortHasTheDefaultOne() throws {
         #expect(
-            try Place.list(["a, [::1],[::1]:2,http://b:3/,http://a"]) == ["a:7001", "[::1]:7001", "[::1]:2", "b:3"])
+            try Place.list(["a, [::1],[::1]:2,https://b:3/,http://a"]) == ["a:7001", "[::1]:7001", "[::1]:2", "b:3"])
     }
 
     @Test func theTimeoutIsFlagThenEnvironmentThenThirtySeconds() throws {

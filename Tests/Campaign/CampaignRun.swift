@@ -37,10 +37,11 @@ struct CampaignRun {
         let world = try World(
             network: network, program: options.program, interposer: options.interposer, directory: options.directory,
             violations: violations)
-        try await world.begin(members: Self.members)
+        let token = try await world.begin(members: Self.members)
         let recorder = try Recorder(file: historyFile)
         let feed = Feed(violations)
-        let nodes = try await Nodes.open(network.endpoints, clients: options.clients, places: world.memberPlaces)
+        let nodes = try await Nodes.open(
+            network.endpoints, token: token, clients: options.clients, places: world.memberPlaces)
         let models = ModelTraffic(
             nodes: nodes, directory: options.directory, seed: options.seed,
             violations: violations)

@@ -14,11 +14,12 @@ struct Nodes: Sendable {
     let places: MemberPlaces
 
     /// Connects to nodes at these endpoints.
-    static func open(_ endpoints: [String], clients: Int, places: MemberPlaces) async throws -> Nodes {
+    static func open(_ endpoints: [String], token: Token, clients: Int, places: MemberPlaces) async throws -> Nodes {
         func make(_ endpoints: [String]) async throws -> HoldfastNode {
+            var configuration = NodeConfiguration(.client(endpoints: endpoints))
+            configuration.tokens = [token]
             let node = try HoldfastNode(
-                NodeConfiguration(.client(endpoints: endpoints)),
-                logger: Logger(label: "campaign") { _ in SwiftLogNoOpLogHandler() })
+                configuration, logger: Logger(label: "campaign") { _ in SwiftLogNoOpLogHandler() })
             try await node.start()
             return node
         }

@@ -49,16 +49,19 @@ actor World {
 
     // MARK: Processes
 
-    /// Formats and starts the first members.
-    func begin(members count: Int) async throws {
+    /// Formats and starts the first members. Returns the administrator's token.
+    func begin(members count: Int) async throws -> Token {
+        let secret = directory + "/secret"
+        try await tool([program, "node", "secret", secret])
         let members = (0..<count).map { "\($0 + 1)=\(network.endpoints[$0])" }.joined(separator: ",")
         for place in 0..<count {
             try await tool([
                 program, "node", "format", "--data", data(place), "--id", "\(place + 1)", "--cluster", "campaign",
-                "--members", members,
+                "--members", members, "--secret-file", secret,
             ])
         }
         for place in 0..<count { try start(place) }
+        return try Token(String(contentsOfFile: data(0) + "/admin.token", encoding: .utf8))
     }
 
     /// The places that have a node, in order.
@@ -80,7 +83,7 @@ actor World {
                 program, "serve", "--data", data(place), "--log-level", "info",
             ]
                 + ["--listen", network.endpoints[place]] + Self.shortLog + network.arguments,
-            environment: [:], log: "\(directory)/place\(place + 1).log")
+            environment: ["XDG_CONFIG_HOME": Program.configDirectory], log: "\(directory)/place\(place + 1).log")
         places[place].isMeantToRun = true
         memberPlaces.set(memberPlaces.all.filter { $0 != place } + [place])
     }

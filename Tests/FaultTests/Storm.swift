@@ -31,6 +31,7 @@ final class Storm: Sendable {
     ) async throws -> Storm {
         let endpoints = (ids ?? cluster.ids).map { cluster.reached($0) }
         var configuration = NodeConfiguration(.client(endpoints: endpoints))
+        configuration.tokens = [try Token(cluster.token)]
         configuration.timeoutMilliseconds = 20_000
         let node = try HoldfastNode(configuration, logger: Self.quiet)
         try await node.start()
@@ -119,9 +120,9 @@ final class Storm: Sendable {
     }
 
     private func reading(_ cluster: Cluster, _ ids: [Int]?, _ body: (Store) async throws -> Void) async throws {
-        let reader = try HoldfastNode(
-            NodeConfiguration(.client(endpoints: (ids ?? cluster.ids).map { cluster.reached($0) })),
-            logger: Self.quiet)
+        var configuration = NodeConfiguration(.client(endpoints: (ids ?? cluster.ids).map { cluster.reached($0) }))
+        configuration.tokens = [try Token(cluster.token)]
+        let reader = try HoldfastNode(configuration, logger: Self.quiet)
         try await reader.start()
         do {
             try await body(reader.store)

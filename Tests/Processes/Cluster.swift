@@ -29,12 +29,15 @@ package final class Cluster: Sendable {
     private let layout: Layout
     /// The members' addresses, in order of their IDs from 1.
     package let endpoints: [String]
+    /// The secret that the first members share.
+    package let secretFile: String
 
     /// A cluster of which nothing runs yet.
     package init(_ layout: Layout = Layout()) throws {
         self.layout = layout
         scratch = try ScratchDirectory()
         endpoints = try layout.endpoints ?? freePorts(layout.members).map { "127.0.0.1:\($0)" }
+        secretFile = try scratch.write("secret", Array(UUID().uuidString.utf8))
     }
 
     /// The cluster of the suite that runs.
@@ -71,7 +74,10 @@ package final class Cluster: Sendable {
     /// Formats the directory of a member.
     package func format(_ id: Int) async throws {
         let format = try RunningProgram(
-            ["node", "format", "--data", data(id), "--id", "\(id)", "--cluster", "test", "--members", members],
+            [
+                "node", "format", "--data", data(id), "--id", "\(id)", "--cluster", "test", "--members", members,
+                "--secret-file", secretFile,
+            ],
             program: program(of: id))
         let outcome = try await format.outcome()
         guard outcome.status == 0 else { throw Unexpected("node \(id) was not formatted: \(outcome.error)") }
@@ -153,7 +159,21 @@ package final class Cluster: Sendable {
 
     /// The environment that names these members.
     package func environment(_ ids: [Int]? = nil) -> [String: String] {
-        ["HOLDFAST_ENDPOINT": (ids ?? self.ids).map { reached($0) }.joined(separator: ",")]
+        [
+            "HOLDFAST_ENDPOINT": (ids ?? self.ids).map { reached($0) }.joined(separator: ","),
+            "XDG_CONFIG_HOME": Program.configDirectory,
+        ]
+    }
+
+    /// The token of the first administrator.
+    package var token: String {
+        get throws {
+            guard
+                let bytes = ids.lazy.compactMap({ FileManager.default.contents(atPath: self.data($0) + "/admin.token") }
+                ).first
+            else { throw Unexpected("no node has the administrator's token") }
+            return String(decoding: bytes, as: UTF8.self).trimmingCharacters(in: .newlines)
+        }
     }
 
     /// Where a client reaches a member: at itself, also where its peers go another way.

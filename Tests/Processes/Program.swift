@@ -41,6 +41,14 @@ package enum Program {
         return try await running.outcome(seconds: seconds)
     }
 
+    /// Stands for `~/.config`. All nodes of this test run save their logins here, so a command that names an address
+    /// finds its token. A command that names none gets an empty directory instead, and so has no current login.
+    package static let configDirectory: String = {
+        // Nobody is left to hear of a failure.
+        atexit { try? FileManager.default.removeItem(atPath: Program.configDirectory) }
+        return NSTemporaryDirectory() + "/holdfast-config-\(UUID().uuidString)"
+    }()
+
     /// The program lies beside the test bundle, or where `HOLDFAST_PROGRAM` says.
     package static var path: String {
         if let path = ProcessInfo.processInfo.environment["HOLDFAST_PROGRAM"] { return path }
@@ -67,6 +75,9 @@ package final class RunningProgram: Sendable {
         var variables = ProcessInfo.processInfo.environment.filter { !$0.key.hasPrefix("HOLDFAST_") }
         // A test machine can stand still for seconds. Tests of quick failures set this to "".
         variables["HOLDFAST_TIMEOUT"] = "30"
+        let words = arguments.flatMap { $0.split(separator: " ").map(String.init) } + environment.keys
+        let usesCluster = words.contains(where: ["serve", "--endpoint", "--join", "HOLDFAST_ENDPOINT"].contains)
+        variables["XDG_CONFIG_HOME"] = usesCluster ? Program.configDirectory : directory.path
         variables.merge(environment) { $1 }
         process.environment = variables
         try directory.write("in", input)

@@ -22,12 +22,16 @@ struct Attempts {
     private var last: (error: HoldfastError, isAnswer: Bool)?
     /// Names of those that could not be reached since one answered.
     private var silent: Set<String> = []
+    /// The nodes that have not let this client in, and the time of the first refusal.
+    private var refusals: (nodes: Set<String>, since: NIODeadline)?
     private var pauses = 0
     /// How many attempts there were.
     private(set) var count = 0
 
     /// A change of the leader is over in this many pauses, as a rule; then they grow.
     static let shortPauses = 32
+    /// A follower or a standby knows a new token a moment later than the leader. A wrong token must fail within 2 s.
+    static let tokenPatience = TimeAmount.milliseconds(700)
     /// While leadership changes, nodes may name each other in turn.
     private static let hintsMax = 2
     private static let shortest: Int64 = 10
@@ -42,18 +46,35 @@ struct Attempts {
     /// - Parameters:
     ///   - isFollowed: the answer named the site that is asked next.
     ///   - others: how many nodes may have room where this one has none.
+    ///   - nodes: how many nodes the client knows.
     mutating func failed(
-        _ failure: CallFailure, at name: String, isFollowed: Bool = false, others: Int = 0
+        _ failure: CallFailure, at name: String, isFollowed: Bool = false, others: Int = 0, nodes: Int = 1,
+        now: NIODeadline = .now()
     ) -> NextStep {
         note(failure, at: name)
         mayHaveHappened = mayHaveHappened || failure.mayHaveHappened
         let code = failure.error.code
+        if code == .unauthenticated, failure.isRefusedHello {
+            let since = refusals?.since ?? now
+            refusals = ((refusals?.nodes ?? []).union([name]), since)
+            last = (failure.error, true)
+            if now - since < Self.tokenPatience || count < nodes { return .askAgain }
+        } else if failure.isAnswer, !leadsToRefusal(failure.error) {
+            // This node takes the token, so the client waits as long as for any election.
+            refusals = nil
+        }
         if isFollowed || Self.isWorthRepeating(code) { return .askAgain }
         if code == .resourceExhausted, full < others {
             full += 1
             return .askElsewhere
         }
         return .giveUp(Self.tellsOfAll(code) ? failure.error : outcome(after: failure.error))
+    }
+
+    /// Whether an answer sends the client on to a node that has not let it in.
+    private func leadsToRefusal(_ error: HoldfastError) -> Bool {
+        let named = (error.details["primary"] ?? error.details["endpoint"] ?? "").split(separator: ",")
+        return named.contains { refusals?.nodes.contains(String($0)) == true }
     }
 
     /// Whether the node that an answer names is asked without a pause.

@@ -1,3 +1,4 @@
+internal import Certificates
 internal import Logging
 internal import NIOCore
 internal import ReplicaCore
@@ -47,6 +48,8 @@ final class RemoteNode: RequestTarget {
     /// Checks the answer to a hello before the first request. A member refuses a node with another disk than before. A
     /// client refuses a node of another history.
     private let check: @Sendable (PeerIdentity) -> TransportError?
+    /// Runs when one end has not accepted who the other is, before the calls hear of it.
+    private let onRefusal: @Sendable () -> Void
 
     var name: String { "\(endpoint)" }
 
@@ -63,6 +66,7 @@ final class RemoteNode: RequestTarget {
     init(
         _ endpoint: Endpoint, loops: ClientLoops, settings: TransportSettings,
         check: @escaping @Sendable (PeerIdentity) -> TransportError?,
+        onRefusal: @escaping @Sendable () -> Void = {},
         greeting: @escaping @Sendable (Purpose, _ chain: [[UInt8]]) -> Result<Hello, TransportError>
     ) {
         self.endpoint = endpoint
@@ -70,6 +74,7 @@ final class RemoteNode: RequestTarget {
         self.settings = settings
         self.greeting = greeting
         self.check = check
+        self.onRefusal = onRefusal
         lines = [.request: .init(.idle), .bulk: .init(.idle)]
     }
 
@@ -217,13 +222,17 @@ final class RemoteNode: RequestTarget {
                     on: loops.loop(for: purpose), settings: settings,
                     deadline: max(deadline - .now(), .milliseconds(100)),
                     onClose: { _ in Self.ended(line) })
-                if let refusal = check(channel.connection.peer) {
+                if let refusal = impostor(on: channel.connection) ?? check(channel.connection.peer) {
                     channel.close(.local("\(refusal)"))
                     result = .failure(refusal)
                 } else {
                     result = .success(channel)
                 }
             } catch {
+                switch error {
+                case .untrusted, .refused(.unauthenticated, _): onRefusal()
+                default: break
+                }
                 result = .failure(error)
             }
             let made = result
@@ -239,6 +248,13 @@ final class RemoteNode: RequestTarget {
             }
             for continuation in waiting { continuation.resume(returning: made) }
         }
+    }
+
+    /// Refuses a member that poses as another one.
+    private func impostor(on connection: Connection) -> TransportError? {
+        guard let node = CertificateChain(connection.peerChain.prefix(1))?.node, node != connection.peer.nodeID
+        else { return nil }
+        return .untrusted("The node at \(name) has the certificate of node \(node), but claims to be another node.")
     }
 
     private static func ended(_ line: Mutex<Line>.Box) {
@@ -282,6 +298,7 @@ final class RemoteNode: RequestTarget {
             .refused(.otherIncarnation, _), .refused(.notMember, _), .refused(.protocolVersion, _):
             code = .incompatible
         case .overloaded, .refused(.overloaded, _): code = .overloaded
+        case .refused(.unauthenticated, _): code = .unauthenticated
         case .tooLarge: code = .invalidArgument
         case .deadlineExceeded: code = .deadlineExceeded
         default: code = .unavailable

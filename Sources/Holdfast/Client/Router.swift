@@ -178,7 +178,9 @@ final class Router: Sendable {
             } catch {
                 if error.isAnswer { history.answered() }
                 let isFollowed = error.error.code == .fenced && follow(error.error, from: target.name)
-                let next = attempts.failed(error, at: target.name, isFollowed: isFollowed, others: others(for: route))
+                let next = attempts.failed(
+                    error, at: target.name, isFollowed: isFollowed, others: others(for: route),
+                    nodes: state.withLock { $0.targets.count })
                 if case .giveUp(let error) = next { throw error }
                 let isNamed = failed(target, error.error)
                 if case .askElsewhere = next { continue }

@@ -184,7 +184,12 @@ final class SharedDirectory: RequestTarget {
         let remote = RemoteNode(
             Endpoint(socket: layout.socket), loops: loops, settings: TransportSettings(logger: logger),
             check: { [weak self] in self?.refusal(of: $0).map { .refused(.otherIncarnation, $0) } },
-            hello: { Hello(purpose: $0, identity: PeerIdentity(role: .client, featureVersion: FeatureVersion.known)) })
+            // The system tells the host who this user is, so the hello needs no token.
+            greeting: { purpose, _ in
+                .success(
+                    Hello(purpose: purpose, identity: PeerIdentity(role: .client, featureVersion: FeatureVersion.known))
+                )
+            })
         do throws(CallFailure) {
             try await remote.connect(deadline: deadline)
         } catch {

@@ -235,15 +235,14 @@ public final class HoldfastNode: Sendable {
             }
             targets.append(endpoint)
         }
+        let tokens =
+            configuration.tokens.isEmpty ? try ClientTokens(finding: Token.find) : ClientTokens(configuration.tokens)
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 2)
         let loops = ClientLoops(request: group.next(), bulk: group.next())
         let settings = TransportSettings(logger: logger)
-        let make: Router.MakeTarget = { endpoint, history in
-            RemoteNode(endpoint, loops: loops, settings: settings, check: { history.refusal(of: $0) }) {
-                Hello(purpose: $0, identity: PeerIdentity(role: .client, featureVersion: FeatureVersion.known))
-            }
+        let router = Router(targets, learns: true, logger: logger) {
+            tokens.remote($0, loops: loops, settings: settings, history: $1)
         }
-        let router = Router(targets, learns: true, logger: logger, makeTarget: make)
         let source = RoutedChunks(
             router: router, timeout: .milliseconds(Int64(configuration.timeoutMilliseconds)), directory: nil)
         began(

@@ -142,7 +142,7 @@ extension ClusterTests {
                     }
                 }
                 let node = try HoldfastNode(
-                    NodeConfiguration(.client(endpoints: cluster.members.values.sorted())), logger: quiet)
+                    .client(cluster.members.values.sorted(), cluster.tokens), logger: quiet)
                 try await node.start()
                 let raise = await refusal {
                     _ = try await node.store.router.proposeUnnumbered(

@@ -48,7 +48,8 @@ extension ClusterTests {
                 try await SiteTests().caughtUp(here, there)
                 try await standby.stop(1)
                 try await here.setAlias("prod", of: "m", to: "2")
-                let both = try await TestCluster.client(of: [primary, standby].compactMap { $0.members[1] })
+                let both = try await TestCluster.client(
+                    of: [primary, standby].compactMap { $0.members[1] }, tokens: primary.tokens + standby.tokens)
                 var versions = both.store.follow(prod).makeAsyncIterator()
                 #expect(try await versions.next()?.version == "2")
                 try await primary.stop(1)

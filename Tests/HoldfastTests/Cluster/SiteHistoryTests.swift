@@ -8,7 +8,8 @@ extension ClusterTests.SiteTests {
     @Test func `after a failover nobody takes the new history for the one that was lost`() async throws {
         try await withSites { primary, standby, here, there in
             let both = try await TestCluster.client(
-                of: primary.members.values.sorted() + standby.members.values.sorted())
+                of: primary.members.values.sorted() + standby.members.values.sorted(),
+                tokens: primary.tokens + standby.tokens)
             let client = both.store.withTimeout(milliseconds: 20_000)
             let shared = try await client.put("lock", "a").revision
             try await caughtUp(here, there)

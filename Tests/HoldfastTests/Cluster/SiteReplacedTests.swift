@@ -17,7 +17,8 @@ extension ClusterTests.SiteTests {
             try await primary.stop(1)
             try await there.promoteSite(acceptingLossOf: nil)
             let both = try await TestCluster.client(
-                of: Array(standby.members.values) + Array(primary.members.values))
+                of: Array(standby.members.values) + Array(primary.members.values),
+                tokens: primary.tokens + standby.tokens)
             let watcher = Watcher(both.store.watch(.prefix(""), from: 1))
             try await both.store.put("only", "lost site")
             try await eventually("the watch has seen it") { watcher.changes.count == 2 }

@@ -24,6 +24,23 @@ final class Scratch: Sendable {
     deinit { try? FileManager.default.removeItem(atPath: path) }
 
     func callAsFunction(_ name: String) -> String { "\(path)/\(name)" }
+
+    /// The administrators' tokens of all nodes whose directories lie here.
+    var tokens: [Token] {
+        get throws {
+            try FileManager.default.contentsOfDirectory(atPath: path).sorted()
+                .compactMap { FileManager.default.contents(atPath: self("\($0)/admin.token")) }
+                .map { try Token(String(decoding: $0, as: UTF8.self)) }
+        }
+    }
+}
+
+extension NodeConfiguration {
+    static func client(_ endpoints: [String], _ tokens: [Token]) -> NodeConfiguration {
+        var configuration = NodeConfiguration(.client(endpoints: endpoints))
+        configuration.tokens = tokens
+        return configuration
+    }
 }
 
 /// A value that several tasks of a test touch.
@@ -88,6 +105,8 @@ final class TestCluster: Sendable {
     private let configure: @Sendable (inout NodeConfiguration) -> Void
     private let nodes = Mutex<[UInt64: HoldfastNode]>([:])
     private let others = Mutex<[HoldfastNode]>([])
+    /// Further tokens for the clients, such as those of the other site.
+    let extraTokens = Shared<[Token]>([])
 
     /// Formats the directories of `count` members.
     init(
@@ -164,10 +183,15 @@ final class TestCluster: Sendable {
     /// The store of the member itself: as a process that embeds it uses it.
     func store(_ id: UInt64) throws -> Store { try node(id).store }
 
+    /// The token of the first administrator, and `extraTokens`.
+    var tokens: [Token] { get throws { try scratch.tokens + extraTokens.withLock { $0 } } }
+
     /// The store of a client of these members, or of all in order of their IDs.
-    func client(_ ids: [UInt64]? = nil, timeoutMilliseconds: Int = 20_000) async throws -> Store {
+    func client(_ ids: [UInt64]? = nil, as token: Token? = nil, timeoutMilliseconds: Int = 20_000) async throws -> Store
+    {
         let endpoints = (ids ?? self.ids).compactMap { members[$0] }
         var configuration = NodeConfiguration(.client(endpoints: endpoints))
+        configuration.tokens = try token.map { [$0] } ?? tokens
         configuration.timeoutMilliseconds = timeoutMilliseconds
         let node = try HoldfastNode(configuration, logger: quiet)
         try await node.start()
@@ -176,8 +200,8 @@ final class TestCluster: Sendable {
     }
 
     /// A client of these nodes; whoever makes it stops it.
-    static func client(of endpoints: [String]) async throws -> HoldfastNode {
-        let node = try HoldfastNode(NodeConfiguration(.client(endpoints: endpoints)), logger: quiet)
+    static func client(of endpoints: [String], tokens: [Token]) async throws -> HoldfastNode {
+        let node = try HoldfastNode(.client(endpoints, tokens), logger: quiet)
         try await node.start()
         // It learns about members, and epochs, at answers.
         _ = try await node.store.status()
