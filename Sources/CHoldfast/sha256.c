@@ -20,4 +20,6 @@ void chf_sha256(const void *bytes, size_t count, uint8_t *digest) {
     chf_sha256_finish(&state, digest);
 }
 
+int chf_same_secret(const void *left, const void *right, size_t count) { return CRYPTO_memcmp(left, right, count) == 0; }
+
 const char *chf_openssl_version(void) { return OpenSSL_version(OPENSSL_VERSION_STRING); }

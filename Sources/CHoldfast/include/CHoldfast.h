@@ -99,6 +99,9 @@ size_t chf_zstd_size(const void *from, size_t count);
 // Whether the frame's content is exactly `capacity` bytes, which are then at `to`.
 int chf_zstd_expand(void *to, size_t capacity, const void *from, size_t count);
 
+// 1 if the bytes are equal, else 0. The time does not depend on where they differ.
+int chf_same_secret(const void *left, const void *right, size_t count);
+
 // The versions of the libraries that are linked, such as "1.5.4".
 const char *chf_zstd_version(void);
 const char *chf_openssl_version(void);

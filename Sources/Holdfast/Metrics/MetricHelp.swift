@@ -44,6 +44,7 @@ enum MetricHelp {
         "chunk_mappings": "Chunks that are mapped for tensors.",
         "chunk_mappings_max": "The limit of mapped chunks.",
         "requests_total": "Requests, by name.",
+        "tokens_refused_total": "Connections whose token was missing, unknown, expired, suspended or revoked.",
         "requests_refused_total": "Requests that were malformed, forbidden, unknown or too many.",
         "proposals_total": "Commands that this node put into the log.",
         "applied_entries_total": "Applied entries of the log.",

@@ -9,6 +9,7 @@ final class NodeFigures: Sendable {
     let appliedEntries: Counter
     let leaderChanges: Counter
     let requestsRefused: Counter
+    let tokensRefused: Counter
     let watches: Counter
     let malformedFrames: Counter
     let feedChecks: Counter
@@ -34,6 +35,7 @@ final class NodeFigures: Sendable {
         appliedEntries = counter("applied_entries")
         leaderChanges = counter("leader_changes")
         requestsRefused = counter("requests_refused")
+        tokensRefused = counter("tokens_refused")
         watches = counter("watches")
         malformedFrames = counter("malformed_frames")
         feedChecks = counter("feed_checks")

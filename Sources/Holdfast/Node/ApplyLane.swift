@@ -103,10 +103,12 @@ private final class ApplyWorker: @unchecked Sendable {
         let entries = queued.joined().map { CommittedEntry($0) }
         var output = ApplyOutput()
         batch.reset(keepingCapacity: true)
+        let access = applier.access
         reader.refresh()
         do {
             try applier.apply(entries, reader: reader, hash: SHA256.self, into: &batch, output: &output)
             guard try write() else { return }
+            if applier.access.withdraws(from: access) { try keepWithdrawal() }
         } catch {
             return fail(error)
         }
@@ -115,6 +117,17 @@ private final class ApplyWorker: @unchecked Sendable {
         figures.appliedEntries.increment(by: entries.count)
         inbox.member?.applied(AppliedGroup(state: applier.replicated, output: output))
         sweepStep()
+    }
+
+    /// Flushes the rows after a revocation. After a crash, the node may not know that the end of its log was committed.
+    private func keepWithdrawal() throws(RowStoreError) {
+        inbox.member?.withdrew(applier.access)
+        do throws(RowStoreError) {
+            try rows.flush()
+        } catch {
+            // A revocation must work on a full disk. The log has it.
+            guard error.cause == .noSpace else { throw error }
+        }
     }
 
     /// Puts the rows of a snapshot in force and goes on from them: state, sessions and uploads are what they say.

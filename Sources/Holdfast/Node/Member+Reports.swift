@@ -48,6 +48,12 @@ extension Member {
         }
     }
 
+    /// A token has lost rights.
+    func withdrew(_ access: AccessTable) {
+        state.update { $0.take(access) }
+        inbox.post { $0.watches.endForbidden() }
+    }
+
     /// The rows of a state snapshot are in force, durably.
     func installed(_ snapshot: ReplicatedState) {
         show(snapshot)

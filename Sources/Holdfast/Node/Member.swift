@@ -27,7 +27,7 @@ final class Member: Sendable {
     private let joinsByItself: Bool
     let fault: Fault
     let listener: Listener
-    private let rules: AdmissionRules
+    let rules: AdmissionRules
     private let secrets: PeerSecrets
     private let tickMilliseconds: Int
     let replica: Replica
@@ -337,6 +337,8 @@ final class Member: Sendable {
                 checkSpace()
                 recollection.check(state.now)
                 parts.lookForConditions()
+                watches.endForbidden()
+                service.gate.sweep()
             }
             running.withLock {
                 $0.clocks = [clock, care]
@@ -438,6 +440,7 @@ final class Member: Sendable {
     func admit(_ hello: Hello, _ remote: Origin) -> Admission {
         hearClaim(in: hello)
         guard running.withLock({ $0.isOpen }) else { return .refuse(.unavailable, closedSentence) }
+        if hello.identity.role == .client { return admitClient(hello, remote, with: Welcome(identity: identity)) }
         if let (code, sentence) = rules.refusal(of: hello) {
             // Whoever looks for another node here says so in its own log.
             let isNews =
@@ -451,19 +454,6 @@ final class Member: Sendable {
         let address = peers.endpoint(of: peer.nodeID) ?? peer.endpoint
         let proof = peer.role == .member ? secrets.hash(at: address) : []
         let welcome = Welcome(identity: rules.identity(endpoint: endpoint, proof: proof))
-        // Without a confirmation, requests are a client's.
-        let unconfirmed: ConnectionHolder = hello.purpose == .consensus ? .unconfirmed : .client
-        let holder =
-            peer.role == .client ? .client : peers.confirms(peer) ? .member(peer.nodeID) : unconfirmed
-        let sender = Sender(peer.role == .member ? .node(peer.nodeID) : .owner)
-        if hello.purpose == .bulk {
-            return .accept(welcome, for: holder) { [chunks, shelf, state, table = service.table] in
-                BulkConnection(
-                    chunks: chunks, snapshots: shelf, table: table, state: state, sender: sender, account: $0.account)
-            }
-        }
-        return .accept(welcome, for: holder) { [service] in
-            ServerConnection(service: service, sender: sender, account: $0.account)
-        }
+        return accept(Sender(.node(peer.nodeID), address: remote.address), hello.purpose, with: welcome)
     }
 }

@@ -34,6 +34,9 @@ final class MemberState: Sendable {
         var isFeedTied = false
         /// The node is stopping: nothing more is applied.
         var isStopped = false
+        /// The token of the first administrator, as this node was formatted; nil at a node that joined.
+        var firstToken: TokenRecord?
+        var freshness = AccessFreshness(startedAt: ClockReading.now.uptime)
 
         init(
             _ replicated: ReplicatedState, lineage: Lineage? = nil, identity: NodeIdentity,
@@ -49,6 +52,22 @@ final class MemberState: Sendable {
         subscript<Fact>(dynamicMember fact: KeyPath<ReplicatedState, Fact>) -> Fact { replicated[keyPath: fact] }
 
         func isComplete(_ node: NodeID) -> Bool { replicated.isComplete(node) }
+
+        /// What the log says of tokens and roles. The first administrator needs no log, and so no quorum.
+        fileprivate var accessTable: AccessTable {
+            var table = replicated.access
+            if table.first == nil, let firstToken { table.found(with: firstToken) }
+            return table
+        }
+
+        /// Whether the sender is at the other end of a connection, and was a member once.
+        func isRemoved(_ sender: Sender) -> Bool {
+            guard case .node(let node) = sender.who, !sender.address.isEmpty else { return false }
+            return replicated.roster[node]?.isRemoved ?? false
+        }
+
+        /// These tokens and roles count at once, before the rest of their group is shown.
+        mutating func take(_ access: AccessTable) { replicated.access = access }
 
         /// More of the log is applied, or other rows are in force.
         mutating func take(_ replicated: ReplicatedState) {
@@ -108,17 +127,31 @@ final class MemberState: Sendable {
     var now: Values { values.withLock { $0 } }
 
     /// Tokens and roles. This copies less than `now`.
-    var access: AccessTable { values.withLock { $0.replicated.access } }
+    var access: AccessTable { values.withLock { $0.accessTable } }
 
     /// What a sender may do now.
     func rights(of sender: Sender) -> Rights { access.rights(of: sender.who, at: WallClock.milliseconds) }
 
     /// Refuses a sender without this access.
     func require(_ needed: Access, of sender: Sender) throws(HoldfastError) {
-        if let refusal = access.refusal(of: needed, for: sender.who, at: WallClock.milliseconds) {
+        let (table, freshness, isRemoved) = values.withLock { ($0.accessTable, $0.freshness, $0.isRemoved(sender)) }
+        guard !isRemoved else {
+            throw HoldfastError(
+                .unauthenticated, "This node was removed from the cluster. Join with an empty directory.")
+        }
+        let now = ClockReading.now
+        if let refusal = table.refusal(of: needed, for: sender.who, at: now.timeOfDay / 1_000_000) {
+            throw HoldfastError(refusal)
+        }
+        if sender.token != nil, let refusal = freshness.refusal(of: needed, at: now.uptime) {
             throw HoldfastError(refusal)
         }
     }
+
+    var freshness: AccessFreshness { values.withLock { $0.freshness } }
+
+    /// The token of the first administrator, as long as the log has not named it.
+    var unloggedFirstToken: TokenRecord? { values.withLock { $0.replicated.access.first == nil ? $0.firstToken : nil } }
 
     func update(_ body: (inout Values) -> Void) { values.withLock { body(&$0) } }
 }

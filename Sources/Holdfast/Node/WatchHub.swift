@@ -12,6 +12,7 @@ internal import Transport
 /// 2. Pages of a watch follow each other without gap or overlap: each begins at the `next` of the one before.
 /// 3. If there are `watchesMax` watches already, a new watch may end another one: one of the connection that has most
 ///    of them, if the new watch's connection then still has less than half as many.
+/// 4. A page goes out only if its receiver may read the watched keys at that moment.
 ///
 /// `@unchecked Sendable`: every variable is touched only on the control loop.
 final class WatchHub: @unchecked Sendable {
@@ -31,6 +32,7 @@ final class WatchHub: @unchecked Sendable {
         let number: UInt64
         let sink: Sink
         let request: WatchRequest
+        let access: Access
         var next: UInt64
         var isReading = false
         var isBlocked = false
@@ -43,6 +45,7 @@ final class WatchHub: @unchecked Sendable {
             self.number = number
             self.sink = sink
             self.request = request
+            access = .reading(request.keys, in: request.space)
             next = request.from
             told = request.from
         }
@@ -167,6 +170,16 @@ final class WatchHub: @unchecked Sendable {
     /// This site is fenced: nothing new comes here, and its newest revisions may be lost. Clients go on at the primary.
     func fenced(_ error: HoldfastError) { endAll(error) }
 
+    /// Ends the watches whose tokens no longer allow them, also those of quiet keys.
+    func endForbidden() {
+        for watch in watches.values {
+            guard let refusal = watch.sink.connection?.refusal(of: watch.access) else { continue }
+            remove(watch.number)
+            end(watch, refusal)
+        }
+        replies.flush()
+    }
+
     /// Stops the watch that a request of this connection began.
     func stop(_ connection: ServerConnection, id: UInt64) {
         for (number, watch) in watches {
@@ -274,7 +287,8 @@ final class WatchHub: @unchecked Sendable {
     private func deliver(_ page: Result<WatchFrame, HoldfastError>, to number: UInt64) {
         guard let watch = watches[number] else { return }
         watch.isReading = false
-        switch page {
+        // Keeps (4).
+        switch watch.sink.connection?.refusal(of: watch.access).map({ .failure($0) }) ?? page {
         case .failure(let error):
             remove(number)
             end(watch, error)

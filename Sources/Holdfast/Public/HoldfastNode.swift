@@ -319,7 +319,7 @@ public final class HoldfastNode: Sendable {
     ) async throws(HoldfastError) -> Running {
         let inbox = Inbox(loop: loops.request)
         var settings = settings
-        settings.pages = { try await inbox.page(at: $0.path).map(Page.text) ?? .notFound }
+        settings.pages = { try await inbox.page(for: $0) }
         let doorway = Doorway(configuration: configuration, loops: loops, settings: settings, inbox: inbox)
         let first = FirstStart(directory: directory, configuration: configuration, doorway: doorway, logger: logger)
         var door = isLocal ? nil : try await first.run()

@@ -27,7 +27,11 @@ enum ClusterRequests {
 
     static var handlers: [Handler] {
         [
-            .shared(status) { await $0.clusterStatus() },
+            .shared(status) {
+                await $0.clusterStatus()
+            } hideNames: {
+                $0.conditions = $0.conditions.map(\.withoutNames)
+            },
             .task(members) { (_, call) async throws(HoldfastError) in
                 if call.consistency != .stale { try await call.parts.replica.barrier(deadline: call.deadline) }
                 return call.parts.members

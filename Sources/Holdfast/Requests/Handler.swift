@@ -64,15 +64,20 @@ struct Handler: Sendable {
         }
     }
 
-    /// Gives one answer to all who ask at about the same time.
+    /// Gives one answer to all who ask at about the same time. `hideNames` makes the answer for those who may not see
+    /// the names of all models.
     static func shared<Answer>(
-        _ request: Request<Nothing, Answer>, _ body: @escaping @Sendable (NodeParts) async -> Answer
+        _ request: Request<Nothing, Answer>, _ body: @escaping @Sendable (NodeParts) async -> Answer,
+        hideNames: @escaping @Sendable (inout Answer) -> Void = { _ in }
     ) -> Handler {
         let answers = SharedAnswer<Result<ByteBuffer, HoldfastError>>()
+        let plainAnswers = SharedAnswer<Result<ByteBuffer, HoldfastError>>()
         // Nobody reads the input: thousands may ask at once.
         return frame(.call, request.name, for: request.access) { (_, call) async throws(HoldfastError) in
-            try await answers.next {
-                let answer = await body(call.parts)
+            let seesNames = call.rights.seesNamesInStatus
+            return try await (seesNames ? answers : plainAnswers).next {
+                var answer = await body(call.parts)
+                if !seesNames { hideNames(&answer) }
                 do throws(HoldfastError) {
                     return .success(try JSONForm.encode(answer))
                 } catch {
@@ -102,6 +107,8 @@ struct Handler: Sendable {
                 let input = try await request.input(in: payload, of: call)
                 call.service.replica.loop.execute {
                     call.service.read(call.consistency, call.deadline, call.reply) { (view) throws(HoldfastError) in
+                        // The read may have waited.
+                        try call.require(.all([request.access, request.accessToInput?(input) ?? request.access]))
                         guard let answer = try body(input, view, call) else { return nil }
                         return try JSONForm.encode(answer)
                     }

@@ -28,7 +28,7 @@ enum ModelRequests {
 
     static var handlers: [Handler] {
         [
-            .read(list) { (asked, view) throws(HoldfastError) in try page(asked, view) },
+            .read(list) { (asked, view, call) throws(HoldfastError) in try page(asked, view, for: call.rights) },
             .read(find) { (asked, view) throws(HoldfastError) in
                 let found = try RequestService.rows { () throws(RowError) in try view.model(asked.name, asked.version) }
                 guard let found else { throw HoldfastError(Refusal.noVersion(asked.name, asked.version)) }
@@ -63,7 +63,9 @@ enum ModelRequests {
     }
 
     /// One page of versions; nil if it is too long for a thread that others share. All pages of a list show one revision.
-    private static func page(_ asked: ModelFilter, _ view: borrowing ReadView) throws(HoldfastError) -> ModelList? {
+    private static func page(_ asked: ModelFilter, _ view: borrowing ReadView, for rights: Rights) throws(HoldfastError)
+        -> ModelList?
+    {
         if let name = asked.name { try ModelName.check(name) }
         var point = view.point
         point.revision = asked.after?.revision ?? point.revision
@@ -75,10 +77,10 @@ enum ModelRequests {
         }
         return try RequestService.rows { () throws(RowError) in
             let found = try ModelReader.page(
-                of: asked.name, after: asked.after?.key,
-                limit: view.isShared ? RequestLimits.sharedVersionsMax : RequestLimits.versionsPage, at: point,
-                rows: view.rows)
-            if view.isShared, found.next != nil { return nil }
+                of: asked.name, for: rights, after: asked.after?.key,
+                limit: view.isShared ? RequestLimits.sharedVersionsMax : RequestLimits.versionsPage,
+                mustBeWhole: view.isShared, at: point, rows: view.rows)
+            guard let found else { return nil }
             return ModelList(
                 models: try view.withAliases(found.versions.filter { $0.record.state != .freed }, at: point.revision),
                 next: found.next.map { ModelList.Place(revision: point.revision, key: $0) })

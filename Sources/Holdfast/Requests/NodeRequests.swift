@@ -44,7 +44,11 @@ enum NodeRequests {
 
     static var handlers: [Handler] {
         [
-            .shared(status) { $0.report },
+            .shared(status) {
+                $0.report
+            } hideNames: {
+                $0.conditions = $0.conditions.map(\.withoutNames)
+            },
             .shared(metrics) { MetricsText(text: $0.metricsText($0.conditions)) },
             .task(seal) { (asked, call) async throws(HoldfastError) in
                 try await call.parts.seal.seal(asked.featureVersion)

@@ -57,7 +57,10 @@ struct Request<Input: Codable & Sendable, Answer: Codable & Sendable>: Sendable 
     /// Reads the input, and checks that the caller may use the names in it.
     func input(in payload: ByteBuffer, of call: Call) async throws(HoldfastError) -> Input {
         let input = try input(in: payload)
-        if let accessToInput { try call.require(accessToInput(input)) }
+        guard let needed = accessToInput?(input) else { return input }
+        // The grant may be newer than what this node has applied.
+        if !call.rights.allows(needed) { await call.service.gate.catchUp() }
+        try call.require(needed)
         return input
     }
 

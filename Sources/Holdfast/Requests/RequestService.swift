@@ -15,6 +15,7 @@ final class RequestService: @unchecked Sendable {
     let figures: NodeFigures
     let logger: Logger
     let table: RequestTable
+    let gate: TokenGate
     /// What the handlers of the table use.
     let parts: NodeParts
     private let space: SpaceWatch
@@ -35,6 +36,7 @@ final class RequestService: @unchecked Sendable {
         space = parts.space
         state = replica.state
         self.figures = figures
+        gate = TokenGate(replica: replica)
         table = RequestTable(figures: figures)
         self.logger = logger
     }
@@ -78,17 +80,34 @@ final class RequestService: @unchecked Sendable {
     }
 
     /// Takes one request; it is answered through `reply`, now or later.
-    func handle(_ kind: FrameKind, _ payload: ByteBuffer, from sender: Sender, reply: Reply) {
+    func handle(_ kind: FrameKind, _ payload: ByteBuffer, from sender: Sender, reply: Reply, isRepeated: Bool = false) {
         var body = payload
         do throws(HoldfastError) {
             let deadline = try RequestHead.decode(&body)
             try dispatch(kind, &body, from: sender, deadline: deadline, reply: reply)
         } catch {
+            if error.code == .permissionDenied, !isRepeated, sender.token != nil, replica.raft.role != .leader {
+                return handleAgain(kind, payload.kept, from: sender, reply: reply)
+            }
             figures.requestsRefused.increment()
             reply.fail(error)
         }
         // No turn comes any more that would.
         if replica.isDraining { replies.flush() }
+    }
+
+    /// Checks a refused request again, with the roles that the leader has now. So a grant works at once at every node.
+    private func handleAgain(_ kind: FrameKind, _ payload: ByteBuffer, from sender: Sender, reply: Reply) {
+        Task {
+            await gate.catchUp()
+            replica.loop.execute { [self] in
+                if case .connection(let connection, _, let bytes) = reply, !connection.isOpen {
+                    return connection.answered(bytes)
+                }
+                handle(kind, payload, from: sender, reply: reply, isRepeated: true)
+                replies.flush()
+            }
+        }
     }
 
     private func dispatch(
@@ -171,10 +190,20 @@ final class RequestService: @unchecked Sendable {
             let isOfOwner = sender.isMember && envelope.session != 0
             Envelope.stamp(isOfOwner ? Sender(.owner, address: sender.address) : sender, onto: &bytes)
         }
+        logFirstToken()
         replica.propose(
             ReadingCommands.Waiting(
                 envelope: bytes, weight: envelope.command.readingWeight, isWrite: envelope.command.isWrite,
                 caller: reply, reply: reply))
+    }
+
+    /// Puts the first administrator's token into the log ahead of a command, so that every node judges the command alike.
+    private func logFirstToken() {
+        guard replica.raft.role == .leader, let token = state.unloggedFirstToken else { return }
+        let found = Envelope(
+            time: WallClock.milliseconds, command: .access(.found(token.id, secretHash: token.secretHash)))
+        // If this fails, the next command tries again.
+        replica.propose(found.encoded(), reply: .local { _ in })
     }
 
     /// Refuses a command that this sender may not send.
@@ -206,12 +235,15 @@ final class RequestService: @unchecked Sendable {
                 try RangeQuery.decode(from: &reader)
             }
         }
-        try state.require(.reading(query.keys, in: query.space), of: sender)
+        let access = Access.reading(query.keys, in: query.space)
+        try state.require(access, of: sender)
         // A revision far above what this node has: only the newest state tells what it is.
         let consistency = Leaps.isFar(query.revision, above: watches.revision) ? .linearizable : asked
         var bounded = query
         if bounded.limit == 0 || bounded.limit > Self.rangeKeysMax { bounded.limit = Self.rangeKeysMax }
-        read(consistency, deadline, reply) { [query = bounded] (view) throws(HoldfastError) in
+        read(consistency, deadline, reply) { [query = bounded, state] (view) throws(HoldfastError) in
+            // The read may have waited, and must show nothing that was written after a revocation.
+            try state.require(access, of: sender)
             let rowsMax = view.isShared ? RequestLimits.sharedRowsMax : RequestLimits.rowsMax(until: deadline)
             let result = try Self.query { () throws(QueryError) -> RangeResult? in
                 do throws(QueryError) {

@@ -108,6 +108,18 @@ final class ServerConnection: ConnectionHandler, @unchecked Sendable {
     /// Whether the other end takes bytes now.
     var isWritable: Bool { connection?.isWritable ?? false }
 
+    var isOpen: Bool { connection != nil }
+
+    /// Why the other end lacks this access now, if so.
+    func refusal(of access: Access) -> HoldfastError? {
+        do throws(HoldfastError) {
+            try service.parts.state.require(access, of: sender)
+            return nil
+        } catch {
+            return error
+        }
+    }
+
     /// Ends the connection.
     func close(_ reason: String) { connection?.close(.local(reason)) }
 

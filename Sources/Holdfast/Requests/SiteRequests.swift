@@ -38,7 +38,11 @@ enum SiteRequests {
 
     static var handlers: [Handler] {
         [
-            .siteLeader(status) { (_, site, _) async throws(HoldfastError) in try await site.status() },
+            .task(status) { (_, call) async throws(HoldfastError) in
+                try await call.parts.site.requireLeader(call.deadline)
+                let status = try await call.parts.site.status()
+                return call.rights.seesNamesInStatus ? status : status.withoutNames
+            },
             .siteLeader(enroll) { (asked, site, _) async throws(HoldfastError) in
                 SiteToken(token: try await site.enroll(asked.milliseconds))
             },

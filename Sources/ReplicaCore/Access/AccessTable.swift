@@ -99,6 +99,15 @@ package struct AccessTable: Sendable, Equatable {
 
     // MARK: Changes
 
+    /// Whether a token has lost something that it had in an older table.
+    package func withdraws(from older: AccessTable) -> Bool {
+        guard lastRevision != older.lastRevision || localTokens != older.localTokens else { return false }
+        return older.entries.contains { id, old in
+            guard let new = entries[id] else { return old.record.state == .active }
+            return new !== old && (new.record.state != old.record.state || new.rights != old.rights)
+        }
+    }
+
     /// What a system key says about access. A nil record was deleted: its key has an empty value.
     package enum Change: Sendable, Hashable {
         case token(TokenID, TokenRecord?)

@@ -1,0 +1,36 @@
+internal import ReplicaCore
+internal import Transport
+
+// Clients on their way in.
+extension Member {
+    /// Lets in the owner of the socket, and whoever shows a valid token. A certificate gives a client nothing.
+    func admitClient(_ hello: Hello, _ remote: Origin, with welcome: Welcome) -> Admission {
+        if remote.isOwner, hello.purpose != .consensus {
+            return accept(Sender(.owner, address: remote.address), hello.purpose, with: welcome)
+        }
+        return .later { [self] in
+            do throws(HoldfastError) {
+                let sender = try await service.gate.sender(of: hello.token, at: remote.address)
+                // These sentences name the cluster and the node, so they come after the token.
+                if let (code, sentence) = rules.refusal(of: hello) { return .refuse(code, sentence) }
+                return accept(sender, hello.purpose, with: welcome)
+            } catch {
+                return .refuse(error.code == .unauthenticated ? .unauthenticated : .unavailable, error.message)
+            }
+        }
+    }
+
+    /// Serves the connection of a sender who has proved who it is.
+    func accept(_ sender: Sender, _ purpose: Purpose, with welcome: Welcome) -> Admission {
+        let holder: ConnectionHolder = if case .node(let node) = sender.who { .member(node) } else { .client }
+        return .accept(welcome, for: holder) { [service, chunks, shelf, state] connection in
+            service.gate.admit(connection, of: sender)
+            guard purpose == .bulk else {
+                return ServerConnection(service: service, sender: sender, account: connection.account)
+            }
+            return BulkConnection(
+                chunks: chunks, snapshots: shelf, table: service.table, state: state, sender: sender,
+                account: connection.account)
+        }
+    }
+}
