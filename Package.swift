@@ -88,7 +88,8 @@ let package = Package(
         .testTarget(name: "StorageLogTests", dependencies: ["Storage"], exclude: ["Golden"]),
         .testTarget(name: "StorageTests", dependencies: ["Storage", "TestRows"]),
         .testTarget(
-            name: "TransportTests", dependencies: ["Transport", .product(name: "NIOEmbedded", package: "swift-nio")]),
+            name: "TransportTests",
+            dependencies: ["Transport", "Certificates", .product(name: "NIOEmbedded", package: "swift-nio")]),
         .testTarget(name: "ModelTests", dependencies: ["Holdfast"]),
         .testTarget(name: "HoldfastTests", dependencies: ["Holdfast", "HoldfastService"]),
         .testTarget(name: "CLITests", dependencies: ["HoldfastCLI", "Processes"]),

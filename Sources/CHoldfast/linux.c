@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <sys/file.h>
 #include <sys/random.h>
+#include <sys/socket.h>
 #include <unistd.h>
 
 int chf_fallocate(int descriptor, off_t offset, off_t length) {
@@ -48,4 +49,11 @@ int chf_random(void *bytes, size_t count) {
         count -= (size_t)got;
     }
     return 0;
+}
+
+int chf_peer_is_owner(int socket) {
+    struct ucred peer;
+    socklen_t length = sizeof peer;
+    if (getsockopt(socket, SOL_SOCKET, SO_PEERCRED, &peer, &length) != 0) return -1;
+    return peer.uid == geteuid() || peer.uid == 0;
 }

@@ -1,144 +1,195 @@
 internal import Logging
 internal import NIOCore
 
-/// The accepting end of a handshake, on the control loop: waits for the hello, asks for admission, answers.
-final class AcceptHandshake: HandshakeStage {
-    private let core: ListenerCore
+/// The accepting end of a handshake, on the loop of its socket: TLS, then the hello, then the control loop's answer.
+final class AcceptHandshake: WireReader {
+    private enum Stage { case listening, deciding, over }
+
+    /// What the control loop has decided. There is an account if the connection is accepted and there is room.
+    private typealias Decision = (admission: Admission, account: ConnectionAccount?, cost: TimeAmount)
+
+    private let purpose: Purpose
     private let id: UInt64
-    private var deadline: Scheduled<Void>?
-    private var isOver = false
+    private let entrance: Entrance
+    private let gate: HandshakeGate
+    private let wire: SocketWire
+    private var settings: TransportSettings { entrance.core.settings }
+    private var loop: any EventLoop { wire.channel.eventLoop }
+    private var decoder = FrameDecoder(payloadBytesMax: TransportLimits.handshakePayloadBytesMax)
+    private var stage = Stage.listening
+    private var task: Task<Void, Never>?
 
-    /// Handles the handshake of the connection that the listener knows as `id`.
-    init(core: ListenerCore, id: UInt64) {
-        self.core = core
+    /// Sets up the channel that the entrance knows as `id`. `purpose` is what its first bytes have named.
+    init(_ channel: any Channel, _ purpose: Purpose, id: UInt64, entrance: Entrance, turns: LoopTurns) throws {
+        self.purpose = purpose
         self.id = id
+        self.entrance = entrance
+        gate = HandshakeGate(turns: turns, time: entrance.time)
+        try channel.pipeline.syncOperations.addHandler(gate)
+        wire = try SocketWire(channel, purpose)
+        guard !channel.isUnixSocket else { return }
+        guard let tls = settings.identity.listening else { throw CloseReason.local("this node has no certificate yet") }
+        try wire.secure(with: tls, isDialling: false)
     }
 
-    func begin(_ driver: FrameChannelHandler, _ context: ChannelHandlerContext) {
-        deadline = context.eventLoop.assumeIsolated().scheduleTask(in: core.settings.handshakeDeadline) {
-            guard !self.isOver else { return }
-            driver.end(context, .local("no hello before the deadline"))
-        }
+    /// Begins with the bytes that were read before.
+    func begin(with bytes: ByteBuffer) {
+        wire.reader = self
+        wire.channel.pipeline.fireChannelRead(bytes)
     }
 
-    func received(
-        _ driver: FrameChannelHandler, _ context: ChannelHandlerContext, _ header: FrameHeader, _ payload: ByteBuffer,
-        trailingBytes: Int
-    ) {
-        guard !isOver else { return }
-        finish()
-        guard header.kind == HandshakeKind.hello, trailingBytes == 0 else {
-            return refuse(
-                driver, context, .badHello,
-                "a connection begins with one hello and nothing behind it; update the client")
+    // MARK: From the wire
+
+    func secured(speaksFrames: Bool) {
+        guard !speaksFrames else { return }
+        guard purpose == .request, let pages = settings.pages else {
+            return failed(.local("it speaks another protocol"))
         }
-        let hello: Hello
-        do throws(HandshakeFault) {
-            hello = try Hello(decoding: payload)
+        do {
+            try wire.channel.pipeline.syncOperations.addHandlers(PageHandler.handlers(pages), position: .before(wire))
         } catch {
-            return refuse(driver, context, .badHello, "\(error.message); update the client")
+            failed(.failed("\(error)"))
         }
+    }
+
+    func received(_ bytes: ByteBuffer) {
+        guard stage != .over else { return }
+        guard stage == .listening else { return refuse(.badHello, Self.oneHello) }
+        var input = bytes
+        switch decoder.next(&input) {
+        case .needMore: break
+        case .bad(let fault):
+            settings.meter.addBadFrame()
+            failed(.badFrame(fault))
+        case .frame(let header, let payload):
+            guard header.kind == HandshakeKind.hello, input.readableBytes == 0 else {
+                return refuse(.badHello, Self.oneHello)
+            }
+            do throws(HandshakeFault) {
+                heard(try Hello(decoding: payload))
+            } catch {
+                refuse(.badHello, "\(error.message); update the client")
+            }
+        }
+    }
+
+    func failed(_ reason: CloseReason) {
+        if stage != .over { entrance.noteFailure(reason) }
+        stage = .over
+        wire.close(dropping: false)
+    }
+
+    func ended() {
+        failed(.remote)
+        task?.cancel()
+        entrance.left(id, isAdmitted: false)
+    }
+
+    // MARK: Within
+
+    private static let oneHello = "a connection begins with one hello and nothing behind it; update the client"
+
+    private func heard(_ hello: Hello) {
         guard let version = hello.commonVersion else {
             return refuse(
-                driver, context, .protocolVersion,
+                .protocolVersion,
                 "this node speaks protocol versions \(TransportLimits.protocolVersionMin) to "
                     + "\(TransportLimits.protocolVersionMax), the other end \(hello.protocolVersionMin) to "
                     + "\(hello.protocolVersionMax); update the older one")
         }
-        let remoteAddress = context.remoteAddress.map { String(describing: $0) } ?? "unknown"
-        let origin = Origin(address: remoteAddress, isOwner: context.localAddress?.port == nil)
-        answer(core.admit(hello, origin), hello, version, driver, context)
+        guard hello.purpose == purpose else {
+            return refuse(.badHello, "the hello names another purpose than the first bytes; update the client")
+        }
+        stage = .deciding
+        // The entrance has turned away everybody else on the Unix socket.
+        let origin = Origin(
+            address: wire.channel.peerAddress, chain: wire.peerChain, isOwner: wire.channel.isUnixSocket)
+        let peer = Connection.Peer(
+            purpose: purpose, identity: hello.identity, protocolVersion: version, address: origin.address,
+            chain: origin.chain)
+        decide(about: peer) { [core = entrance.core] in core.admit(hello, origin) }
     }
 
-    private func answer(
-        _ admission: Admission, _ hello: Hello, _ version: UInt8, _ driver: FrameChannelHandler,
-        _ context: ChannelHandlerContext
-    ) {
-        switch admission {
-        case .later(let decide):
-            context.eventLoop.makeFutureWithTask(decide).assumeIsolated().whenSuccess {
-                self.answer($0, hello, version, driver, context)
-            }
-        case .refuse(let code, let sentence):
-            refuse(driver, context, code, sentence)
-        case .accept(var welcome, let holder, let makeHandler):
-            guard let account = core.greeted(id, by: holder, hello.purpose) else {
-                return refuse(
-                    driver, context, .overloaded,
-                    "The node has no room for another connection. Ask another node, or try again later.")
-            }
-            welcome.protocolVersion = version
-            let adopted = AdoptedHandshake(hello: hello, welcome: welcome, account: account, makeHandler: makeHandler)
-            guard hello.purpose == .bulk else { return adopted.begin(driver, context) }
-            do {
-                try core.moveToBulkLoop(id, driver, context, adopted)
-            } catch {
-                core.settings.meter.addHandshakeFailed()
-                core.settings.logger.warning(
-                    "This node could not set up a connection for chunks.", metadata: ["error": "\(error)"])
-                driver.end(context, .failed("\(error)"))
+    /// Runs `admit` on the control loop when handshakes have their turn there, and answers.
+    private func decide(about peer: Connection.Peer, _ admit: @escaping @Sendable () -> Admission) {
+        let this = NIOLoopBound(self, eventLoop: loop)
+        entrance.core.controlLoop.execute { [entrance, id, channel = wire.channel] in
+            entrance.turns.control.wait {
+                guard channel.isActive else { return }
+                var admission = Admission.refuse(.unavailable, "")
+                let cost = entrance.time.measure { admission = admit() }
+                var account: ConnectionAccount?
+                if case .accept(_, let holder, _) = admission {
+                    account = entrance.core.greeted(id, on: channel, by: holder, peer.purpose)
+                }
+                let decision = (admission, account, cost)
+                // A member's connection opens in the same step, so that no removal can come in between.
+                if channel.eventLoop.inEventLoop { return this.value.answer(peer, decision) }
+                channel.eventLoop.execute { this.value.answer(peer, decision) }
             }
         }
     }
 
-    func ended(_ reason: CloseReason) {
-        guard !isOver else { return }
-        finish()
-        if case .shutdown = reason { return }
-        core.settings.meter.addHandshakeFailed()
-        core.settings.logger.debug("A connection ended during its handshake.", metadata: ["reason": "\(reason)"])
+    private func answer(_ peer: Connection.Peer, _ decision: Decision) {
+        guard stage == .deciding else { return }
+        switch decision.admission {
+        case .refuse(let code, let sentence):
+            refuse(code, sentence)
+        case .later(let decide):
+            task = Task { [loop, this = NIOLoopBound(self, eventLoop: loop)] in
+                let admission = await decide()
+                if !Task.isCancelled { loop.execute { this.value.decide(about: peer) { admission } } }
+            }
+        case .accept(var welcome, _, let makeHandler):
+            guard let account = decision.account else {
+                return refuse(
+                    .overloaded, "The node has no room for another connection. Ask another node, or try again later.")
+            }
+            do {
+                try wire.setOptions()
+            } catch {
+                return failed(.failed("setting socket options: \(error)"))
+            }
+            welcome.protocolVersion = peer.protocolVersion
+            wire.sendHandshake(HandshakeKind.welcome) { welcome.encode(into: &$0) }
+            // A write that fails has ended the connection.
+            guard stage == .deciding else { return }
+            gate.open()
+            entrance.time.charge(.zero - TransportLimits.handshakeBaseCost - gate.cost - decision.cost, now: .now())
+            entrance.left(id, isAdmitted: true)
+            open(peer, account, makeHandler)
+        }
     }
 
-    private func finish() {
-        isOver = true
-        deadline?.cancel()
-    }
-
-    private func refuse(
-        _ driver: FrameChannelHandler, _ context: ChannelHandlerContext, _ code: RefusalCode, _ sentence: String
+    private func open(
+        _ peer: Connection.Peer, _ account: ConnectionAccount,
+        _ makeHandler: @escaping @Sendable (Connection) -> any ConnectionHandler
     ) {
-        core.settings.meter.addRefused()
-        core.settings.logger.debug(
+        stage = .over
+        guard purpose == .request, !wire.channel.isUnixSocket, let relay = entrance.relay else {
+            let connection = Connection(to: peer, over: wire, on: loop, account: account, settings: settings)
+            let reader = FrameReader(connection, makeHandler(connection))
+            wire.reader = reader
+            return reader.begin()
+        }
+        wire.reader = RelayedWire(wire, over: relay) { [core = entrance.core] wire in
+            let connection = Connection(
+                to: peer, over: wire, on: core.controlLoop, account: account, settings: core.settings)
+            let reader = FrameReader(connection, makeHandler(connection))
+            reader.begin()
+            return reader
+        }
+    }
+
+    private func refuse(_ code: RefusalCode, _ sentence: String) {
+        stage = .over
+        settings.meter.addRefused()
+        settings.logger.debug(
             "This node refused a connection.", metadata: ["code": "\(code.rawValue)", "sentence": "\(sentence)"])
-        var frame = ByteBuffer()
-        frame.writeFrame(kind: HandshakeKind.refusal, id: 0) { Refusal(code, sentence).encode(into: &$0) }
-        let written = context.eventLoop.makePromise(of: Void.self)
-        written.futureResult.assumeIsolated().whenComplete { _ in driver.end(context, .local("refused: \(sentence)")) }
-        context.writeAndFlush(driver.wrapOutboundOut(.byteBuffer(frame)), promise: written)
+        loop.assumeIsolated().scheduleTask(in: code == .unauthenticated ? TransportLimits.refusalDelay : .zero) {
+            [weak wire] in
+            wire?.sendHandshake(HandshakeKind.refusal) { Refusal(code, sentence).encode(into: &$0) }
+            wire?.close(dropping: false)
+        }
     }
-}
-
-/// What is left of a handshake once the hello is admitted: the welcome, on the loop where the connection stays.
-final class AdoptedHandshake: HandshakeStage, Sendable {
-    private let hello: Hello
-    private let welcome: Welcome
-    private let account: ConnectionAccount
-    private let makeHandler: @Sendable (Connection) -> any ConnectionHandler
-
-    init(
-        hello: Hello, welcome: Welcome, account: ConnectionAccount,
-        makeHandler: @escaping @Sendable (Connection) -> any ConnectionHandler
-    ) {
-        self.hello = hello
-        self.welcome = welcome
-        self.account = account
-        self.makeHandler = makeHandler
-    }
-
-    func begin(_ driver: FrameChannelHandler, _ context: ChannelHandlerContext) {
-        var frame = ByteBuffer()
-        frame.writeFrame(kind: HandshakeKind.welcome, id: 0) { welcome.encode(into: &$0) }
-        driver.open(
-            context, purpose: hello.purpose, peer: hello.identity, protocolVersion: welcome.protocolVersion,
-            account: account, first: frame, makeHandler: makeHandler)
-    }
-
-    func received(
-        _ driver: FrameChannelHandler, _ context: ChannelHandlerContext, _ header: FrameHeader, _ payload: ByteBuffer,
-        trailingBytes: Int
-    ) {
-        driver.end(context, .local("bytes before the welcome"))
-    }
-
-    func ended(_ reason: CloseReason) {}
 }

@@ -18,6 +18,15 @@ package final class Connection: @unchecked Sendable {
     // Proof of Sendable: everything immutable is Sendable; `mailbox` is a Mutex; all other variables are touched only
     // on `eventLoop`, and each function that touches them checks that first.
 
+    /// What a handshake has found out about the other end.
+    struct Peer: Sendable {
+        var purpose: Purpose
+        var identity: PeerIdentity
+        var protocolVersion: UInt8
+        var address: String
+        var chain: [[UInt8]]
+    }
+
     private struct Mailbox {
         var batch = OutboundBatch()
         var isWakeUpDue = false
@@ -29,7 +38,7 @@ package final class Connection: @unchecked Sendable {
     /// Who is at the other end, by its hello or welcome.
     package let peer: PeerIdentity
     /// The certificates that the other end has shown, as DER; see `Origin.chain`.
-    package let peerChain: [[UInt8]] = []
+    package let peerChain: [[UInt8]]
     /// Protocol version that both ends use.
     package let protocolVersion: UInt8
     /// Counts what an accepted connection holds; nil if this end dialled.
@@ -48,11 +57,16 @@ package final class Connection: @unchecked Sendable {
     private let outboundBytesMax: Int
     private let mailbox = Mutex(Mailbox())
 
-    private var context: ChannelHandlerContext?
+    private var wire: (any Wire)?
+    private var reader: FrameReader?
     private var outbound = OutboundBatch()
     private var spare = OutboundBatch()
     private var reason: CloseReason?
-    private var isFlushDue = true
+    private var isFlushDue = false
+    /// Whether the unsent bytes have passed the high mark, and are not yet down to half of it.
+    private var isFull = false
+    /// What to call once the kernel has taken so many bytes.
+    private var marks: [(bytes: UInt64, body: () -> Void)] = []
     /// Whether the handler wants no more frames for now.
     private(set) var isPaused = false
     private var isWaiting = false
@@ -64,20 +78,21 @@ package final class Connection: @unchecked Sendable {
     private var unsent = Tally()
 
     init(
-        purpose: Purpose, peer: PeerIdentity, protocolVersion: UInt8, account: ConnectionAccount?,
-        context: ChannelHandlerContext, meter: TransportMeter, logger: Logger
+        to other: Peer, over wire: any Wire, on loop: any EventLoop, account: ConnectionAccount?,
+        settings: TransportSettings
     ) {
-        self.purpose = purpose
-        self.peer = peer
-        self.protocolVersion = protocolVersion
+        purpose = other.purpose
+        peer = other.identity
+        peerChain = other.chain
+        protocolVersion = other.protocolVersion
+        remoteAddress = other.address
         self.account = account
-        self.remoteAddress = context.remoteAddress.map { String(describing: $0) } ?? "unknown"
-        self.eventLoop = context.eventLoop
-        self.meter = meter
-        self.payloadBytesMax = TransportLimits.payloadBytesMax(purpose)
-        self.outboundBytesMax = TransportLimits.outboundBytesMax(purpose)
-        self.context = context
-        var logger = logger
+        self.wire = wire
+        eventLoop = loop
+        meter = settings.meter
+        payloadBytesMax = TransportLimits.payloadBytesMax(purpose)
+        outboundBytesMax = TransportLimits.outboundBytesMax(purpose)
+        var logger = settings.logger
         logger[metadataKey: "purpose"] = "\(purpose)"
         logger[metadataKey: "peer"] = "\(remoteAddress)"
         if peer.nodeID != 0 { logger[metadataKey: "peer-node"] = "\(peer.nodeID)" }
@@ -101,7 +116,7 @@ package final class Connection: @unchecked Sendable {
     /// False while the socket has more than its high mark to write: a good moment to stop producing (on the loop).
     package var isWritable: Bool {
         eventLoop.preconditionInEventLoop()
-        return reason == nil && context?.channel.isWritable ?? false
+        return reason == nil && !isFull
     }
 
     /// Bytes queued on the loop and not yet taken by the kernel (on the loop).
@@ -131,8 +146,8 @@ package final class Connection: @unchecked Sendable {
             kind, outbound.append(kind, id, flags, limit: payloadBytesMax, payload: payload, summed: summed))
     }
 
-    /// Queues a frame whose payload is `opening` and then `count` bytes of a file from `offset`, which the kernel sends
-    /// without a copy; the checksum covers header and `opening` only (at most 65,535 bytes). The descriptor is closed
+    /// Queues a frame whose payload is `opening` and then `count` bytes of a file from `offset`, which are read in slices
+    /// as the other end takes them; the checksum covers header and `opening` only (at most 65,535 bytes). The descriptor is closed
     /// when the bytes are sent or the connection ended, also when this answers false. The file must hold the bytes
     /// and never shrink; reading cold ones blocks the loop (on the loop).
     @discardableResult
@@ -144,13 +159,12 @@ package final class Connection: @unchecked Sendable {
         let holdsBytes =
             fstat(descriptor, &status) == 0 && offset >= 0 && count >= 0
             && count <= Int(status.st_size) - offset
-        let file = NIOFileHandle(_deprecatedTakingOwnershipOfDescriptor: descriptor)
+        let file = SentFile(descriptor)
         let payloadBytes = opening.readableBytes + count
         // A file that is too short would leave the frame unfinished for ever.
         guard holdsBytes, admits(), opening.readableBytes <= Int(UInt16.max),
-            isAccepted(kind, payloadBytes <= payloadBytesMax ? nil : payloadBytes), let context
+            isAccepted(kind, payloadBytes <= payloadBytesMax ? nil : payloadBytes), let wire
         else {
-            Self.close(file, logger)
             return false
         }
         outbound.appendOpening(
@@ -158,27 +172,25 @@ package final class Connection: @unchecked Sendable {
                 kind: kind, id: id, flags: flags.union(.partlySummed), summedBytes: UInt16(opening.readableBytes),
                 payloadBytes: UInt32(payloadBytes)),
             opening)
-        writeOut(context)
+        writeOut(wire)
         outbound.recycle()
         meter.addSent(purpose, frames: 0, bytes: count)
         isFlushDue = true
-        let done = eventLoop.makePromise(of: Void.self)
-        done.futureResult.assumeIsolated().whenComplete { [logger] _ in Self.close(file, logger) }
-        let region = FileRegion(fileHandle: file, readerIndex: offset, endIndex: offset + count)
         given &+= UInt64(count)
-        context.write(NIOAny(IOData.fileRegion(region)), promise: done)
+        if count > 0 { wire.write(.file(file, offset..<offset + count)) }
         return true
     }
 
     /// Gives everything queued on the loop to the socket: one writev as a rule (on the loop).
     package func flush() {
         eventLoop.preconditionInEventLoop()
-        guard let context else { return }
-        writeOut(context)
+        guard let wire else { return }
+        writeOut(wire)
         guard isFlushDue else { return }
         isFlushDue = false
-        context.flush()
+        wire.flush()
         outbound.recycle()
+        noteWritability()
         if inMemory >= TransportLimits.accountedBytesMin { settle() }
     }
 
@@ -194,7 +206,7 @@ package final class Connection: @unchecked Sendable {
         isPaused = false
         // In a later task: the handler may have called this while it got a frame.
         eventLoop.execute {
-            if let context = self.context { (context.handler as? FrameChannelHandler)?.goOn(context) }
+            self.reader?.goOn()
             self.readAgain()
         }
     }
@@ -202,15 +214,11 @@ package final class Connection: @unchecked Sendable {
     /// Calls `body` once the kernel has taken everything that was queued so far, or the connection has ended (on the loop).
     package func whenSent(_ body: @escaping () -> Void) {
         eventLoop.preconditionInEventLoop()
-        let sent = eventLoop.makePromise(of: Void.self)
-        sent.futureResult.assumeIsolated().whenComplete { _ in
-            self.settle()
-            body()
-        }
-        guard let context, reason == nil else { return sent.succeed(()) }
-        writeOut(context)
+        guard let wire, reason == nil else { return body() }
+        writeOut(wire)
         isFlushDue = true
-        context.write(NIOAny(IOData.byteBuffer(ByteBuffer())), promise: sent)
+        marks.append((given, body))
+        wire.write(.mark)
         flush()
     }
 
@@ -246,16 +254,27 @@ package final class Connection: @unchecked Sendable {
             flush()
         }
         ended(reason)
-        if reason.givesUpQueue, let channel = context?.channel as? any SocketOptionProvider {
-            // This makes the kernel drop its part as well. Otherwise it would offer the bytes for minutes to a client
-            // that does not read.
-            _ = channel.setSoLinger(linger(l_onoff: 1, l_linger: 0))
-        }
         // In a later task: the caller may be in the middle of a turn of this connection.
-        eventLoop.execute { self.context?.close(promise: nil) }
+        eventLoop.execute { self.wire?.close(dropping: reason.givesUpQueue) }
     }
 
-    // MARK: For the channel handler
+    // MARK: For the reader
+
+    /// Keeps the reader until the wire ends.
+    func attach(_ reader: FrameReader) { self.reader = reader }
+
+    /// The kernel has taken more bytes.
+    func progressed() {
+        // In a later task: this may be called from within the flush of a turn.
+        eventLoop.execute {
+            self.settle()
+            self.noteWritability()
+            while let mark = self.marks.first, mark.bytes <= self.wire?.taken ?? .max {
+                self.marks.removeFirst()
+                mark.body()
+            }
+        }
+    }
 
     /// Marks the connection as ended; the first reason stays. Keeps (4).
     func ended(_ reason: CloseReason) {
@@ -264,10 +283,11 @@ package final class Connection: @unchecked Sendable {
         mailbox.withLock { $0.isClosed = true }
     }
 
-    /// Forgets the channel, which is gone.
+    /// Forgets the wire, which is gone.
     func detach() {
         eventLoop.preconditionInEventLoop()
-        context = nil
+        (wire, reader) = (nil, nil)
+        if !marks.isEmpty { progressed() }
         account?.hold(unsent.change(by: -unsent.bytes))
         account?.end()
         outbound = OutboundBatch()
@@ -276,7 +296,7 @@ package final class Connection: @unchecked Sendable {
 
     /// Whether the channel may read on; if not, `readAgain` makes up for it. Keeps (3).
     func mayRead() -> Bool {
-        let isFull = !isDialled && purpose != .consensus && !(context?.channel.isWritable ?? true)
+        let isFull = !isDialled && purpose != .consensus && self.isFull
         if isReadHeld != (isPaused || isWaiting || isFull) {
             isReadHeld.toggle()
             account?.setReadHeld(isReadHeld)
@@ -294,16 +314,16 @@ package final class Connection: @unchecked Sendable {
     /// Makes up for a read that was held back, if nothing holds it back any more.
     func readAgain() {
         eventLoop.preconditionInEventLoop()
-        if isReadHeld, mayRead() { context?.read() }
+        if isReadHeld, mayRead() { wire?.read() }
     }
 
     /// Queues the frames of a batch that was filled elsewhere, behind those of the loop, and flushes.
     func sendBatch(_ batch: inout OutboundBatch) {
         eventLoop.preconditionInEventLoop()
-        guard let context, reason == nil, !batch.isEmpty else { return }
-        writeOut(context)
+        guard let wire, reason == nil, !batch.isEmpty else { return }
+        writeOut(wire)
         isFlushDue = true
-        write(&batch, context)
+        write(&batch, wire)
         flush()
         batch.recycle()
     }
@@ -311,13 +331,8 @@ package final class Connection: @unchecked Sendable {
     /// Tells the account how much the other end has taken, and how much still waits.
     func settle() {
         eventLoop.preconditionInEventLoop()
-        guard let account, let options = context?.channel.syncOptions else { return }
-        let waiting: Int
-        do {
-            waiting = try options.getOption(.bufferedWritableBytes)
-        } catch {
-            return  // A closed channel has nothing left to write.
-        }
+        guard let account, wire != nil else { return }
+        let waiting = socketBytes
         inMemory = min(inMemory, waiting)
         account.hold(unsent.change(by: inMemory - unsent.bytes))
         account.sent(taken: given &- UInt64(waiting), waiting: waiting, memory: inMemory)
@@ -326,7 +341,7 @@ package final class Connection: @unchecked Sendable {
     /// Takes what other threads have submitted, unless the socket has enough to do.
     func drainMailbox() {
         eventLoop.preconditionInEventLoop()
-        guard let context, reason == nil, context.channel.isWritable else { return }
+        guard reason == nil, !isFull else { return }
         // The emptied batch goes back in, with its memory.
         mailbox.withLock { box in
             swap(&spare, &box.batch)
@@ -337,19 +352,25 @@ package final class Connection: @unchecked Sendable {
 
     // MARK: Within
 
-    private var socketBytes: Int {
-        // The option is asked only where the cheap flag says that there is something.
-        guard let context, !context.channel.isWritable, let options = context.channel.syncOptions else { return 0 }
-        do {
-            return try options.getOption(.bufferedWritableBytes)
-        } catch {
-            return 0  // A closed channel has nothing left to write.
+    private var socketBytes: Int { wire.map { Int(given &- $0.taken) } ?? 0 }
+
+    private func noteWritability() {
+        let high = TransportLimits.outboundHighBytes(purpose)
+        guard isFull != (socketBytes > (isFull ? high / 2 : high)) else { return }
+        isFull.toggle()
+        // In a later task: this may be called from within the flush of a turn.
+        eventLoop.execute {
+            guard self.isOpen else { return }
+            self.settle()
+            self.drainMailbox()
+            self.readAgain()
+            self.reader?.handler.writabilityChanged(self)
         }
     }
 
     private func admits() -> Bool {
         eventLoop.preconditionInEventLoop()
-        guard reason == nil, context != nil else { return false }
+        guard reason == nil, wire != nil else { return false }
         guard pendingBytes >= outboundBytesMax else { return true }
         meter.addOverloaded()
         // A member that does not read is as good as gone, and its queue only ages: Raft sends anew on a fresh connection.
@@ -387,24 +408,16 @@ package final class Connection: @unchecked Sendable {
         }
     }
 
-    private func writeOut(_ context: ChannelHandlerContext) {
+    private func writeOut(_ wire: any Wire) {
         guard !outbound.isEmpty else { return }
         isFlushDue = true
-        write(&outbound, context)
+        write(&outbound, wire)
     }
 
-    private func write(_ batch: inout OutboundBatch, _ context: ChannelHandlerContext) {
+    private func write(_ batch: inout OutboundBatch, _ wire: any Wire) {
         meter.addSent(purpose, frames: batch.frames, bytes: batch.bytes)
         given &+= UInt64(batch.bytes)
         inMemory += batch.bytes
-        batch.drain { context.write(NIOAny(IOData.byteBuffer($0)), promise: nil) }
-    }
-
-    private static func close(_ file: NIOFileHandle, _ logger: Logger) {
-        do {
-            try file.close()
-        } catch {
-            logger.warning("This node could not close a file that it had sent.", metadata: ["error": "\(error)"])
-        }
+        batch.drain { wire.write(.bytes($0)) }
     }
 }

@@ -16,14 +16,11 @@ package struct SlotLimits: Sendable, Hashable {
     package var clientsBulk: Int
     /// Connections that only members can have, in addition to those of clients.
     package var members: Int
-    /// Connections that have not yet said hello.
-    package var greeting: Int
 
-    package init(clients: Int, clientsBulk: Int, members: Int, greeting: Int) {
+    package init(clients: Int, clientsBulk: Int, members: Int) {
         self.clients = clients
         self.clientsBulk = clientsBulk
         self.members = members
-        self.greeting = greeting
     }
 }
 
@@ -49,8 +46,8 @@ package struct ConnectionSlots: Sendable {
 
     private struct Slot {
         var address: String
-        var holder: ConnectionHolder?
-        var purpose = Purpose.request
+        var holder: ConnectionHolder
+        var purpose: Purpose
     }
 
     /// Connections of one member for each purpose. A node dials up to two, and the ones that they replace may not have
@@ -59,8 +56,6 @@ package struct ConnectionSlots: Sendable {
 
     private let limits: SlotLimits
     private var slots: [UInt64: Slot] = [:]
-    /// Connections that have not said hello, the oldest first.
-    private var greeting: [UInt64] = []
     /// Client connections that may be closed for others, as of the last look. The one to close first is at the end.
     private var idle: [UInt64] = []
     /// The address with the most client connections, and these connections in the same order; as of the last look.
@@ -75,24 +70,14 @@ package struct ConnectionSlots: Sendable {
 
     package init(_ limits: SlotLimits) { self.limits = limits }
 
-    /// A connection was accepted. Returns the connection without a hello that must be closed for it, if any. Clients
-    /// speak first, so the oldest silent connection is the least likely to say anything. `id` is larger than any
-    /// before.
-    package mutating func opened(_ id: UInt64, address: String) -> UInt64? {
-        slots[id] = Slot(address: address)
-        greeting.append(id)
-        guard greeting.count > max(limits.greeting, 1) else { return nil }
-        return greeting.removeFirst()
-    }
-
     /// A connection said hello, and the node lets its holder in.
-    package mutating func greeted(_ id: UInt64, by holder: ConnectionHolder, _ purpose: Purpose) -> Verdict {
-        guard let slot = slots[id], slot.holder == nil else { return .refused }
-        let verdict = holder == .client ? client(purpose, slot.address) : member(holder, purpose)
+    package mutating func greeted(_ id: UInt64, from address: String, by holder: ConnectionHolder, _ purpose: Purpose)
+        -> Verdict
+    {
+        let verdict = holder == .client ? client(purpose, address) : member(holder, purpose)
         guard case .admitted(let closing) = verdict else { return .refused }
         if let closing { ended(closing) }
-        greeting.removeAll { $0 == id }
-        let taken = Slot(address: slot.address, holder: holder, purpose: purpose)
+        let taken = Slot(address: address, holder: holder, purpose: purpose)
         slots[id] = taken
         count(taken, 1)
         return verdict
@@ -101,7 +86,7 @@ package struct ConnectionSlots: Sendable {
     /// A connection has ended, or is about to.
     package mutating func ended(_ id: UInt64) {
         guard let slot = slots.removeValue(forKey: id) else { return }
-        if slot.holder == nil { greeting.removeAll { $0 == id } } else { count(slot, -1) }
+        count(slot, -1)
     }
 
     /// Finds out which connections may be closed until the next look. `idleLooks` says for how many looks a connection

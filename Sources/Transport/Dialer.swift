@@ -7,7 +7,7 @@ internal import NIOPosix
 /// end has the key of the first certificate; nothing else was checked. The chain is empty only on a Unix socket.
 package typealias Greeting = @Sendable (_ chain: [[UInt8]]) -> Result<Hello, TransportError>
 
-/// Makes outgoing connections: connect, hello, welcome.
+/// Makes outgoing connections: connect, TLS, hello, welcome.
 package enum Dialer {
     /// Dials `endpoint` on `loop`; `completion` is called once, on the loop, after `makeHandler`'s handler has heard
     /// `connected`. The deadline (the settings' own, or `deadline` if sooner) covers connect and handshake.
@@ -38,19 +38,17 @@ package enum Dialer {
             case .failure(let error):
                 completion(.failure(TransportError(connecting: error, endpoint)))
             case .success(let channel):
-                let hello: Hello
-                switch greeting([]) {
-                case .success(let made): hello = made
-                case .failure(let error):
-                    channel.close(promise: nil)
-                    return completion(.failure(error))
-                }
                 let sooner = min(settings.handshakeDeadline, deadline ?? settings.handshakeDeadline)
-                let handshake = DialHandshake(
-                    hello: hello, deadline: deadline == nil ? .now() + sooner : started + sooner, settings: settings,
-                    makeHandler: makeHandler, completion: completion)
-                // The handler comes last: of several addresses tried at once only one becomes this channel.
-                handshake.start(on: channel)
+                do {
+                    // The handlers come last: of several addresses tried at once only one becomes this channel.
+                    try DialHandshake(
+                        channel, purpose, greeting: greeting, settings: settings, makeHandler: makeHandler,
+                        completion: completion
+                    ).begin(deadline: deadline == nil ? .now() + sooner : started + sooner)
+                } catch {
+                    channel.close(promise: nil)
+                    completion(.failure(.handshakeFailed("\(error)")))
+                }
             }
         }
     }
@@ -80,105 +78,6 @@ package enum Dialer {
         } catch {
             return nil  // A name, for the resolver.
         }
-    }
-}
-
-/// The dialling end of a handshake.
-private final class DialHandshake: HandshakeStage {
-    private let hello: Hello
-    private let settings: TransportSettings
-    private let deadline: NIODeadline
-    private let makeHandler: @Sendable (Connection) -> any ConnectionHandler
-    private var completion: (@Sendable (Result<Connection, TransportError>) -> Void)?
-    private var timer: Scheduled<Void>?
-    private var failure: TransportError?
-
-    init(
-        hello: Hello, deadline: NIODeadline, settings: TransportSettings,
-        makeHandler: @escaping @Sendable (Connection) -> any ConnectionHandler,
-        completion: @escaping @Sendable (Result<Connection, TransportError>) -> Void
-    ) {
-        self.hello = hello
-        self.deadline = deadline
-        self.settings = settings
-        self.makeHandler = makeHandler
-        self.completion = completion
-    }
-
-    func start(on channel: any Channel) {
-        guard channel.isActive else { return complete(.failure(.handshakeFailed("closed before the hello"))) }
-        do {
-            try channel.pipeline.syncOperations.addHandler(
-                FrameChannelHandler(self, meter: settings.meter, logger: settings.logger))
-        } catch {
-            complete(.failure(.handshakeFailed("\(error)")))
-            channel.close(promise: nil)
-        }
-    }
-
-    func begin(_ driver: FrameChannelHandler, _ context: ChannelHandlerContext) {
-        guard completion != nil, timer == nil else { return }
-        timer = context.eventLoop.assumeIsolated().scheduleTask(deadline: deadline) {
-            self.complete(.failure(.handshakeFailed("no welcome before the deadline")))
-            driver.end(context, .local("no welcome before the deadline"))
-        }
-        var frame = ByteBuffer()
-        frame.writeFrame(kind: HandshakeKind.hello, id: 0) { hello.encode(into: &$0) }
-        context.writeAndFlush(driver.wrapOutboundOut(.byteBuffer(frame)), promise: nil)
-    }
-
-    func received(
-        _ driver: FrameChannelHandler, _ context: ChannelHandlerContext, _ header: FrameHeader, _ payload: ByteBuffer,
-        trailingBytes: Int
-    ) {
-        guard completion != nil else { return }
-        do throws(HandshakeFault) {
-            switch header.kind {
-            case HandshakeKind.welcome:
-                welcomed(driver, context, try Welcome(decoding: payload))
-            case HandshakeKind.refusal:
-                let refusal = try Refusal(decoding: payload)
-                complete(.failure(.refused(refusal.code, refusal.sentence)))
-                driver.end(context, .local("refused"))
-            default:
-                throw HandshakeFault(message: "frame of kind \(header.kind) instead of a welcome")
-            }
-        } catch {
-            complete(.failure(.handshakeFailed(error.message)))
-            driver.end(context, .local(error.message))
-        }
-    }
-
-    private func welcomed(_ driver: FrameChannelHandler, _ context: ChannelHandlerContext, _ welcome: Welcome) {
-        let known = hello.protocolVersionMin...hello.protocolVersionMax
-        guard known.contains(welcome.protocolVersion) else {
-            complete(.failure(.handshakeFailed("welcome with protocol version \(welcome.protocolVersion)")))
-            return driver.end(context, .local("unknown protocol version"))
-        }
-        timer?.cancel()
-        var opened: Connection?
-        driver.open(
-            context, purpose: hello.purpose, peer: welcome.identity, protocolVersion: welcome.protocolVersion,
-            account: nil, first: nil
-        ) { connection in
-            opened = connection
-            return makeHandler(connection)
-        }
-        if let opened { complete(.success(opened)) }
-    }
-
-    func ended(_ reason: CloseReason) {
-        switch reason {
-        case .badFrame(let fault): complete(.failure(.handshakeFailed(fault.description)))
-        case .remote: complete(.failure(.handshakeFailed("the other end closed the connection without an answer")))
-        default: complete(.failure(.handshakeFailed(reason.description)))
-        }
-    }
-
-    private func complete(_ result: Result<Connection, TransportError>) {
-        timer?.cancel()
-        completion?(result)
-        completion = nil
     }
 }
 

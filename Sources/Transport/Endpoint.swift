@@ -40,15 +40,25 @@ package struct Endpoint: Sendable, Hashable, CustomStringConvertible {
 }
 
 extension Channel {
+    var isUnixSocket: Bool { if case .unixDomainSocket = localAddress { true } else { false } }
+
     /// `HOST:PORT` of the other end, or "local" on a Unix socket.
     var peerAddress: String {
-        if case .unixDomainSocket = localAddress { return "local" }
+        if isUnixSocket { return "local" }
         guard let host = remoteAddress?.ipAddress, let port = remoteAddress?.port else { return "unknown" }
         return "\(Endpoint(host: host, port: port))"
     }
 }
 
 extension SocketAddress {
+    /// What limits count as one address. One machine usually has a whole IPv6 network of 64 bits.
+    var network: String {
+        guard case .v6(let address) = self else { return ipAddress ?? "" }
+        let prefix = withUnsafeBytes(of: address.address.sin6_addr) { $0.loadUnaligned(as: UInt64.self) }
+        // IPv4 addresses within IPv6 all begin with zeros.
+        return prefix == 0 ? ipAddress ?? "" : "\(prefix)/64"
+    }
+
     /// Whether only processes of this machine can reach the address: 127.0.0.0/8, ::1, or the former inside the latter.
     var isLoopback: Bool {
         switch self {

@@ -1,7 +1,9 @@
 // One listening address.
 //
-//   accept ─▶ hello read on the control loop ─▶ admission ─┬─ consensus, request: stays on the control loop
-//                                                          └─ bulk: its socket moves to the bulk loop
+//                                               TLS runs on        the handler runs on
+//   accept and first bytes ─┬─ request, HTTPS   the client loop    the control loop, through the `Relay`
+//   on the client loop      ├─ consensus        the control loop   the control loop
+//   (`Entrance`)            └─ bulk             the bulk loop      the bulk loop
 //
 // `ConnectionSlots` decides who may be connected, and `ClientBudget` how much memory they may hold. Admission runs on
 // the control loop, so it sees the node's state between two turns.
@@ -18,47 +20,45 @@ package final class Listener: Sendable {
     package let endpoint: Endpoint
     private let channel: (any Channel)?
     private let socket = Mutex<(channel: any Channel, path: String)?>(nil)
-    private let core: ListenerCore
+    private let entrance: Entrance
 
-    private init(endpoint: Endpoint, channel: (any Channel)?, core: ListenerCore) {
+    private init(endpoint: Endpoint, channel: (any Channel)?, entrance: Entrance) {
         self.endpoint = endpoint
         self.channel = channel
-        self.core = core
+        self.entrance = entrance
+        entrance.core.start()
     }
 
     /// A listener without a port, for `listen(atSocket:)`.
     package convenience init(
         controlLoop: any EventLoop, bulkLoop: any EventLoop, settings: TransportSettings, admit: @escaping Admit
     ) {
-        let core = ListenerCore(controlLoop: controlLoop, bulkLoop: bulkLoop, settings: settings, admit: admit)
-        core.start()
-        self.init(endpoint: Endpoint(host: "local", port: 0), channel: nil, core: core)
+        let core = ListenerCore(controlLoop: controlLoop, settings: settings, admit: admit)
+        let entrance = Entrance(on: controlLoop, bulkLoop: bulkLoop, core: core, relay: nil)
+        self.init(endpoint: Endpoint(host: "local", port: 0), channel: nil, entrance: entrance)
     }
 
-    /// Listens on `endpoint` and serves consensus and request connections on `controlLoop`, bulk ones on `bulkLoop`.
-    /// Throws `plaintextRefused` for anything beyond loopback unless the settings allow it, `addressInUse` or
-    /// `bindFailed`.
+    /// Listens on `endpoint`. Without a `clientLoop`, the control loop does that loop's work too. Throws `addressInUse`
+    /// or `bindFailed`.
     package static func bind(
-        _ endpoint: Endpoint, controlLoop: any EventLoop, bulkLoop: any EventLoop, settings: TransportSettings,
-        admit: @escaping Admit
+        _ endpoint: Endpoint, controlLoop: any EventLoop, bulkLoop: any EventLoop, clientLoop: (any EventLoop)? = nil,
+        settings: TransportSettings, admit: @escaping Admit
     ) async throws(TransportError) -> Listener {
         let address = try await resolve(endpoint)
-        if !address.isLoopback {
-            guard settings.allowPlaintext else {
-                throw .plaintextRefused(endpoint: "\(endpoint)", address: "\(address.ipAddress ?? "?")")
-            }
-            settings.logger.warning(
-                "This node listens without encryption. Anyone on the network can read and write.",
-                metadata: ["endpoint": "\(endpoint)"])
-        }
-        let core = ListenerCore(controlLoop: controlLoop, bulkLoop: bulkLoop, settings: settings, admit: admit)
-        core.start()
+        let core = ListenerCore(controlLoop: controlLoop, settings: settings, admit: admit)
+        let clientLoop = clientLoop ?? controlLoop
         do {
-            let channel = try await bootstrap(core).serverChannelOption(.socketOption(.so_reuseaddr), value: 1).bind(
-                to: address
-            ).get()
-            let port = channel.localAddress?.port ?? endpoint.port
-            return Listener(endpoint: Endpoint(host: endpoint.host, port: port), channel: channel, core: core)
+            let relay = try await Relay(clientLoop: clientLoop, controlLoop: controlLoop)
+            let entrance = Entrance(on: clientLoop, bulkLoop: bulkLoop, core: core, relay: relay)
+            do {
+                let channel = try await bootstrap(entrance).serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
+                    .childChannelOption(.tcpOption(.tcp_nodelay), value: 1).bind(to: address).get()
+                let bound = Endpoint(host: endpoint.host, port: channel.localAddress?.port ?? endpoint.port)
+                return Listener(endpoint: bound, channel: channel, entrance: entrance)
+            } catch {
+                try await relay.close()
+                throw error
+            }
         } catch let error as IOError where error.errnoCode == EADDRINUSE {
             throw .addressInUse(endpoint: "\(endpoint)")
         } catch {
@@ -70,7 +70,7 @@ package final class Listener: Sendable {
     /// makes sure that no other process listens at `path`.
     package func listen(atSocket path: String) async throws(TransportError) {
         do {
-            let channel = try await Self.bootstrap(core).withBoundSocket(try SocketFile(path).bind()).get()
+            let channel = try await Self.bootstrap(entrance).withBoundSocket(try SocketFile(path).bind()).get()
             socket.withLock { $0 = (channel, path) }
         } catch {
             throw .bindFailed(endpoint: path, message: "\(error)")
@@ -89,14 +89,23 @@ package final class Listener: Sendable {
                 // Already closed: that is what was asked for.
             }
         }
-        await core.closeAll()
+        do {
+            let channels = try await entrance.close() + entrance.core.close()
+            for channel in channels { channel.pipeline.fireErrorCaught(CloseReason.shutdown) }
+            for channel in channels { try await channel.closeFuture.get() }
+            try await entrance.relay?.close()
+        } catch {
+            entrance.core.settings.logger.debug(
+                "This node could not close all connections cleanly.", metadata: ["error": "\(error)"])
+        }
     }
 
-    private static func bootstrap(_ core: ListenerCore) -> ServerBootstrap {
-        ServerBootstrap(group: core.controlLoop, childGroup: core.controlLoop)
+    private static func bootstrap(_ entrance: Entrance) -> ServerBootstrap {
+        ServerBootstrap(group: entrance.loop)
+            .serverChannelOption(.maxMessagesPerRead, value: TransportLimits.acceptsPerRound)
             .serverChannelOption(.backlog, value: TransportLimits.listenBacklog)
             .childChannelInitializer { channel in
-                channel.eventLoop.makeCompletedFuture { try core.accepted(channel) }
+                channel.eventLoop.makeCompletedFuture { try entrance.accepted(channel) }
             }
     }
 

@@ -1,27 +1,31 @@
 internal import NIOCore
 
-/// Limits the time that requests take on the control loop, before everything else has its turn again. The same loop
-/// reads heartbeats and votes. If nobody hears a leader for an election timeout, the others elect another one.
+/// Limits the time that requests or handshakes take on a loop, before everything else has its turn again. The control
+/// loop also reads heartbeats and votes. If nobody hears a leader for an election timeout, the others elect another one.
 ///
 /// A connection that has no time left keeps its input, stops reading, and goes on when it is its turn. Everything runs
 /// on the loop.
 final class LoopTurns: @unchecked Sendable {
     // Proof of Sendable: the variables are touched only on `loop`, and each function checks that first.
 
-    private let loop: any EventLoop
+    let loop: any EventLoop
+    private let turn: TimeAmount
     /// When the loop began to handle requests without a pause; nil if it has done something else since.
     private var begun: NIODeadline?
     /// Connections that wait for their turn, in order.
     private var waiting: CircularBuffer<() -> Void> = []
     private var isResumeDue = false
 
-    init(_ loop: any EventLoop) { self.loop = loop }
+    init(_ loop: any EventLoop, turn: TimeAmount = TransportLimits.requestTurn) {
+        self.loop = loop
+        self.turn = turn
+    }
 
     /// Whether there is time for more requests now.
     func hasTime() -> Bool {
         loop.preconditionInEventLoop()
         let now = loop.now
-        if let begun { return now - begun < TransportLimits.requestTurn }
+        if let begun { return now - begun < turn }
         begun = now
         // The loop runs this after it has read everything that was readable at this moment.
         loop.execute { self.begun = nil }
@@ -40,11 +44,12 @@ final class LoopTurns: @unchecked Sendable {
         isResumeDue = true
         // Not at once: the loop reads its sockets only when no task is due.
         loop.assumeIsolated().scheduleTask(in: TransportLimits.requestPause) {
-            self.isResumeDue = false
             // Those that wait get time of their own. Else connections with fresh input could take all of it.
             self.begun = nil
             // Whoever uses the time up waits again, behind those that had no turn.
             while !self.waiting.isEmpty, self.hasTime() { self.waiting.removeFirst()() }
+            // Only now, so that the pause begins when the turn has ended.
+            self.isResumeDue = false
             self.resumeSoon()
         }
     }

@@ -33,6 +33,8 @@ package struct TransportCounters: Sendable, Hashable {
     /// Accepted connections that are open now, of clients and of members.
     package var clients = 0
     package var members = 0
+    /// Accepted connections that are not let in yet.
+    package var strangers = 0
 }
 
 /// Where a transport's counters are kept: added to from its loops, read from any thread. Frames are added once per
@@ -74,6 +76,7 @@ package final class TransportMeter: Sendable {
     private let givenUp = Atomic<UInt64>(0)
     private let clients = Atomic<Int>(0)
     private let members = Atomic<Int>(0)
+    private let strangers = Atomic<Int>(0)
 
     package init() {}
 
@@ -86,7 +89,7 @@ package final class TransportMeter: Sendable {
             badFrames: badFrames.load(ordering: .relaxed), reconnects: reconnects.load(ordering: .relaxed),
             overloaded: overloaded.load(ordering: .relaxed), lateAnswers: lateAnswers.load(ordering: .relaxed),
             givenUp: givenUp.load(ordering: .relaxed), clients: clients.load(ordering: .relaxed),
-            members: members.load(ordering: .relaxed))
+            members: members.load(ordering: .relaxed), strangers: strangers.load(ordering: .relaxed))
     }
 
     func addReceived(_ purpose: Purpose, frames: Int, bytes: Int) {
@@ -113,6 +116,8 @@ package final class TransportMeter: Sendable {
     func addOverloaded() { overloaded.add(1, ordering: .relaxed) }
     func addLateAnswer() { lateAnswers.add(1, ordering: .relaxed) }
     func addGivenUp() { givenUp.add(1, ordering: .relaxed) }
+
+    func setStrangers(_ count: Int) { strangers.store(count, ordering: .relaxed) }
 
     func setConnections(clients: Int, members: Int) {
         self.clients.store(clients, ordering: .relaxed)

@@ -27,9 +27,9 @@ package enum TransportLimits {
     package static let clientBytesMax = 256 << 20
     /// The same for connections of members, in bytes: 16 appends or parts of a state snapshot.
     package static let memberBytesMax = 64 << 20
-    /// What one connection may use without being counted, in bytes: a buffer of the socket, one for collected answers,
-    /// and three sums below `accountedBytesMin`.
-    package static let connectionBytesMax = 384 << 10
+    /// What one connection may use without being counted, in bytes: a buffer of the socket, those of TLS, one for
+    /// collected answers, input on its way to the control loop, and three sums below `accountedBytesMin`.
+    package static let connectionBytesMax = 640 << 10
     /// A connection reports the bytes that it holds to the budget in steps of this size.
     package static let accountedBytesMin = 64 << 10
     /// If so many bytes of answers wait for the other end, the node makes no further answer for the connection. This is
@@ -40,11 +40,39 @@ package enum TransportLimits {
     package static let connectionsMax = 4_096
     /// The bulk ones among them. A push or pull uses one or a few; see `clientBytesMax`.
     package static let bulkConnectionsMax = 48
-    /// Accepted connections without a hello: 256 × 4 KiB is 1 MiB of hellos.
-    package static let handshakesMax = 256
+    /// Accepted connections that are not let in yet: twice the 500 clients that may come back at once.
+    package static let handshakesMax = 1_024
     /// Accepted connections that only members can have: 8 members with 3 purposes, and `ConnectionSlots.perMember` for
     /// each.
     package static let memberConnectionsMax = 96
+
+    /// Handshakes on the control loop: two for each member that a cluster can have.
+    static let consensusHandshakesMax = 128
+    /// Certificates in one chain: 64 for each of two sites.
+    static let certificatesMax = 128
+    /// What a connection may send before its handshake begins, in bytes: a preamble and one TLS record.
+    static let openingBytesMax = 17 << 10
+    /// What it may send before it is let in, in bytes: the longest chain, and a hello or an HTTP request.
+    static let handshakeBytesMax = 96 << 10
+    /// A read counts as at least so many of these bytes. So a handshake has at most 768 steps.
+    static let handshakeReadBytesMin = 128
+    /// Strangers get one part in so many of one core.
+    static let handshakeShare: Int64 = 4
+    /// For how long strangers can save their share up, or spend it in advance.
+    static let handshakeSpan = TimeAmount.milliseconds(200)
+    /// What each handshake costs beyond the steps that are measured: making it and ending it.
+    static let handshakeBaseCost = TimeAmount.microseconds(100)
+    /// How long a loop works on handshakes without a pause.
+    static let handshakeTurn = TimeAmount.milliseconds(2)
+    /// How long somebody without a valid token or certificate waits for the refusal. A connection has one attempt.
+    static let refusalDelay = TimeAmount.milliseconds(100)
+    /// A listener remembers at least so many addresses from which somebody was let in.
+    static let knownAddressesMax = 4_096
+
+    /// The client loop stops reading a connection when the control loop has not taken so many of its bytes.
+    static let relayedBytesMax = 16 << 10
+    /// Buffers in one slice. TLS adds 22 bytes to each.
+    static let slicePiecesMax = 64
 
     /// How long the control loop reads requests without a pause, and how long it then pauses: a tenth of the shortest
     /// usual election timeout.
@@ -70,7 +98,9 @@ package enum TransportLimits {
     /// How long one connect may take, in milliseconds.
     package static let connectMilliseconds: Int64 = 5_000
     /// Length of the kernel's queue of connections not yet accepted.
-    package static let listenBacklog: Int32 = 1_024
+    package static let listenBacklog: Int32 = 4_096
+    /// Connections that the client loop accepts before it reads the others again.
+    static let acceptsPerRound: UInt = 16
 
     /// How long sent bytes may stay unacknowledged before the connection ends, in milliseconds. For consensus this is
     /// eight times the longest election timeout, so the others have elected another leader long before.
@@ -120,9 +150,14 @@ package enum TransportLimits {
         purpose == .bulk ? 20 << 20 : 32 << 20
     }
 
-    /// Largest single read from the socket, in bytes: 1 MiB measured fastest for bulk; the others answer sooner and
-    /// keep less per connection with less.
+    /// Largest single read from the socket, in bytes. It stays in the processor's cache while it is decrypted. Requests
+    /// get less, because there may be thousands of connections.
     static func receiveBytesMax(_ purpose: Purpose) -> Int {
-        purpose == .bulk ? 1 << 20 : 128 << 10
+        purpose == .request ? 64 << 10 : 256 << 10
+    }
+
+    /// Largest single write to TLS, in bytes. With what TLS adds, it fits a buffer of 64 or 256 KiB.
+    static func sliceBytesMax(_ purpose: Purpose) -> Int {
+        purpose == .request ? 60 << 10 : 240 << 10
     }
 }

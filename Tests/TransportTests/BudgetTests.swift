@@ -20,7 +20,7 @@ import Testing
     }
 
     private static func greeted(_ endpoint: Endpoint, _ loops: Loops) async throws -> RawPeer {
-        let peer = try await RawPeer(endpoint, on: loops.client)
+        let peer = try await RawPeer(endpoint, .request, on: loops.client)
         var hello = ByteBuffer()
         hello.writeFrame(kind: HandshakeKind.hello, id: 0) { Loops.hello(.request).encode(into: &$0) }
         peer.write([UInt8](hello.readableBytesView))

@@ -3,7 +3,7 @@ import Testing
 @testable import Transport
 
 @Suite("Connection slots") struct ConnectionSlotsTests {
-    private static let limits = SlotLimits(clients: 4, clientsBulk: 2, members: 3, greeting: 3)
+    private static let limits = SlotLimits(clients: 4, clientsBulk: 2, members: 3)
 
     /// Opens a connection and says hello.
     private func enter(
@@ -11,10 +11,7 @@ import Testing
         _ purpose: Purpose = .request,
         from address: String = "a"
     ) -> ConnectionSlots.Verdict {
-        #expect(slots.opened(id, address: address) == nil)
-        let verdict = slots.greeted(id, by: holder, purpose)
-        if verdict == .refused { slots.ended(id) }
-        return verdict
+        slots.greeted(id, from: address, by: holder, purpose)
     }
 
     @Test("a member gets in however many clients there are, and clients never get its slots") func membersComeFirst() {
@@ -51,15 +48,6 @@ import Testing
         #expect(slots.members == 4 + 1 + 4)
     }
 
-    @Test("of those without a hello the oldest gives way") func silentOnesGo() {
-        var slots = ConnectionSlots(Self.limits)
-        for id in 1...3 as ClosedRange<UInt64> { #expect(slots.opened(id, address: "a") == nil) }
-        #expect(slots.opened(4, address: "a") == 1)
-        #expect(slots.greeted(2, by: .client, .request) == .admitted(closing: nil))
-        #expect(slots.opened(5, address: "a") == nil)
-        #expect(slots.opened(6, address: "a") == 3)
-    }
-
     @Test("a client's connection that does nothing gives way to another client, one that is used does not")
     func idleOnesGo() {
         var slots = ConnectionSlots(Self.limits)
@@ -84,7 +72,7 @@ import Testing
 
     @Test("an address that holds most gives up a connection to an address that holds few, busy or not")
     func largestGives() {
-        var slots = ConnectionSlots(SlotLimits(clients: 10, clientsBulk: 2, members: 3, greeting: 3))
+        var slots = ConnectionSlots(SlotLimits(clients: 10, clientsBulk: 2, members: 3))
         for id in 1...10 as ClosedRange<UInt64> { _ = enter(&slots, id, from: "greedy") }
         slots.look { _ in 0 }
         #expect(enter(&slots, 11, from: "greedy") == .refused)
@@ -101,21 +89,15 @@ import Testing
         var dice = Dice(seed)
         var slots = ConnectionSlots(Self.limits)
         var open: Set<UInt64> = []
-        var known: Set<UInt64> = []
         for id in 1...2_000 as ClosedRange<UInt64> {
-            if let gone = slots.opened(id, address: "\(UInt8.random(in: 0...3, using: &dice))") {
-                slots.ended(gone)
-                open.remove(gone)
-            }
-            open.insert(id)
-            if Bool.random(using: &dice), let one = open.randomElement(using: &dice) {
+            if Bool.random(using: &dice) {
                 let holder: ConnectionHolder =
                     [.client, .client, .member(1), .member(2), .unconfirmed].randomElement(using: &dice) ?? .client
                 let purpose = Purpose.allCases.randomElement(using: &dice) ?? .request
-                let verdict = slots.greeted(one, by: holder, purpose)
+                let verdict = slots.greeted(id, from: "\(UInt8.random(in: 0...3, using: &dice))", by: holder, purpose)
                 if case .admitted(let closing?) = verdict { #expect(open.remove(closing) != nil, "seed \(seed)") }
-                #expect(holder == .client || known.contains(one) || verdict != .refused, "seed \(seed)")
-                if verdict != .refused { known.insert(one) }
+                #expect(holder == .client || verdict != .refused, "seed \(seed)")
+                if verdict != .refused { open.insert(id) }
             }
             if let one = open.randomElement(using: &dice), UInt8.random(in: 0...3, using: &dice) == 0 {
                 slots.ended(one)

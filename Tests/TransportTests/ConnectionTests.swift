@@ -144,7 +144,7 @@ import Testing
         _ loops: Loops, _ purpose: Purpose, _ server: Board<Heard>, _ body: (Connection, RawPeer) async throws -> Void
     ) async throws {
         let listener = try await loops.listen(heard: server)
-        let peer = try await RawPeer(listener.endpoint, on: loops.client)
+        let peer = try await RawPeer(listener.endpoint, purpose, on: loops.client)
         var hello = ByteBuffer()
         hello.writeFrame(kind: HandshakeKind.hello, id: 0) { Loops.hello(purpose).encode(into: &$0) }
         peer.write([UInt8](hello.readableBytesView))
@@ -235,7 +235,7 @@ import Testing
         try await Loops.run { loops in
             let server = Board(Heard())
             let listener = try await loops.listen(heard: server)
-            let peer = try await RawPeer(listener.endpoint, on: loops.client)
+            let peer = try await RawPeer(listener.endpoint, .request, on: loops.client)
             var bytes = ByteBuffer()
             bytes.writeFrame(kind: HandshakeKind.hello, id: 0) { Loops.hello(.request).encode(into: &$0) }
             peer.write([UInt8](bytes.readableBytesView))

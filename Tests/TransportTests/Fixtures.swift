@@ -1,6 +1,8 @@
+import Certificates
 import Logging
 import NIOCore
 import NIOPosix
+import NIOSSL
 import Synchronization
 import Testing
 
@@ -94,11 +96,12 @@ final class Recorder: ConnectionHandler {
     }
 }
 
-/// Three loops of their own: control and bulk of a node, and the dialler's.
+/// Four loops of their own: the three of a node, and the dialler's.
 struct Loops: Sendable {
     let group: MultiThreadedEventLoopGroup
     let control: any EventLoop
     let bulk: any EventLoop
+    let entrance: any EventLoop
     let client: any EventLoop
     let settings: TransportSettings
     var meter: TransportMeter { settings.meter }
@@ -106,12 +109,14 @@ struct Loops: Sendable {
     static let local = Endpoint(host: "127.0.0.1", port: 0)
 
     static func run(_ body: (Loops) async throws -> Void) async throws {
-        let group = MultiThreadedEventLoopGroup(numberOfThreads: 3)
+        let group = MultiThreadedEventLoopGroup(numberOfThreads: 4)
         var settings = TransportSettings(logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() })
+        try settings.identity.renew()
         // On a busy machine, a handshake may take longer than the usual deadline.
         settings.handshakeDeadline = .minutes(5)
         let loops = Loops(
-            group: group, control: group.next(), bulk: group.next(), client: group.next(), settings: settings)
+            group: group, control: group.next(), bulk: group.next(), entrance: group.next(), client: group.next(),
+            settings: settings)
         do {
             try await body(loops)
         } catch {
@@ -125,7 +130,8 @@ struct Loops: Sendable {
         _ endpoint: Endpoint = local, settings: TransportSettings? = nil, admit: @escaping Admit
     ) async throws -> Listener {
         try await Listener.bind(
-            endpoint, controlLoop: control, bulkLoop: bulk, settings: settings ?? self.settings, admit: admit)
+            endpoint, controlLoop: control, bulkLoop: bulk, clientLoop: entrance, settings: settings ?? self.settings,
+            admit: admit)
     }
 
     /// A listener that lets everyone in with a recorder of `heard`.
@@ -145,6 +151,19 @@ struct Loops: Sendable {
 
     static func hello(_ purpose: Purpose) -> Hello {
         Hello(purpose: purpose, identity: PeerIdentity(role: .client, cluster: "north"))
+    }
+}
+
+extension TLSIdentity {
+    /// Takes a new key with a chain of two certificates, and returns the chain.
+    @discardableResult
+    func renew() throws -> [[UInt8]] {
+        let (key, authority) = (PrivateKey(), PrivateKey())
+        let chain = try [key, authority].map {
+            try Signer(authority: authority).certify($0.publicKey, as: .node(7)).der
+        }
+        try replace(chain: chain, key: key.der)
+        return chain
     }
 }
 
@@ -177,28 +196,49 @@ final class RawPeer: Sendable {
     let channel: any Channel
     /// Bytes received.
     let received: Board<Int>
+    /// The first of them, as text.
+    let text = Board("")
 
     private final class Collector: ChannelInboundHandler, Sendable {
         typealias InboundIn = ByteBuffer
         let received: Board<Int>
-        init(_ received: Board<Int>) { self.received = received }
+        let text: Board<String>
+        init(_ received: Board<Int>, _ text: Board<String>) { (self.received, self.text) = (received, text) }
         func channelRead(context: ChannelHandlerContext, data: NIOAny) {
             let count = unwrapInboundIn(data).readableBytes
+            if received.value < 1_000 { text.change { [bytes = unwrapInboundIn(data)] in $0 += String(buffer: bytes) } }
             received.change { $0 += count }
         }
         func errorCaught(context: ChannelHandlerContext, error: any Error) { context.close(promise: nil) }
     }
 
-    init(_ endpoint: Endpoint, on loop: any EventLoop) async throws {
+    /// With a purpose, the peer sends its preamble and speaks TLS.
+    init(_ endpoint: Endpoint, _ purpose: Purpose? = nil, on loop: any EventLoop, tls: TLSConfiguration = RawPeer.tls)
+        async throws
+    {
         let received = Board(0)
         self.received = received
         channel = try await ClientBootstrap(group: loop)
-            .channelInitializer { channel in
+            .channelInitializer { [text] channel in
                 channel.eventLoop.makeCompletedFuture {
-                    try channel.pipeline.syncOperations.addHandler(Collector(received))
+                    try channel.pipeline.syncOperations.addHandler(Collector(received, text))
                 }
             }
             .connect(host: endpoint.host, port: endpoint.port).get()
+        guard let purpose else { return }
+        try await loop.submit { [channel] in
+            channel.write(Opening.preamble(purpose), promise: nil)
+            let handler = try NIOSSLClientHandler(context: NIOSSLContext(configuration: tls), serverHostname: nil)
+            try channel.pipeline.syncOperations.addHandler(handler, position: .first)
+        }.get()
+    }
+
+    static var tls: TLSConfiguration {
+        var tls = TLSConfiguration.makeClientConfiguration()
+        tls.certificateVerification = .none
+        tls.applicationProtocols = [TLSIdentity.protocolName]
+        tls.shutdownTimeout = .zero
+        return tls
     }
 
     func write(_ bytes: [UInt8]) { channel.writeAndFlush(ByteBuffer(bytes: bytes), promise: nil) }

@@ -9,7 +9,7 @@ import Testing
         incarnation: [UInt8](48..<64), endpoint: "[::1]:7000", featureVersion: 5)
 
     @Test("hello, welcome and refusal are read as they were written") func roundTrip() throws {
-        let hello = Hello(purpose: .bulk, target: 9, identity: Self.identity)
+        let hello = Hello(purpose: .bulk, target: 9, identity: Self.identity, token: "ab")
         var buffer = ByteBuffer()
         hello.encode(into: &buffer)
         #expect(try Hello(decoding: buffer) == hello)
@@ -36,8 +36,8 @@ import Testing
 
     @Test("a hello has the golden bytes of the wire protocol") func golden() {
         var buffer = ByteBuffer()
-        Hello(purpose: .bulk, target: 9, identity: Self.identity).encode(into: &buffer)
-        var golden: [UInt8] = [1, 1, 3, 9, 0, 0, 0, 0, 0, 0, 0, 1, 5, 0, 0, 0]
+        Hello(purpose: .bulk, target: 9, identity: Self.identity, token: "ab").encode(into: &buffer)
+        var golden: [UInt8] = [1, 1, 3, 9, 0, 0, 0, 0, 0, 0, 0, 2, 0, 97, 98, 1, 5, 0, 0, 0]
         golden += [UInt8](0..<48) + [3, 0, 0, 0, 0, 0, 0, 0] + [UInt8](48..<64)
         golden += [9, 0] + [UInt8]("nördlich".utf8) + [10, 0] + [UInt8]("[::1]:7000".utf8)
         #expect([UInt8](buffer.readableBytesView) == golden)
@@ -196,20 +196,21 @@ import Testing
         }
     }
 
-    @Test("bytes that are no hello end the connection", arguments: [0, 1, 2, 3, 4]) func hostile(_ which: Int)
+    @Test("bytes that are no hello end the connection", arguments: [0, 1, 2, 3, 4, 5]) func hostile(_ which: Int)
         async throws
     {
         try await Loops.run { loops in
             let listener = try await loops.listen(heard: Board(Heard()))
-            let peer = try await RawPeer(listener.endpoint, on: loops.client)
+            let peer = try await RawPeer(listener.endpoint, .request, on: loops.client)
             var frame = ByteBuffer()
             switch which {
             case 0: frame.writeString("GET / HTTP/1.1\r\nHost: holdfast\r\n\r\n")
             case 1: frame.writeFrame(kind: HandshakeKind.hello, id: 0) { $0.writeRepeatingByte(0, count: 5_000) }
             case 2: frame.writeFrame(kind: HandshakeKind.hello, id: 0) { $0.writeBytes([1, 2, 3]) }
             case 3: frame.writeFrame(kind: 40, id: 0) { Loops.hello(.request).encode(into: &$0) }
+            case 4: frame.writeFrame(kind: HandshakeKind.hello, id: 0) { Loops.hello(.consensus).encode(into: &$0) }
             default:
-                frame.writeFrame(kind: HandshakeKind.hello, id: 0) { Loops.hello(.bulk).encode(into: &$0) }
+                frame.writeFrame(kind: HandshakeKind.hello, id: 0) { Loops.hello(.request).encode(into: &$0) }
                 frame.writeFrame(kind: 40, id: 0) { $0.writeString("too early") }
             }
             peer.write([UInt8](frame.readableBytesView))
@@ -217,21 +218,6 @@ import Testing
             let counters = loops.meter.counters
             #expect(counters.badFrames == (which < 2 ? 1 : 0))
             #expect(counters.refused == (which < 2 ? 0 : 1))
-            await listener.close()
-        }
-    }
-
-    @Test("anything beyond loopback is refused unless plaintext is allowed", arguments: ["0.0.0.0", "::", "192.0.2.1"])
-    func plaintext(_ host: String) async throws {
-        try await Loops.run { loops in
-            let endpoint = Endpoint(host: host, port: 0)
-            await #expect(throws: TransportError.plaintextRefused(endpoint: "\(endpoint)", address: host)) {
-                _ = try await loops.listen(endpoint, heard: Board(Heard()))
-            }
-            guard host == "0.0.0.0" else { return }
-            var settings = loops.settings
-            settings.allowPlaintext = true
-            let listener = try await loops.listen(endpoint, settings: settings) { _, _ in .refuse(.unavailable, "") }
             await listener.close()
         }
     }

@@ -109,4 +109,8 @@ const char *chf_openssl_version(void);
 #ifdef __cplusplus
 }
 #endif
+
+// 1 if the other end of a Unix socket is this process's user or root, 0 if it is not, -1 with `errno` on failure.
+int chf_peer_is_owner(int socket);
+
 #endif

@@ -335,6 +335,8 @@ extension Mutex where Value: ~Copyable {
 struct ClientLoops: Sendable {
     let request: any EventLoop
     let bulk: any EventLoop
+    /// Accepts connections and does the TLS of clients; nil in a process that has no port.
+    var clients: (any EventLoop)?
     let dials = PendingDials()
 
     func loop(for purpose: Purpose) -> any EventLoop { purpose == .bulk ? bulk : request }

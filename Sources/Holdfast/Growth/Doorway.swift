@@ -97,7 +97,8 @@ final class Doorway: Sendable {
         for (place, endpoint) in endpoints.enumerated() {
             do throws(TransportError) {
                 return try await Listener.bind(
-                    endpoint, controlLoop: loops.request, bulkLoop: loops.bulk, settings: settings,
+                    endpoint, controlLoop: loops.request, bulkLoop: loops.bulk, clientLoop: loops.clients,
+                    settings: settings,
                     admit: { self.admit($0, $1) })
             } catch {
                 if case .addressInUse = error, place + 1 < endpoints.count { continue }

@@ -5,14 +5,14 @@ internal import Transport
 ///
 /// | Files of a member | Most | Least |
 /// |---|---|---|
-/// | `ownFiles`: streams 3, event loops 6, listener 1, lock, reserve and marks 5, log 16, RocksDB's own 8, libraries 25 | 64 | 64 |
+/// | `ownFiles`: streams 3, event loops 9, listener 3, lock, reserve and marks 5, log 16, RocksDB's own 8, libraries 20 | 64 | 64 |
 /// | `chunkFiles`: 16 being taken, 8 being fetched, 4 being sent on each of 48 bulk connections | 216 | 216 |
 /// | `snapshotFiles`: a state snapshot that is sent, one that is received, and their directories | 32 | 32 |
 /// | `peerFiles`: three connections to each of 16 members | 48 | 48 |
 /// | row tables held open (RocksDB's `max_open_files`): a quarter of the rest | 512 | 64 |
-/// | accepted connections | 4,096 | 88 |
+/// | accepted connections | 4,864 | 88 |
 ///
-/// A quarter of the accepted connections, at most 96, is only for members. An eighth, at most 256, is for connections
+/// A quarter of the accepted connections, at most 96, is only for members. A quarter, at most 1,024, is for connections
 /// that have not yet said hello. The rest is for clients.
 package struct ResourceBudget: Sendable, Equatable {
     package static let ownFiles = 64
@@ -22,7 +22,7 @@ package struct ResourceBudget: Sendable, Equatable {
     package static let tablesMin = 64
     package static let tablesMax = 512
     package static let connectionsMin = 88
-    package static let connectionsMax = 4_096
+    package static let connectionsMax = 4_864
     /// The soft limit is raised to the hard one, at most to this: a larger one only makes tables of the kernel and of libraries larger.
     package static let filesWanted = 1 << 20
 
@@ -65,7 +65,7 @@ package struct ResourceBudget: Sendable, Equatable {
         self.tables = tables
         connections = min(rest - tables, Self.connectionsMax)
         memberConnections = min(connections / 4, TransportLimits.memberConnectionsMax)
-        handshakes = min(connections / 8, TransportLimits.handshakesMax)
+        handshakes = min(connections / 4, TransportLimits.handshakesMax)
         bulkConnections = min(connections / 4, TransportLimits.bulkConnectionsMax)
         chunkMappings = mappings - Self.ownMappings
     }

@@ -284,8 +284,8 @@ public final class HoldfastNode: Sendable {
         // Before anything is opened: a limit that is too low is a refusal, not a failure in the middle of the work.
         let budget = try ResourceBudget(
             files: ProcessLimits.raiseFiles(), mappings: ProcessLimits.mappings)
-        let group = MultiThreadedEventLoopGroup(numberOfThreads: 2)
-        let loops = ClientLoops(request: group.next(), bulk: group.next())
+        let group = MultiThreadedEventLoopGroup(numberOfThreads: isLocal ? 2 : 3)
+        let loops = ClientLoops(request: group.next(), bulk: group.next(), clients: isLocal ? nil : group.next())
         var settings = TransportSettings(logger: logger)
         settings.allowPlaintext = configuration.allowPlaintext
         settings.connectionsMax = budget.clientConnections

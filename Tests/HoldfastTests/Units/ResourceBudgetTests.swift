@@ -19,7 +19,7 @@ import Testing
             #expect(budget.bulkConnections > 0 && budget.bulkConnections <= budget.connections / 2)
         }
         let most = try ResourceBudget(files: 1 << 20, mappings: Self.mappings)
-        #expect(most.tables == 512 && most.connections == 4_096 && most.bulkConnections == 48)
+        #expect(most.tables == 512 && most.connections == 4_864 && most.bulkConnections == 48)
         let usual = try ResourceBudget(files: 1_024, mappings: Self.mappings)
         #expect(usual.tables == 166 && usual.connections == 498)
     }

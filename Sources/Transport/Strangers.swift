@@ -1,0 +1,105 @@
+/// The connections that are not let in yet. Decides whose handshake begins next, and who is closed when there are too
+/// many. This is a pure value.
+///
+/// Connections of one address, stage and purpose form a group.
+///
+/// Invariants:
+/// 1. There are at most `placesMax` connections. The largest group gives way, with its oldest connection. So a flood
+///    pushes out only its own kind, and never keeps more places than another address that wants them.
+/// 2. The waiting groups take turns. Addresses from which somebody was let in lately get three turns of four.
+/// 3. At most `TransportLimits.consensusHandshakesMax` handshakes are on the control loop.
+struct Strangers {
+    private enum Stage: Hashable {
+        /// Its first TLS record has not come in full.
+        case silent
+        case waiting(Purpose)
+        case begun(Purpose)
+    }
+
+    private struct Group: Hashable {
+        var address: String
+        var stage: Stage
+    }
+
+    private let placesMax: Int
+    private var groupOf: [UInt64: Group] = [:]
+    /// The connections of each group, the oldest first. No group is empty.
+    private var groups: [Group: [UInt64]] = [:]
+    /// The waiting groups, in the order of their turns.
+    private var line: [Group] = []
+    private var turns = 0
+    private var onControlLoop = 0
+    /// Addresses from which somebody was let in. When the newer set is full, it replaces the older one.
+    private var known: (newer: Set<String>, older: Set<String>) = ([], [])
+
+    init(placesMax: Int) { self.placesMax = max(placesMax, 1) }
+
+    var count: Int { groupOf.count }
+    var isAnybodyWaiting: Bool { !line.isEmpty }
+
+    /// A connection was accepted; `id` is larger than any before. Returns the one to close for it. Keeps (1).
+    mutating func opened(_ id: UInt64, address: String) -> UInt64? {
+        add(id, to: Group(address: address, stage: .silent))
+        guard count > placesMax else { return nil }
+        return makeRoom { _ in true }
+    }
+
+    /// A connection has sent its first TLS record, and waits for its turn.
+    mutating func spoke(_ id: UInt64, _ purpose: Purpose) {
+        guard let group = remove(id) else { return }
+        add(id, to: Group(address: group.address, stage: .waiting(purpose)))
+    }
+
+    /// The connection whose handshake begins now, and the one to close for it. Keeps (2) and (3).
+    mutating func next() -> (id: UInt64, closing: UInt64?)? {
+        guard !line.isEmpty else { return nil }
+        turns += 1
+        let favoured = line.firstIndex { known.newer.contains($0.address) || known.older.contains($0.address) }
+        let group = line.remove(at: turns % 4 == 0 ? 0 : favoured ?? 0)
+        line.append(group)
+        guard case .waiting(let purpose) = group.stage, let id = groups[group]?.first else { return nil }
+        let isFull = purpose == .consensus && onControlLoop >= TransportLimits.consensusHandshakesMax
+        let closing = isFull ? makeRoom { $0.stage == .begun(.consensus) } : nil
+        remove(id)
+        add(id, to: Group(address: group.address, stage: .begun(purpose)))
+        return (id, closing)
+    }
+
+    /// A connection was let in, or has ended.
+    mutating func left(_ id: UInt64, isAdmitted: Bool) {
+        guard let group = remove(id), isAdmitted else { return }
+        if known.newer.count >= TransportLimits.knownAddressesMax { known = ([], known.newer) }
+        known.newer.insert(group.address)
+    }
+
+    private mutating func makeRoom(among isCandidate: (Group) -> Bool) -> UInt64? {
+        var largest: (count: Int, oldest: UInt64)?
+        for (group, ids) in groups where isCandidate(group) {
+            if let largest, (ids.count, largest.oldest) < (largest.count, ids[0]) { continue }
+            largest = (ids.count, ids[0])
+        }
+        if let largest { remove(largest.oldest) }
+        return largest?.oldest
+    }
+
+    private mutating func add(_ id: UInt64, to group: Group) {
+        if case .waiting = group.stage, groups[group] == nil { line.append(group) }
+        if group.stage == .begun(.consensus) { onControlLoop += 1 }
+        groupOf[id] = group
+        groups[group, default: []].append(id)
+    }
+
+    @discardableResult
+    private mutating func remove(_ id: UInt64) -> Group? {
+        guard let group = groupOf.removeValue(forKey: id), let place = groups[group]?.firstIndex(of: id) else {
+            return nil
+        }
+        if group.stage == .begun(.consensus) { onControlLoop -= 1 }
+        groups[group]?.remove(at: place)
+        if groups[group]?.isEmpty == true {
+            groups[group] = nil
+            if case .waiting = group.stage { line.removeAll { $0 == group } }
+        }
+        return group
+    }
+}
