@@ -133,6 +133,12 @@ struct StatusVerb: AsyncParsableCommand {
         StandardOutput.line(
             "cluster \(status.cluster)  leader \(leader)  term \(status.term)  revision \(status.revision)")
         let features = status.featureVersion == 0 ? "not known" : "\(status.featureVersion)"
+        // Nobody connects to a local store.
+        let days = status.nodes.filter { StatusTable.address($0.endpoint) != "-" }.compactMap(\.certificateDaysLeft)
+        if let least = days.min() {
+            StandardOutput.line(
+                "The certificates have \(least) \(least == 1 ? "day" : "days") left. Nodes renew them by themselves.")
+        }
         if global.wide { StandardOutput.line("cluster ID \(lineage)  features \(features)") }
         StandardOutput.line("")
         StatusTable.table(status).print()

@@ -21,6 +21,7 @@ struct ClusterDocument: Encodable {
         var freeBytes: UInt64
         var usedBytes: UInt64
         var voteWithheld: Bool
+        var certificateDaysLeft: Int
     }
 
     private var status: ClusterStatus
@@ -47,7 +48,7 @@ struct ClusterDocument: Encodable {
                 complete: node.complete, missingBytes: node.missingBytes, quarantined: node.quarantined,
                 feedHash: node.feedHash, protocolVersion: node.protocolVersion, featureVersion: node.featureVersion,
                 full: node.full, freeBytes: node.freeBytes, usedBytes: node.usedBytes ?? 0,
-                voteWithheld: node.voteWithheld)
+                voteWithheld: node.voteWithheld, certificateDaysLeft: node.certificateDaysLeft ?? 0)
         }
         try object.encode(nodes, forKey: .nodes)
         try object.encode(status.conditions, forKey: .conditions)

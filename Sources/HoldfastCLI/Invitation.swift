@@ -5,6 +5,8 @@ struct Invitation {
     let directory: String
     /// Where others reach the node, `HOST:PORT`.
     let address: String
+    /// A join token for each of two more nodes.
+    let tokens: (Token, Token)
 
     var text: String {
         let port = ":\(NodeConfiguration.defaultPort)"
@@ -14,11 +16,17 @@ struct Invitation {
             This cluster has one voter. Look at it with:
               holdfast cluster status --endpoint \(place)
             """
+        let more = """
+            Each token works once, within an hour. Make another one with:
+              holdfast access token create --join --endpoint \(place)
+            """
         guard Endpoint.isLoopback(address) else {
             return """
                 \(use)
-                Three nodes survive the loss of one. Run this on two more machines:
-                  \(Self.serve(directory)) --join \(place) --allow-plaintext
+                Three nodes survive the loss of one. Run one of these on each of two machines:
+                  \(Self.serve(directory)) --join \(place) --join-token \(tokens.0.text)
+                  \(Self.serve(directory)) --join \(place) --join-token \(tokens.1.text)
+                \(more)
                 """
         }
         var stem = directory
@@ -28,8 +36,9 @@ struct Invitation {
         return """
             \(use)
             Three nodes survive the loss of one. Start two more on this machine:
-              \(Self.serve(stem + "-2")) --join \(place)
-              \(Self.serve(stem + "-3")) --join \(place)
+              \(Self.serve(stem + "-2")) --join \(place) --join-token \(tokens.0.text)
+              \(Self.serve(stem + "-3")) --join \(place) --join-token \(tokens.1.text)
+            \(more)
             For other machines on a network that you trust, restart this node instead:
               \(Self.serve(directory)) --allow-plaintext
             """

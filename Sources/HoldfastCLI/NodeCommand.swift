@@ -10,7 +10,7 @@ struct NodeCommand: ParsableCommand {
             Example:
               holdfast node metrics --endpoint 127.0.0.1
             """,
-        subcommands: [Format.self, Unlock.self, MetricsVerb.self])
+        subcommands: [Format.self, Secret.self, Unlock.self, MetricsVerb.self])
 
     /// `node format`.
     struct Format: AsyncParsableCommand {
@@ -21,11 +21,12 @@ struct NodeCommand: ParsableCommand {
                 You need this only if a script chooses the IDs and addresses. Otherwise a node prepares its \
                 directory by itself when it first starts.
 
-                Give all first members the same --cluster, --members and --token. With --join, the node waits until \
+                Give all first members the same --cluster, --members and --secret-file. With --join, the node waits until \
                 you add it as a learner. If the directory is formatted already, nothing changes and the status is 2.
 
                 Example:
-                  holdfast node format --data ./n1 --id 1 --cluster demo \\
+                  holdfast node secret secret
+                  holdfast node format --data ./n1 --id 1 --cluster demo --secret-file secret \\
                     --members "1=127.0.0.1:7001,2=127.0.0.1:7002,3=127.0.0.1:7003"
                   holdfast node format --data ./n4 --join 127.0.0.1 --listen 127.0.0.1:7004
                 """)
@@ -46,8 +47,10 @@ struct NodeCommand: ParsableCommand {
         var join: String?
         @Option(help: ArgumentHelp("With --join: where this node will listen.", valueName: "host:port"))
         var listen: String?
-        @Option(help: ArgumentHelp("Tells clusters of the same name and members apart.", valueName: "text"))
-        var token = ""
+        @Option(help: ArgumentHelp("The secret of the first members.", valueName: "file"), completion: .file())
+        var secretFile: String?
+        @Option(help: ArgumentHelp("With --join: a join token, instead of your login.", valueName: "token"))
+        var joinToken: String?
         @OptionGroup(title: "Global options")
         var global: GlobalOptions
 
@@ -78,8 +81,17 @@ struct NodeCommand: ParsableCommand {
             guard members[id] != nil else {
                 throw Failure.usage("Node \(id) is not in --members. Add \(id)=HOST:PORT there, or correct --id.")
             }
+            guard joinToken == nil else { throw Failure.usage("--join-token needs --join. Leave it out.") }
+            guard secretFile != nil || members.count == 1 else {
+                throw Failure.usage(
+                    "All first members need the same --secret-file FILE. Make one: holdfast node secret FILE")
+            }
+            let secret = try secretFile.map { path in
+                let bytes = try Input.file(path, limit: 4_096, what: "the secret")
+                return try FoundingSecret(String(validating: bytes, as: UTF8.self) ?? "")
+            }
             let bootstrapID = try HoldfastNode.format(
-                directory: data, id: id, cluster: cluster, members: members, token: token)
+                directory: data, id: id, cluster: cluster, members: members, secret: secret)
             if global.json {
                 StandardOutput.json(Document(data: data, id: id, cluster: cluster, bootstrapID: bootstrapID))
             } else {
@@ -90,18 +102,19 @@ struct NodeCommand: ParsableCommand {
         }
 
         private func run(joining text: String) async throws {
-            guard cluster == nil, members == nil, token.isEmpty else {
-                throw Failure.usage("With --join, leave out --cluster, --members and --token.")
+            guard cluster == nil, members == nil, secretFile == nil else {
+                throw Failure.usage("With --join, leave out --cluster, --members and --secret-file.")
             }
             let endpoints = try Place.list([text])
             let listen = try listen.map { try Endpoint.check($0, portZero: false) }
-            if global.failsFast {
+            let tokens = try joinToken.map { [try Token($0)] } ?? global.tokens()
+            if global.failsFast, joinToken == nil {
                 var cluster = global
                 (cluster.endpoint, cluster.local) = (endpoints, nil)
                 _ = try await cluster.withStore { try await $0.status() }
             }
             let node = try await HoldfastNode.format(
-                directory: data, id: id, joining: endpoints, listen: listen,
+                directory: data, id: id, joining: endpoints, tokens: tokens, listen: listen,
                 timeoutMilliseconds: global.timeoutMilliseconds(), logger: global.logger(default: .error))
             if global.json {
                 StandardOutput.json(Joined(data: data, id: node))
@@ -117,6 +130,33 @@ struct NodeCommand: ParsableCommand {
         private func showStart(at address: String?) {
             let options = address.map { Endpoint.isLoopback($0) ? "" : " --allow-plaintext" } ?? " --listen HOST:PORT"
             StandardOutput.text("Start the node:\n  \(Invitation.serve(data))\(options)")
+        }
+    }
+
+    /// `node secret`.
+    struct Secret: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "secret",
+            abstract: "Make the secret for a cluster's first members.",
+            discussion: """
+                Only 'node format' needs it. Make a new one for each cluster. Whoever has the secret is an \
+                administrator of that cluster, so delete it when all first members are formatted.
+
+                Example:
+                  holdfast node secret secret
+                """)
+
+        @Argument(help: "The file to make. Only you can read it.", completion: .file())
+        var file: String
+        @OptionGroup(title: "Global options")
+        var global: GlobalOptions
+
+        func run() throws {
+            let new = try NewFile(file)
+            try new.write(line: FoundingSecret().text)
+            try new.finish()
+            if global.json { return StandardOutput.json(["file": file]) }
+            StandardOutput.line("Wrote a new secret to \(file).")
         }
     }
 

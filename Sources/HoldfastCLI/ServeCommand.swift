@@ -18,13 +18,15 @@ struct ServeCommand: AsyncParsableCommand {
 
             Example:
               holdfast serve --data ./node
-              holdfast serve --data ./node-2 --join 127.0.0.1
+              holdfast serve --data ./node-2 --join 127.0.0.1 --join-token TOKEN
             """)
 
     @Option(help: ArgumentHelp("Where the node keeps its data.", valueName: "dir"))
     var data: String?
     @Option(help: ArgumentHelp("If the directory is empty, join the cluster of these nodes.", valueName: "host,…"))
     var join: String?
+    @Option(help: ArgumentHelp("With --join: the token that lets this node in.", valueName: "token"))
+    var joinToken: String?
     @Option(help: ArgumentHelp("With --join: take the place of this lost node.", valueName: "id"))
     var replace: String?
     @Option(
@@ -50,6 +52,8 @@ struct ServeCommand: AsyncParsableCommand {
     var timeoutMilliseconds: String?
     @Option(help: ArgumentHelp("The size of the cache for keys.", valueName: "n", visibility: .hidden))
     var rowCacheBytes: String?
+    @Option(help: ArgumentHelp("How long a certificate is valid.", valueName: "n", visibility: .hidden))
+    var certificateMilliseconds: String?
     @Option(help: ArgumentHelp("How long an upload may be idle.", valueName: "n", visibility: .hidden))
     var uploadIdleMilliseconds: String?
     @Option(help: ArgumentHelp("How often the node frees unused space.", valueName: "n", visibility: .hidden))
@@ -82,7 +86,7 @@ struct ServeCommand: AsyncParsableCommand {
 
     func run() async throws {
         let settings = try settings(ProcessInfo.processInfo.environment)
-        let configuration = try settings.configuration()
+        var configuration = try settings.configuration()
         let level = try settings.logLevel() ?? .info
         let log = DaemonLog()
         defer {
@@ -93,6 +97,12 @@ struct ServeCommand: AsyncParsableCommand {
         LoggingSystem.bootstrap { _ in log.handler }
         var logger = Logger(label: "holdfast")
         logger.logLevel = level
+        do {
+            // By these tokens, a node with an empty disk recognises the members of its old cluster.
+            configuration.tokens = try Token.find()
+        } catch {
+            logger.notice("This node cannot read the tokens of this machine.", metadata: ["reason": "\(error.message)"])
+        }
         do {
             if case .member(let directory) = configuration.kind {
                 try settings.diskKey()?.unlock(directory, encrypting: true)
@@ -118,6 +128,8 @@ struct ServeCommand: AsyncParsableCommand {
         flags[.keyFile] = keyFile
         flags[.listen] = listen
         flags[.join] = join
+        flags[.joinToken] = joinToken
+        flags[.certificateMilliseconds] = certificateMilliseconds
         flags[.replace] = replace
         flags[.allowPlaintext] = allowPlaintext.map { $0 ? "true" : "false" }
         flags[.heartbeatMilliseconds] = heartbeatMilliseconds
@@ -171,7 +183,12 @@ private struct Daemon {
         }
         StandardOutput.unbroken("ready node=\(id) endpoint=\(endpoint)")
         if invites, let address = node.invitation, case .member(let directory) = configuration.kind {
-            StandardOutput.text(Invitation(directory: directory, address: address).text)
+            do {
+                let tokens = (try await node.store.createJoinToken(), try await node.store.createJoinToken())
+                StandardOutput.text(Invitation(directory: directory, address: address, tokens: tokens).text)
+            } catch {
+                StandardOutput.line("This node could not make tokens for more nodes. \(error.message)")
+            }
         }
         let failure = await node.failure()
         await node.stop()

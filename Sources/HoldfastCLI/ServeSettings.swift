@@ -12,6 +12,7 @@ struct ServeSettings {
         case rowCacheBytes, uploadIdleMilliseconds, sweepMilliseconds, historyMilliseconds
         case logBytesMax, logEntriesMax, absenceMilliseconds, snapshotBytesPerSecond
         case encrypt, keyFile
+        case joinToken, certificateMilliseconds
         case scrubMilliseconds, scrubBytesPerSecond
         case featureVersionMax, logLevel
 
@@ -58,6 +59,14 @@ struct ServeSettings {
         configuration.foundsCluster = true
         if let listen = values[.listen] { configuration.listen = try Endpoint.check(listen.text, portZero: true) }
         if let join = values[.join] { configuration.join = try Place.list([join.text]) }
+        if let token = values[.joinToken] {
+            do {
+                configuration.joinToken = try Token(token.text)
+            } catch {
+                throw .usage("\(token.origin): \(error.message)")
+            }
+        }
+        try set(.certificateMilliseconds, &configuration.certificateMilliseconds)
         configuration.replace = try number(.replace).map { UInt64($0) }
         configuration.allowPlaintext = try truth(.allowPlaintext) ?? configuration.allowPlaintext
         try set(.heartbeatMilliseconds, &configuration.heartbeatMilliseconds)

@@ -15,6 +15,8 @@ package struct Applier: Sendable {
     package internal(set) var members: Members
     /// Every node ID that was ever used.
     package internal(set) var roster: Roster
+    /// The authority and the members' keys; nil until they first change.
+    package internal(set) var trust: Trust?
     /// The cluster's history; nil until the first leader has named it.
     package internal(set) var lineage: Lineage?
     /// The replicated feature version: what every member knows.
@@ -71,6 +73,7 @@ package struct Applier: Sendable {
         state = try AppliedState(loading: rows)
         members = try rows.value(Members.self, at: RowKey.members) ?? Members(voters: [])
         roster = try Roster(loading: rows)
+        trust = try rows.value(Trust.self, at: RowKey.trust)
         lineage = try ModelReader.lineage(rows: rows)
         featureVersion = try ModelReader.featureVersion(rows: rows)
         completeness = try ModelReader.completeness(rows: rows)
@@ -269,6 +272,7 @@ package struct Applier: Sendable {
         case .delete(let keys): return try delete(keys, &group)
         case .transaction(let transaction): return try perform(transaction, &group)
         case .compact(let revision): return try compact(revision, &group)
+        case .trust(let trust): return change(trust, &group)
         case .lineage(let lineage): return name(lineage, &group)
         case .uploadBegin(let id, let name, let version):
             return try beginUpload(id, name: name, version: version, &group)

@@ -21,6 +21,7 @@ extension Command: Coded {
         static let free: UInt8 = 21
         static let access: UInt8 = 33
         static let raiseFeatures: UInt8 = 38
+        static let trust: UInt8 = 39
         static let site: UInt8 = 40
     }
 
@@ -42,6 +43,9 @@ extension Command: Coded {
             writer.varint(revision)
         case .openSession: writer.byte(Tag.openSession)
         case .closeSession: writer.byte(Tag.closeSession)
+        case .trust(let trust):
+            writer.byte(Tag.trust)
+            trust.encode(into: &writer)
         case .lineage(let lineage):
             writer.byte(Tag.lineage)
             writer.identifier(lineage)
@@ -102,6 +106,7 @@ extension Command: Coded {
         case Tag.compact: return .compact(revision: try reader.varint())
         case Tag.openSession: return .openSession
         case Tag.closeSession: return .closeSession
+        case Tag.trust: return .trust(try .decode(from: &reader))
         case Tag.lineage: return .lineage(try reader.identifier())
         case Tag.uploadBegin:
             return .uploadBegin(try reader.identifier(), name: try reader.text(), version: try reader.optionalText())

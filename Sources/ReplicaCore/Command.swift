@@ -40,6 +40,8 @@ package enum Command: Sendable, Hashable {
     case closeSession
     /// Names the cluster's history, once.
     case lineage(Lineage)
+    /// Replaces the authority and the members' keys by a later version.
+    case trust(Trust)
     case uploadBegin(UploadID, name: String, version: String?)
     /// Names the chunks at ordinals `first`…
     case uploadAdd(UploadID, first: UInt64, ids: [ChunkID])
@@ -76,6 +78,7 @@ extension Command {
     /// Whose word counts; nil if everybody's does who has access.
     package var author: Author? {
         switch self {
+        case .trust: .leader
         case .put, .delete, .transaction, .compact, .openSession, .closeSession, .uploadBegin, .uploadAdd, .uploadAbort,
             .deletion, .free, .alias:
             nil

@@ -7,6 +7,8 @@ package struct ReplicatedState: Sendable {
     package var members: Members
     /// Every node ID that was ever used, with addresses.
     package var roster = Roster()
+    /// The authority and the members' keys; nil until they first change. A node goes by its `Keyring`, which may be ahead.
+    package var trust: Trust?
     /// How far each member is complete, by its own word.
     package var completeness: [Completeness] = []
     /// The cluster's history; nil until the first leader has named it.
@@ -36,6 +38,7 @@ extension Applier {
         var replicated = ReplicatedState(members: members)
         replicated.applied = state
         replicated.roster = roster
+        replicated.trust = trust
         replicated.completeness = completeness
         replicated.lineage = lineage
         replicated.featureVersion = featureVersion

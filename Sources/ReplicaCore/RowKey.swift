@@ -212,6 +212,8 @@ enum RowKey {
     static var memberRecords: (from: [UInt8], below: [UInt8]) { ([metaByte, 16], [metaByte, 17]) }
     /// The log index of the newest change of the configuration.
     static let configurationIndex: [UInt8] = [metaByte, 17]
+    /// The authority and the members' keys; absent until they first change.
+    static let trust: [UInt8] = [metaByte, 18]
     /// The replicated feature version; absent while it is the first.
     static let featureVersion: [UInt8] = [metaByte, 24]
 

@@ -175,7 +175,7 @@ extension Command {
         case .put, .delete, .transaction, .compact, .uploadBegin, .uploadAdd, .uploadAbort, .publish, .deletion, .free,
             .alias:
             true
-        case .openSession, .closeSession, .lineage, .uploadExpire, .complete, .raiseFeatures, .site: false
+        case .openSession, .closeSession, .lineage, .trust, .uploadExpire, .complete, .raiseFeatures, .site: false
         }
     }
 }

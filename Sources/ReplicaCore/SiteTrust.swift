@@ -85,14 +85,14 @@ extension SiteVoucher: Coded {
 }
 
 extension ByteWriter {
-    fileprivate mutating func certificateList(_ certificates: [[UInt8]]) {
+    mutating func certificateList(_ certificates: [[UInt8]]) {
         varint(certificates.count)
         for certificate in certificates { string(certificate[...]) }
     }
 }
 
 extension ByteReader {
-    fileprivate mutating func certificateList() throws(DecodeError) -> [[UInt8]] {
+    mutating func certificateList() throws(DecodeError) -> [[UInt8]] {
         var certificates: [[UInt8]] = []
         for _ in 0..<(try count(itemBytes: 1)) { certificates.append(Array(try string())) }
         return certificates

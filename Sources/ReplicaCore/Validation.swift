@@ -31,6 +31,7 @@ extension Command {
         case .access(let command): return command.refusal
         case .alias(let change):
             return Check.name(change.name) ?? change.refusalOfAlias ?? change.versions.compactMap(Check.version).first
+        case .trust: return nil
         case .lineage(let lineage):
             return lineage == .zero ? Refusal(.invalidArgument, "a lineage must not be zero") : nil
         case .raiseFeatures(let version):

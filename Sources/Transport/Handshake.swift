@@ -24,8 +24,6 @@ package struct PeerIdentity: Sendable, Hashable {
     package static let bootstrapByteCount = 32
     /// Bytes of `lineage` and of `incarnation`.
     package static let markByteCount = 16
-    /// Bytes of `proof`.
-    package static let proofByteCount = 32
 
     package var role: PeerRole
     /// Name of the cluster, at most 512 UTF-8 bytes.
@@ -47,21 +45,17 @@ package struct PeerIdentity: Sendable, Hashable {
     package var configurationIndex: UInt64
     /// The lineage of the cluster at the other site, 16 bytes; zero if there is no other site.
     package var otherSite: [UInt8]
-    /// In a member's hello, this is the secret that it has for the node that it dials. In a welcome to a member, it is
-    /// the SHA-256 of the secret that the node has for that member. It has 32 bytes, or none.
-    package var proof: [UInt8]
 
     package init(
         role: PeerRole, cluster: String = "", bootstrap: [UInt8] = [UInt8](repeating: 0, count: 32),
         lineage: [UInt8] = [UInt8](repeating: 0, count: 16), nodeID: UInt64 = 0,
         incarnation: [UInt8] = [UInt8](repeating: 0, count: 16), endpoint: String = "", featureVersion: UInt32 = 1,
-        configurationIndex: UInt64 = 0, otherSite: [UInt8] = [UInt8](repeating: 0, count: 16), proof: [UInt8] = []
+        configurationIndex: UInt64 = 0, otherSite: [UInt8] = [UInt8](repeating: 0, count: 16)
     ) {
         precondition(bootstrap.count == Self.bootstrapByteCount, "a bootstrap ID has 32 bytes")
         precondition(lineage.count == Self.markByteCount, "a lineage has 16 bytes")
         precondition(incarnation.count == Self.markByteCount, "an incarnation has 16 bytes")
         precondition(otherSite.count == Self.markByteCount, "a lineage has 16 bytes")
-        precondition(proof.isEmpty || proof.count == Self.proofByteCount, "a proof has 32 bytes")
         self.role = role
         self.cluster = cluster
         self.bootstrap = bootstrap
@@ -72,7 +66,6 @@ package struct PeerIdentity: Sendable, Hashable {
         self.featureVersion = featureVersion
         self.configurationIndex = configurationIndex
         self.otherSite = otherSite
-        self.proof = proof
     }
 }
 
@@ -249,10 +242,9 @@ extension PeerIdentity {
         buffer.writeShortText(cluster)
         buffer.writeShortText(endpoint)
         // What follows may be absent, but only from the end on.
-        let hasOtherSite = !proof.isEmpty || otherSite.contains { $0 != 0 }
+        let hasOtherSite = otherSite.contains { $0 != 0 }
         if configurationIndex > 0 || hasOtherSite { buffer.writeInteger(configurationIndex, endianness: .little) }
         if hasOtherSite { buffer.writeBytes(otherSite) }
-        buffer.writeBytes(proof)
     }
 
     init(decoding rest: inout ByteBuffer) throws(HandshakeFault) {
@@ -275,8 +267,7 @@ extension PeerIdentity {
         self.init(
             role: role, cluster: cluster, bootstrap: bootstrap, lineage: lineage, nodeID: nodeID,
             incarnation: incarnation, endpoint: endpoint, featureVersion: featureVersion,
-            configurationIndex: configurationIndex, otherSite: otherSite,
-            proof: rest.readBytes(length: Self.proofByteCount) ?? [])
+            configurationIndex: configurationIndex, otherSite: otherSite)
     }
 }
 

@@ -18,12 +18,9 @@ import Testing
             var later = hello
             later.identity.configurationIndex = index
             if otherSite > 0 { later.identity.otherSite = [UInt8](otherSite..<(otherSite + 16)) }
-            for proof in [[], [UInt8](80..<112)] {
-                later.identity.proof = proof
-                later.encode(into: &buffer)
-                #expect(try Hello(decoding: buffer) == later)
-                buffer.clear()
-            }
+            later.encode(into: &buffer)
+            #expect(try Hello(decoding: buffer) == later)
+            buffer.clear()
         }
         let welcome = Welcome(identity: Self.identity)
         welcome.encode(into: &buffer)

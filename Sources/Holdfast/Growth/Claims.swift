@@ -1,3 +1,4 @@
+internal import Certificates
 internal import NIOCore
 internal import RaftCore
 internal import ReplicaCore
@@ -7,7 +8,8 @@ internal import Transport
 /// A member of some cluster has dialled this address, and expects another disk here than the one that is here.
 ///
 /// Members dial each other for ever, so this is how a node learns that its disk was lost or set back. But anybody can
-/// send a hello. So a claim stops only a node that holds nothing. At any other node it is a condition.
+/// send a hello. So a claim stops only a node that holds nothing, and only if this machine has a token of the caller's
+/// cluster. Any other claim is a condition. The clients of that cluster refuse this node's certificate in any case.
 struct Claim: Sendable {
     /// The ID of the node that the caller expects.
     let node: NodeID
@@ -25,6 +27,15 @@ struct Claim: Sendable {
         (node, caller, configuration, heardAt) = (
             hello.target, hello.identity.endpoint, hello.identity.configurationIndex, now
         )
+    }
+
+    /// Whether a caller's certificates lead to one of these authorities.
+    static func isProven(by certificates: [[UInt8]], to authorities: Set<Digest>) -> Bool {
+        guard !authorities.isEmpty, let chain = CertificateChain(certificates.prefix(Trust.chainMax)) else {
+            return false
+        }
+        let authority = chain.others.map(\.key.fingerprint).first(where: authorities.contains)
+        return authority.flatMap { chain.path(to: $0) } != nil
     }
 
     /// How long a node that holds nothing listens for claims before it serves: three pauses between two dials. Across a
@@ -69,4 +80,9 @@ extension NodeIdentity {
 
     /// Whether this node made its cluster by itself, on an empty directory.
     var isFounder: Bool { members == [Member(node: node, endpoint: Self.noAddress)] }
+}
+
+extension NodeConfiguration {
+    /// The authorities by which a node without data can recognise the members of its old cluster.
+    var acquaintances: Set<Digest> { Set(tokens.map(\.authority)) }
 }

@@ -1,3 +1,4 @@
+internal import Certificates
 internal import NIOCore
 internal import Storage
 internal import Synchronization
@@ -29,7 +30,7 @@ final class Doorway: Sendable {
         self.inbox = inbox
     }
 
-    /// What a member of some cluster has claimed before this node's member was made.
+    /// What a member of a known cluster has claimed before this node's member was made.
     var claim: Claim? { heard.withLock { $0 } }
 
     /// Listens for the node of a formatted directory.
@@ -68,13 +69,28 @@ final class Doorway: Sendable {
         return door(try await bind(try asked(kept: kept) ?? usual), host: host)
     }
 
-    /// Says a client's hello at an address. Returns who answers there.
-    func greet(_ endpoint: Endpoint) async throws(TransportError) -> PeerIdentity {
-        let channel = try await RequestChannel.dial(
-            endpoint, hello: Hello(purpose: .request, identity: PeerIdentity(role: .client)), on: loops.request,
-            settings: settings, deadline: .seconds(2))
-        defer { channel.close() }
-        return channel.connection.peer
+    /// Shows a certificate of node 0 that nobody trusts. A node without keys needs it to hear claims.
+    func showPlaceholder() throws(HoldfastError) {
+        let key = PrivateKey()
+        do {
+            let certificate = try Signer(authority: key).certify(key.publicKey, as: .node(0))
+            try settings.identity.replace(chain: [certificate.der], key: key.der)
+        } catch {
+            throw HoldfastError(.unavailable, "\(error)")
+        }
+    }
+
+    /// The certificates of whoever listens at an address; nil if nobody does.
+    func certificates(at endpoint: Endpoint) async -> [[UInt8]]? {
+        let shown = Mutex<[[UInt8]]?>.Box(nil)
+        // The dial always fails, because this node says no hello.
+        _ = try? await RequestChannel.dial(
+            endpoint, purpose: .request,
+            greeting: { chain in
+                shown.mutex.withLock { $0 = chain }
+                return .failure(.untrusted("This node only wanted to see the certificates."))
+            }, on: loops.request, settings: settings, deadline: .seconds(2))
+        return shown.mutex.withLock { $0 }
     }
 
     /// The addresses that the configuration asks for. With port 0, a node first tries the port that the others know.
@@ -117,7 +133,9 @@ final class Doorway: Sendable {
 
     private func admit(_ hello: Hello, _ remote: Origin) -> Admission {
         if let member = inbox.member { return member.admit(hello, remote) }
-        if let claim = Claim(hello) { heard.withLock { $0 = claim } }
+        if let claim = Claim(hello), Claim.isProven(by: remote.chain, to: configuration.acquaintances) {
+            heard.withLock { $0 = claim }
+        }
         return .refuse(.unavailable, "The node is starting. Try again in a moment.")
     }
 }

@@ -1,3 +1,4 @@
+internal import Certificates
 internal import Logging
 internal import NIOCore
 internal import ReplicaCore
@@ -8,7 +9,7 @@ internal import Transport
 ///
 /// ```
 ///   found:  listen ─▶ nobody claims this address ─▶ note ─▶ format
-///   join:   ask for the members ─▶ listen ─▶ note ─▶ the leader gives an ID ─▶ format
+///   join:   ask for the members ─▶ listen ─▶ note, key ─▶ the leader gives an ID and a certificate ─▶ format
 /// ```
 /// The node keeps listening from then on, so that no other node of this machine takes its port.
 struct FirstStart: Sendable {
@@ -24,8 +25,16 @@ struct FirstStart: Sendable {
         else { return nil }
         let note = try await onDisk { try Preparation.note(at: directory) }
         let endpoints = configuration.join.isEmpty ? note?.join ?? [] : configuration.join
+        try doorway.showPlaceholder()
         guard !endpoints.isEmpty else { return try await found() }
+        guard let token = configuration.joinToken else {
+            throw HoldfastError(
+                .invalidArgument,
+                "A new node needs --join-token TOKEN. Make a token: holdfast access token create --join --endpoint "
+                    + endpoints[0])
+        }
         var asking = NodeConfiguration(.client(endpoints: endpoints))
+        asking.tokens = [token]
         asking.timeoutMilliseconds = configuration.timeoutMilliseconds
         let client = try HoldfastNode(asking, logger: logger)
         try await client.start()
@@ -42,7 +51,9 @@ struct FirstStart: Sendable {
     private func found() async throws(HoldfastError) -> Door {
         let door = try await doorway.openForFounder(kept: nil, isEmpty: true)
         do throws(HoldfastError) {
-            try await Self.wait(await Claim.patience(at: door.address)) { doorway.claim != nil }
+            try await Self.wait(await Claim.patience(at: door.address)) {
+                configuration.acquaintances.isEmpty || doorway.claim != nil
+            }
             if let claim = doorway.claim { throw claim.refusal(of: directory, isFormatted: false) }
             try await onDisk {
                 let preparation = try Preparation(at: directory, endpoint: "\(door.address)", join: [])
@@ -121,12 +132,19 @@ struct FirstStart: Sendable {
         let preparation = try await onDisk { try Preparation(at: directory, endpoint: address, join: endpoints) }
         defer { preparation.end() }
         let disk = preparation.note.incarnation
-        let report: MembershipReport
+        // The key is durable before the cluster hears of it: the token works again only for the same key.
+        let key = try await onDisk {
+            let files = KeyFiles(DataLayout(directory))
+            if try !files.hasKey() { try files.write(KeyFiles.Secrets(key: PrivateKey().secret)) }
+            return try files.readKey()
+        }
+        let applicant = Applicant(
+            endpoint: address, incarnation: disk, key: Base64(key.publicKey.der), replaces: configuration.replace)
+        let answer: JoinAnswer
         do throws(HoldfastError) {
-            report = try await cluster.carryOut(
-                ClusterRequests.join, Applicant(endpoint: address, incarnation: disk, replaces: configuration.replace))
+            answer = try await cluster.carryOut(JoinRequests.join, applicant)
         } catch {
-            if error.code == .alreadyExists || error.code == .notFound {
+            if [.alreadyExists, .notFound, .permissionDenied].contains(error.code) {
                 try await onDisk { try preparation.abandon() }
             }
             guard error.code == .outcomeUnknown else { throw error }
@@ -136,14 +154,8 @@ struct FirstStart: Sendable {
                     + "quorum: holdfast cluster status --endpoint \(endpoints.joined(separator: ","))",
                 details: ["reason": error.message])
         }
-        guard let node = report.addresses.first(where: { $0.incarnation == disk })?.node else {
-            throw HoldfastError(.unavailable, "The cluster gave this node no ID. Start the node again.")
-        }
-        try await onDisk {
-            var request = report.joinRequest(of: node, at: address)
-            request.preparation = preparation
-            try MemberStores.join(directory, request)
-        }
+        try await onDisk { try answer.format(directory, key: key, address: address, preparation: preparation) }
+        let node = answer.node
         logger.notice("This node has joined as node \(node), and waits for the leader to reach it at \(address).")
     }
 

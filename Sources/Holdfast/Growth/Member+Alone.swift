@@ -1,3 +1,4 @@
+internal import Certificates
 internal import Logging
 internal import NIOCore
 internal import RaftCore
@@ -53,7 +54,9 @@ extension Member {
         }
         if own.isFounder, !isNew {
             try await refuseToJoin(configuration.join, doorway)
-            try await FirstStart.wait(await Claim.patience(at: door.address)) { !holdsNothing || fault.error != nil }
+            try await FirstStart.wait(await Claim.patience(at: door.address)) {
+                acquaintances.isEmpty || !holdsNothing || fault.error != nil
+            }
         }
         if let error = fault.error { throw error }
         guard kept != address || state.now.endpoint(of: own.node) != address else { return }
@@ -73,12 +76,13 @@ extension Member {
         var isNamed = false
         var isOtherCluster = false
         for other in endpoints.compactMap({ Endpoint($0) }) {
-            do throws(TransportError) {
-                if try await doorway.greet(other).lineage != identity.lineage { isOtherCluster = true }
-            } catch {
-                // Only this node's own refusal matters. The other nodes may not run yet.
-                if error == .refused(.unavailable, closedSentence) { isNamed = true }
+            // The other nodes may not run yet, or may not have joined yet.
+            guard let chain = await doorway.certificates(at: other), CertificateChain(chain)?.node != 0 else {
+                continue
             }
+            let proof = keyring.keys.proof(in: chain, state.now.roster)
+            if proof == .nothing { isOtherCluster = true }
+            if proof.node == identity.nodeID { isNamed = true }
         }
         guard isOtherCluster || !isNamed else { return }
         throw HoldfastError(
@@ -91,19 +95,21 @@ extension Member {
     var closedSentence: String { "the node at \(identity.endpoint) is starting or stopping" }
 
     /// Looks whether a hello says that another disk belongs here (on the control loop).
-    func hearClaim(in hello: Hello) {
+    func hearClaim(in hello: Hello, _ chain: [[UInt8]], _ proof: NodeKeys.Proof) {
         guard let claim = Claim(hello) else { return }
         let now = state.now
         let own = identity
         let peer = hello.identity
         if peer.bootstrap == own.bootstrap, peer.lineage == own.lineage || Lineage(peer.lineage) == .zero {
-            guard now.members.voters == [own.nodeID], claim.configuration > now.roster.index,
+            guard proof.node != nil, now.members.voters == [own.nodeID], claim.configuration > now.roster.index,
                 now.claims.ahead?.configuration ?? 0 <= now.roster.index
             else { return }
             state.update { $0.claims.ahead = claim }
-        } else if stores.directory.identity.isFounder {
+        } else if proof == .nothing, stores.directory.identity.isFounder {
             state.update { $0.claims.foreign = claim }
-            if holdsNothing { fault.report(claim.refusal(of: stores.directory.layout.root, isFormatted: true)) }
+            if holdsNothing, Claim.isProven(by: chain, to: acquaintances) {
+                fault.report(claim.refusal(of: stores.directory.layout.root, isFormatted: true))
+            }
         }
     }
 }

@@ -7,6 +7,7 @@ final class FigureSampler: Sendable {
     private let factory: any MetricsFactory
     private let scrub: Scrub
     private let site: SiteService
+    private let keyring: Keyring
     private let log: LogStore
     private let rows: RowStore
     private let state: MemberState
@@ -20,9 +21,10 @@ final class FigureSampler: Sendable {
     init(
         factory: any MetricsFactory, log: LogStore, rows: RowStore, state: MemberState,
         transport: TransportSettings, chunks: NodeChunks, shelf: SnapshotShelf, snapshots: SnapshotCounters,
-        space: SpaceWatch, diskUse: DiskUse, scrub: Scrub, site: SiteService
+        space: SpaceWatch, diskUse: DiskUse, scrub: Scrub, site: SiteService, keyring: Keyring
     ) {
         self.factory = factory
+        self.keyring = keyring
         self.log = log
         self.rows = rows
         self.state = state
@@ -46,6 +48,7 @@ final class FigureSampler: Sendable {
         set("applied_index", now.applied.index)
         set("commit_index", now.commit)
         set("revision", now.applied.revision)
+        gauge("certificate_days_left", keyring.daysLeft)
         set("term", now.leadership.term)
         set("feature_version", UInt64(now.featureVersion))
         set("is_leader", now.leadership.role == .leader ? 1 : 0)

@@ -7,6 +7,7 @@ enum MetricHelp {
         "node_info": "Always 1. The labels say which node answered.",
         "condition": "1 for each problem that this node has found.",
         "is_leader": "1 on the leader.",
+        "certificate_days_left": "Days until the certificate of this node ends.",
         "term": "The Raft term.",
         "leader_changes_total": "Changes of the leader.",
         "leadership_hand_overs_total": "How often this node handed over by itself.",

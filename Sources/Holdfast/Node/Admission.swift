@@ -1,3 +1,4 @@
+internal import Certificates
 internal import Logging
 internal import ReplicaCore
 internal import Storage
@@ -5,19 +6,20 @@ internal import Transport
 
 /// Who may connect: this node's word on every hello, and on every welcome to its own hellos.
 ///
-/// Members are known by cluster, bootstrap ID, lineage, node ID and incarnation. Which incarnation a member has is known from whoever added it,
-/// or from the first disk that this node found at its address, which is pinned durably.
-/// A hello alone proves nothing and pins nothing: anybody can say "I am node 3". What it is worth is for `Peers.confirms` to say.
+/// A member proves its node ID with its key. It must also state the right cluster, bootstrap ID, lineage and incarnation.
+/// Which incarnation a member has is known from whoever added it, or from the first disk that this node found at its
+/// address, which is pinned durably.
 struct AdmissionRules: Sendable {
     let directory: DataDirectory
+    let keyring: Keyring
     let state: MemberState
     /// The newest feature version that this node takes part in.
     let featureVersion: UInt32
     /// The replicated feature version as applied here: a member that knows less cannot follow.
     let activeFeatureVersion: @Sendable () -> UInt32
 
-    /// The identity that this node states; `proof` is for the one who hears it.
-    func identity(endpoint: String, proof: [UInt8] = []) -> PeerIdentity {
+    /// The identity that this node states.
+    func identity(endpoint: String) -> PeerIdentity {
         let identity = directory.identity
         let now = state.now
         return PeerIdentity(
@@ -25,14 +27,36 @@ struct AdmissionRules: Sendable {
             lineage: (directory.lineage ?? .zero).bytes, nodeID: identity.node,
             incarnation: identity.incarnation.bytes, endpoint: endpoint, featureVersion: featureVersion,
             configurationIndex: now.members.contains(identity.node) ? now.roster.index : 0,
-            otherSite: (now.site.peer?.site ?? .zero).bytes, proof: proof)
+            otherSite: (now.site.peer?.site ?? .zero).bytes)
     }
 
-    /// Why a hello is refused; nil if it is let in.
+    /// What is said about a node that is not who it should be. It tells nothing about this cluster.
+    static let unproven =
+        "The two nodes do not accept each other's certificates. Check the address, and that all first members were "
+        + "formatted with the same secret."
+
+    static func sentence(found: UInt64, expected: UInt64) -> String {
+        "Node \(found) answers at this address, not node \(expected)."
+    }
+
+    /// What the certificates of the other end prove.
+    func proof(in chain: [[UInt8]]) -> NodeKeys.Proof { keyring.keys.proof(in: chain, state.now.roster) }
+
+    /// Why a member's hello is refused; nil if it is let in.
+    func refusal(of hello: Hello, with proof: NodeKeys.Proof) -> (RefusalCode, String)? {
+        guard proof != .nothing else { return (.unauthenticated, Self.unproven) }
+        if let refusal = refusal(of: hello) { return refusal }
+        let (peer, now) = (hello.identity, state.now)
+        if proof.node == peer.nodeID { return nil }
+        let isKnownVoter = now.members.voters.contains(peer.nodeID) && keyring.trust[peer.nodeID] != nil
+        return isKnownVoter ? (.otherIncarnation, otherDisk(peer, now)) : (.unauthenticated, Self.unproven)
+    }
+
+    /// What is wrong with the words of a hello, whoever has sent it.
     func refusal(of hello: Hello) -> (RefusalCode, String)? {
         let own = directory.identity
         if hello.target != 0, hello.target != own.node {
-            return (.otherNode, "Node \(own.node) answers at this address, not node \(hello.target).")
+            return (.otherNode, Self.sentence(found: own.node, expected: hello.target))
         }
         if hello.identity.role == .client {
             if hello.purpose == .consensus { return (.notMember, "a client has no consensus connection") }
@@ -144,6 +168,14 @@ struct AdmissionRules: Sendable {
         } catch {
             return HoldfastError(.unavailable, "this node could not record the disk of node \(expected): \(error)")
         }
+    }
+
+    /// The same for a consensus link, which says hello to anybody.
+    func check(_ expected: UInt64, _ peer: PeerIdentity, with proof: NodeKeys.Proof) -> HoldfastError? {
+        guard case .node(expected, let key) = proof else { return HoldfastError(.incompatible, Self.unproven) }
+        if let error = check(expected, peer) { return error }
+        if state.now.members.contains(expected) { keyring.met(expected, with: key) }
+        return nil
     }
 
     private func otherCluster(_ peer: PeerIdentity) -> String {

@@ -17,6 +17,7 @@ struct ConditionFacts: Sendable {
         case waitsForPartner = "waits-for-partner"
         case addressClaimed = "address-claimed"
         case oldDisk = "old-disk"
+        case renewalFailed = "renewal-failed"
         case incomplete
         case upgradeUnfinished = "upgrade-unfinished"
         case siteFenced = "site-fenced"
@@ -34,6 +35,7 @@ struct ConditionFacts: Sendable {
 
         var severity: Condition.Severity {
             switch self {
+            case .renewalFailed: .warning
             case .diskFull, .historiesDiffer, .noLeader, .quarantined, .siteFenced, .sitesDiverged, .standbyStuck,
                 .quorumDiskFull, .addressClaimed, .oldDisk, .noQuorum, .siteReplaced:
                 .critical
@@ -46,7 +48,7 @@ struct ConditionFacts: Sendable {
         }
 
         /// Whether the node writes this into its log when it begins. The other kinds are logged where they arise.
-        var isLogged: Bool { [.waitsForPartner, .addressClaimed, .oldDisk].contains(self) }
+        var isLogged: Bool { [.waitsForPartner, .renewalFailed, .addressClaimed, .oldDisk].contains(self) }
 
         /// Whether an operator must know this before a forced promotion. A silent primary is the reason for one.
         var standsAgainstPromotion: Bool {
@@ -64,6 +66,7 @@ struct ConditionFacts: Sendable {
     var missingBytes: UInt64 = 0
     var isVoteWithheld = false
     var claims = Claims()
+    var failedRenewal: (reason: String, daysLeft: Int)?
     /// This node's address, if the node gets no vote until another one joins.
     var waitsForPartnerAt: String?
     /// What only the leader knows; nil at the other nodes, so that nobody says it twice.
@@ -105,6 +108,12 @@ struct ConditionFacts: Sendable {
         if missingBytes > 0 { found.append(.incomplete(node, missingBytes: missingBytes)) }
         if isVoteWithheld {
             add(.noVote, node: node, "The vote of node \(node) does not count until the others have repaired its log.")
+        }
+        if let (reason, days) = failedRenewal {
+            let left = days == 0 ? "less than a day" : days == 1 ? "1 day" : "\(days) days"
+            add(
+                .renewalFailed, node: node,
+                "Node \(node) cannot renew its certificate, which has \(left) left. \(reason)")
         }
         found += conditionsOfPlace
         guard let cluster else { return found }
@@ -153,7 +162,7 @@ struct ConditionFacts: Sendable {
             Condition(
                 .addressClaimed, node: node,
                 "Another cluster expects its node \($0.node) at the address of node \(node). If node \(node) was started "
-                    + "on an empty disk by mistake, stop it: it answers that cluster's clients.",
+                    + "on an empty disk by mistake, stop it.",
                 "holdfast cluster status --endpoint \($0.caller)")
         }
         let ahead = claims.ahead.map {

@@ -21,6 +21,11 @@ extension Member {
                         + "\(seal.known). Start this node with the release that the others run."))
         }
         if now.lineage != before.lineage { record(now.lineage) }
+        if now.trust?.version != before.trust?.version || now.roster.index != before.roster.index
+            || now.site.trust != before.site.trust
+        {
+            keyring.take(now)
+        }
         // Completeness hears of a publish before its index shows, and finds all the rest.
         var facts = now
         facts.applied = before.applied
@@ -93,6 +98,7 @@ extension Member {
     /// Other rows are in force: everyone who keeps something of the rows before learns what these say.
     private func show(_ snapshot: ReplicatedState) {
         record(snapshot.lineage)
+        keyring.take(snapshot)
         // Completeness hears of what was published before its index shows.
         chunks.installed()
         state.update { values in

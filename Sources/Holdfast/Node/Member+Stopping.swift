@@ -34,6 +34,7 @@ extension Member {
         parts.site?.cancel()
         for task in parts.space { task.cancel() }
         parts.growth?.cancel()
+        parts.trust?.cancel()
         site.stop()
         damage.stop()
         rebuild.stop()

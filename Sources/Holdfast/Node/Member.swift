@@ -28,7 +28,8 @@ final class Member: Sendable {
     let fault: Fault
     let listener: Listener
     let rules: AdmissionRules
-    private let secrets: PeerSecrets
+    /// The authorities of other clusters that this machine has tokens for: see `Claim`.
+    let acquaintances: Set<Digest>
     private let tickMilliseconds: Int
     let replica: Replica
     let state: MemberState
@@ -68,6 +69,7 @@ final class Member: Sendable {
         var site: Task<Void, Never>?
         var space: [Task<Void, Never>] = []
         var growth: Task<Void, Never>?
+        var trust: Task<Void, Never>?
     }
 
     /// The first failure that a member cannot survive.
@@ -152,19 +154,14 @@ final class Member: Sendable {
         self.seal = seal
         versions = PeerVersions()
         let rules = AdmissionRules(
-            directory: stores.directory, state: state, featureVersion: seal.known,
+            directory: stores.directory, keyring: stores.keyring, state: state, featureVersion: seal.known,
             activeFeatureVersion: { state.now.featureVersion })
         self.rules = rules
-        let secrets = PeerSecrets()
-        self.secrets = secrets
-        let hello: Introduction = { purpose, target, address in
-            let proof = secrets.secret(at: "\(address)")
-            return Hello(
-                purpose: purpose, target: target, identity: rules.identity(endpoint: "\(endpoint)", proof: proof))
-        }
+        acquaintances = configuration.acquaintances.subtracting(stores.keyring.keys.authorities)
+        let introduction = Introduction(rules: rules, endpoint: "\(endpoint)")
         peers = Peers(
             members: state.now.endpoints, self: identity.node, loops: loops, settings: settings, logger: logger,
-            check: { rules.check($0, $1) }, hello: hello)
+            introduction: introduction)
 
         // The threads that read and apply, and what the engine has carried out.
         let room = RoomWait()
@@ -201,9 +198,10 @@ final class Member: Sendable {
         // Requests of this process, and the chunks.
         router = Router([LocalTarget(name: "\(endpoint)", inbox: inbox)], learns: false, logger: logger) {
             endpoint, _ in
-            // Whoever is there may answer.
+            // Any member may answer.
             RemoteNode(
-                endpoint, loops: loops, settings: settings, check: { _ in nil }, hello: { hello($0, 0, endpoint) })
+                endpoint, loops: loops, settings: settings, check: { _ in nil },
+                greeting: { introduction.greet(0, $0, $1) })
         }
         router.know(state.now.others(than: identity.node))
         let commands = MemberCommands(
@@ -240,7 +238,8 @@ final class Member: Sendable {
         // The other site, changes of the members, and the requests about all of it.
         let looks = DiskLooks(node: identity.node, chunks: chunks, peers: peers)
         services = NodeServices(
-            directory: stores.directory, replica: replica, member: state, commands: commands, chunks: chunks,
+            directory: stores.directory, keyring: stores.keyring, replica: replica, member: state, commands: commands,
+            chunks: chunks,
             looks: looks, connections: SiteConnections(loops: loops, settings: settings, logger: logger), logger: logger
         )
         housekeeping = Housekeeping(node: services, peers: peers, watches: watches, configuration: configuration)
@@ -254,7 +253,8 @@ final class Member: Sendable {
         self.raiser = raiser
         let sampler = FigureSampler(
             factory: factory, log: stores.log, rows: stores.rows, state: state, transport: settings, chunks: chunks,
-            shelf: shelf, snapshots: snapshots, space: space, diskUse: diskUse, scrub: scrub, site: site)
+            shelf: shelf, snapshots: snapshots, space: space, diskUse: diskUse, scrub: scrub, site: site,
+            keyring: stores.keyring)
         parts = NodeParts(
             identity: identity, endpoint: "\(endpoint)", replica: replica, state: state, peers: peers, chunks: chunks,
             integrity: integrity, orphans: orphans, snapshots: shelf, seal: seal, versions: versions, space: space,
@@ -267,6 +267,9 @@ final class Member: Sendable {
             replica: replica, watches: watches, parts: parts, recollection: recollection, figures: figures,
             logger: logger)
         state.update {
+            if let (text, hash) = stores.keyring.firstToken, let id = TokenID(text) {
+                $0.firstToken = .first(id: id, secretHash: hash)
+            }
             $0.hasNoVote = stores.start.withholdsVotes
             // Nobody else could know better.
             if $0.members.everyone == [identity.node] { $0.standing = .confirmed }
@@ -293,7 +296,7 @@ final class Member: Sendable {
         await replica.loop.run { [self] in
             let events = PeerEvents(
                 replica: replica, recollection: recollection, peers: peers, versions: versions, logger: logger,
-                check: { [rules] in rules.check($0, $1) }, members: { [state] in state.now.members },
+                members: { [state] in state.now.members },
                 onUp: { [service, weak raiser] in
                     service.reached($0)
                     raiser?.check()
@@ -350,6 +353,7 @@ final class Member: Sendable {
                     Task { [housekeeping] in await housekeeping.run() },
                     Task { [use = parts.diskUse] in await use.run() },
                 ]
+                $0.trust = Task { [services] in await TrustKeeper(node: services).run() }
                 $0.growth = Task { [services] in await Reconfiguration.keepGrowing(at: services) }
             }
             if replica.raft.confState.voters == [replica.raft.id] { replica.take(.campaign) }
@@ -420,6 +424,8 @@ final class Member: Sendable {
         return through >= state.now.publishedRevision ? false : nil
     }
 
+    var keyring: Keyring { stores.keyring }
+
     /// How this node names itself.
     var identity: PeerIdentity { rules.identity(endpoint: endpoint) }
 
@@ -438,22 +444,21 @@ final class Member: Sendable {
 
     /// This node's word on a hello (on the control loop).
     func admit(_ hello: Hello, _ remote: Origin) -> Admission {
-        hearClaim(in: hello)
+        let proof = hello.identity.role == .member ? rules.proof(in: remote.chain) : nil
+        if let proof { hearClaim(in: hello, remote.chain, proof) }
         guard running.withLock({ $0.isOpen }) else { return .refuse(.unavailable, closedSentence) }
-        if hello.identity.role == .client { return admitClient(hello, remote, with: Welcome(identity: identity)) }
-        if let (code, sentence) = rules.refusal(of: hello) {
+        guard let proof else { return admitClient(hello, remote, with: Welcome(identity: identity)) }
+        if let (code, sentence) = rules.refusal(of: hello, with: proof) {
             // Whoever looks for another node here says so in its own log.
             let isNews =
-                code != .otherNode && refusals.withLock { $0.isNews(hello.identity.nodeID, sentence, now: .now()) }
+                code != .otherNode
+                && refusals.withLock { $0.isNews(proof == .nothing ? 0 : hello.identity.nodeID, sentence, now: .now()) }
             logger.log(
                 level: isNews ? .warning : .debug, "This node refused a connection.",
                 metadata: ["remote": "\(remote)", "reason": "\(sentence)"])
             return .refuse(code, sentence)
         }
-        let peer = hello.identity
-        let address = peers.endpoint(of: peer.nodeID) ?? peer.endpoint
-        let proof = peer.role == .member ? secrets.hash(at: address) : []
-        let welcome = Welcome(identity: rules.identity(endpoint: endpoint, proof: proof))
-        return accept(Sender(.node(peer.nodeID), address: remote.address), hello.purpose, with: welcome)
+        let sender = Sender(.node(hello.identity.nodeID), address: remote.address)
+        return accept(sender, hello.purpose, with: Welcome(identity: identity))
     }
 }

@@ -8,6 +8,7 @@ internal import Storage
 /// The stores of a data directory, opened and brought to one point.
 struct MemberStores: Sendable {
     let directory: DataDirectory
+    let keyring: Keyring
     let log: LogStore
     let rows: RowStore
     let rowOptions: RowStoreOptions
@@ -44,9 +45,12 @@ struct MemberStores: Sendable {
     }
 
     /// Formats `directory` for the first members of a cluster; returns the bootstrap ID.
-    static func format(_ directory: String, _ request: FormatRequest) throws(HoldfastError) -> String {
+    static func format(_ directory: String, _ request: FormatRequest, shared: FoundingSecret? = nil)
+        throws(HoldfastError) -> String
+    {
         do {
             let identity = try DataDirectory.format(at: directory, request) { layout, identity throws(DirectoryError) in
+                try NodeKeys.found(layout, as: identity.node, shared: shared)
                 do throws(LogError) {
                     try LogStore.format(directory: layout.log, identity: identity.incarnation.low)
                 } catch {
@@ -60,9 +64,10 @@ struct MemberStores: Sendable {
     }
 
     /// Formats `directory` for a node that joins a cluster.
-    static func join(_ directory: String, _ request: JoinRequest) throws(HoldfastError) {
+    static func join(_ directory: String, _ request: JoinRequest, keys: NodeKeys) throws(HoldfastError) {
         do {
             _ = try DataDirectory.join(at: directory, request) { layout, identity throws(DirectoryError) in
+                try keys.write(to: layout)
                 do throws(LogError) {
                     try LogStore.format(directory: layout.log, identity: identity.incarnation.low)
                 } catch {
@@ -82,6 +87,7 @@ struct MemberStores: Sendable {
         let asServer = if case .member = configuration.kind { !recovers } else { false }
         let directory = try DataDirectory.open(
             at: path, formatVersionMax: known, recovers: recovers, asServer: asServer)
+        let keyring = try Keyring(directory, configuration, logger: logger)
         let rowOptions = RowStoreOptions(configuration, budget, reserveBytes: directory.reserveBytes)
         if !recovers { try beginAnewIfDue(directory, logger) }
         let rows = try openRows(directory, rowOptions, logger)
@@ -134,7 +140,8 @@ struct MemberStores: Sendable {
         }
         let chunks = try ChunkStore(path: directory.layout.chunks, quarantine: directory.layout.quarantine)
         return MemberStores(
-            directory: directory, log: log, rows: rows, rowOptions: rowOptions, chunks: chunks, applier: applier,
+            directory: directory, keyring: keyring, log: log, rows: rows, rowOptions: rowOptions, chunks: chunks,
+            applier: applier,
             memory: directory.memory,
             start: try start(recovered, state, applier.members, log, directory))
     }

@@ -32,6 +32,9 @@ extension NodeServices: MemberServices {
         do throws(TransportError) {
             return Incarnation(try await replica.peers.visit(newcomer.node, at: endpoint).incarnation)
         } catch {
+            if case .untrusted(let sentence) = error {
+                throw ReplicaCore.Refusal(.preconditionFailed, "The node at \(endpoint) cannot join: \(sentence)")
+            }
             // The node may not run yet.
             guard case .refused(let code, let sentence) = error, code != .unavailable, code != .overloaded else {
                 return nil

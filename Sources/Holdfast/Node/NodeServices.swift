@@ -9,6 +9,7 @@ struct NodeServices: SiteServices {
     typealias Hash = SHA256
 
     let directory: DataDirectory
+    let keyring: Keyring
     let replica: Replica
     let member: MemberState
     let commands: any CommandPlane

@@ -7,14 +7,14 @@ internal import Transport
 
 /// The other members of the cluster: a consensus link to each, on the control loop, and their request and bulk connections.
 ///
-/// Each node sends on the connections that it dialled, and receives on those that it accepted. It believes an accepted
-/// connection only if the member has confirmed it at its own address (`confirms`).
+/// Each node sends on the connections that it dialled, and receives on those that it accepted. It listens to a
+/// member once it has found the same disk at the member's address (`hasReached`).
 ///
 /// Members come and go with the configuration that is applied here (`configure`). A node of a newer configuration may
 /// dial before this node knows it. Then it needs a link too:
 /// - A member asks the other members for that node's address.
 /// - A node that waits to be added may not know any present member. So it dials the address that the other node states.
-///   Anybody can state one. So such a *visitor* is dialled only while its own connection is open, and there are at most
+///   Such a *visitor* is dialled only while its own connection is open, and there are at most
 ///   `visitorsMax` of them.
 ///
 /// `@unchecked Sendable`: `remotes` is a Mutex; everything else is touched only on the control loop, after `init`.
@@ -23,15 +23,14 @@ final class Peers: @unchecked Sendable {
         let endpoint: Endpoint
         let link: Link
         var standing: Standing
-        /// The identity in the last welcome on the link.
-        var found: PeerIdentity?
-        /// This node does not look again at the other one's address before this.
-        var nextLook = NIODeadline.uptimeNanoseconds(0)
+        /// What the other end of the link has proved at the last dial.
+        let proof: Mutex<NodeKeys.Proof>.Box
 
-        init(endpoint: Endpoint, link: Link, standing: Standing) {
+        init(endpoint: Endpoint, link: Link, standing: Standing, proof: Mutex<NodeKeys.Proof>.Box) {
             self.endpoint = endpoint
             self.link = link
             self.standing = standing
+            self.proof = proof
         }
     }
 
@@ -52,14 +51,11 @@ final class Peers: @unchecked Sendable {
     static let dialPauseMillisecondsMax: Int64 = 500
     /// How long this node waits before it asks the members for new members again.
     private static let questionPause = TimeAmount.milliseconds(500)
-    /// How long this node waits before it looks at a node's address again.
-    private static let lookPause = TimeAmount.seconds(1)
 
     private var peers: [NodeID: Peer] = [:]
     private let remotes = Mutex<[NodeID: RemoteNode]>([:])
-    let hello: Introduction
-    private let makeLink: (NodeID, Endpoint) -> Link
-    private let makeRemote: (NodeID, Endpoint) -> RemoteNode
+    let introduction: Introduction
+    private let loops: ClientLoops
     private let id: NodeID
     private let loop: any EventLoop
     private let settings: TransportSettings
@@ -71,27 +67,15 @@ final class Peers: @unchecked Sendable {
 
     init(
         members: [NodeID: Endpoint], self id: NodeID, loops: ClientLoops, settings: TransportSettings,
-        logger: Logger, check: @escaping @Sendable (NodeID, PeerIdentity) -> HoldfastError?,
-        hello: @escaping Introduction
+        logger: Logger, introduction: Introduction
     ) {
         self.id = id
         self.logger = logger
-        self.hello = hello
+        self.introduction = introduction
+        self.loops = loops
         loop = loops.request
         self.settings = settings
         isMember = members[id] != nil
-        makeLink = { node, endpoint in
-            Link(
-                to: endpoint, purpose: .consensus, on: loops.request, settings: settings,
-                backoff: Backoff(maximum: Self.dialPauseMillisecondsMax, seed: UInt64.random(in: 0...(.max))),
-                hello: { hello(.consensus, node, endpoint) })
-        }
-        makeRemote = { node, endpoint in
-            RemoteNode(
-                endpoint, loops: loops, settings: settings,
-                check: { check(node, $0).map { .refused(.otherIncarnation, $0.message) } },
-                hello: { hello($0, node, endpoint) })
-        }
         for (node, endpoint) in members where node != id { add(node, endpoint, .configured) }
     }
 
@@ -115,7 +99,8 @@ final class Peers: @unchecked Sendable {
     /// Dials an address once, and returns who answers there; from any thread.
     func visit(_ node: NodeID, at endpoint: Endpoint) async throws(TransportError) -> PeerIdentity {
         let channel = try await RequestChannel.dial(
-            endpoint, hello: hello(.request, node, endpoint), on: loop, settings: settings, deadline: .seconds(2))
+            endpoint, purpose: .request, greeting: { [introduction] in introduction.greet(node, .request, $0) },
+            on: loop, settings: settings, deadline: .seconds(2))
         defer { channel.close() }
         return channel.connection.peer
     }
@@ -136,11 +121,13 @@ final class Peers: @unchecked Sendable {
     }
 
     /// The node has dialled this one, so it is running. This node dials it at once instead of waiting.
-    func heard(from peer: PeerIdentity) {
+    func heard(on accepted: Connection) {
+        let peer = accepted.peer
         let node = peer.nodeID
         if let known = peers[node] {
-            guard let found = known.found else { return known.link.makeSure() }
-            return known.link.isUp && !confirms(peer) ? look(at: node, found) : known.link.dialNow()
+            // Each process has its own certificate. With another one, the link may lead to a process that has ended.
+            let isSame = known.link.connection?.peerChain.first == accepted.peerChain.first
+            return isSame ? () : known.link.makeSure()
         }
         guard node != id else { return }
         guard !isMember else { return askWhoJoined() }
@@ -148,29 +135,13 @@ final class Peers: @unchecked Sendable {
         let visitors = peers.filter { $0.value.standing == .visitor }
         if visitors.count >= Self.visitorsMax {
             // A visitor that could not be reached makes room.
-            guard let silent = visitors.first(where: { $0.value.found == nil })?.key else { return }
+            guard let silent = visitors.first(where: { !$0.value.link.isUp })?.key else { return }
             drop(silent)
         }
         logger.info(
             "This node met a member that it did not know yet.",
             metadata: ["node": "\(node)", "endpoint": "\(endpoint)"])
         add(node, endpoint, .visitor)
-    }
-
-    /// Another process speaks in the node's name than the one that the link leads to. Perhaps the node was restarted, and
-    /// the link leads to a process that had its address before. So this node looks who answers there now. The link stays
-    /// up meanwhile, because the other process is probably a stranger's.
-    private func look(at node: NodeID, _ found: PeerIdentity) {
-        guard let peer = peers[node], NIODeadline.now() >= peer.nextLook else { return }
-        peer.nextLook = .now() + Self.lookPause
-        Dialer.dial(
-            peer.endpoint, hello: hello(.consensus, node, peer.endpoint), on: loop, settings: settings,
-            makeHandler: { _ in Look() }
-        ) { [link = peer.link] result in
-            guard case .success(let connection) = result else { return }
-            connection.close()
-            if connection.peer.proof != found.proof { link.makeSure() }
-        }
     }
 
     /// Asks all known members for members that joined meanwhile.
@@ -212,16 +183,14 @@ final class Peers: @unchecked Sendable {
         if peers[node]?.standing == .visitor { drop(node) }
     }
 
-    /// The link to the node is up, and this is the identity in its welcome.
-    func reached(_ node: NodeID, _ found: PeerIdentity) { peers[node]?.found = found }
-
-    /// Whether the node that a hello names has confirmed that the hello is its own.
-    func confirms(_ peer: PeerIdentity) -> Bool {
-        // This node's own requests do not come over a connection.
-        guard peer.nodeID != id else { return true }
-        guard let found = peers[peer.nodeID]?.found else { return false }
-        return PeerSecrets.isProof(peer.proof, of: found.proof)
+    /// Whether the link to a member is up, and leads to the same disk. Only then is its disk pinned, and can it be answered.
+    func hasReached(_ peer: PeerIdentity) -> Bool {
+        guard let link = peers[peer.nodeID]?.link, link.isUp else { return false }
+        return link.connection?.peer.incarnation == peer.incarnation
     }
+
+    /// What the process at a member's address has proved at the last dial.
+    func proof(at node: NodeID) -> NodeKeys.Proof { peers[node]?.proof.mutex.withLock { $0 } ?? .nothing }
 
     /// The cluster's feature version has risen. Connections to nodes that do not know it are closed, and refused
     /// afterwards.
@@ -236,9 +205,21 @@ final class Peers: @unchecked Sendable {
     }
 
     private func add(_ node: NodeID, _ endpoint: Endpoint, _ standing: Standing) {
-        let link = makeLink(node, endpoint)
-        peers[node] = Peer(endpoint: endpoint, link: link, standing: standing)
-        let remote = makeRemote(node, endpoint)
+        let introduction = introduction
+        let proof = Mutex<NodeKeys.Proof>.Box(.nothing)
+        let link = Link(
+            to: endpoint, purpose: .consensus, on: loop, settings: settings,
+            backoff: Backoff(maximum: Self.dialPauseMillisecondsMax, seed: UInt64.random(in: 0...(.max))),
+            greeting: { chain in
+                // The hello has no secret, and a node that has lost its disk must hear it: see `Claim`.
+                proof.mutex.withLock { $0 = introduction.rules.proof(in: chain) }
+                return .success(introduction.hello(.consensus, to: node))
+            })
+        peers[node] = Peer(endpoint: endpoint, link: link, standing: standing, proof: proof)
+        let remote = RemoteNode(
+            endpoint, loops: loops, settings: settings,
+            check: { introduction.rules.check(node, $0).map { .refused(.otherIncarnation, $0.message) } },
+            greeting: { introduction.greet(node, $0, $1) })
         remotes.withLock { $0[node] = remote }
         if let handler { link.start(handler) }
     }
@@ -296,12 +277,6 @@ final class Peers: @unchecked Sendable {
     func node(of link: Link) -> NodeID? { peers.first { $0.value.link === link }?.key }
 }
 
-/// A connection that is only made for its welcome.
-private final class Look: ConnectionHandler {
-    func received(_ connection: Connection, _ header: FrameHeader, _ payload: ByteBuffer) {}
-    func closed(_ connection: Connection, _ reason: CloseReason) {}
-}
-
 /// What the consensus links tell the replica.
 final class PeerEvents: LinkHandler {
     private let replica: Replica
@@ -309,7 +284,6 @@ final class PeerEvents: LinkHandler {
     private let peers: Peers
     private let versions: PeerVersions
     private let logger: Logger
-    private let check: (NodeID, PeerIdentity) -> HoldfastError?
     private let members: () -> Members
     private let onUp: (NodeID) -> Void
     private let onRefusal: (NodeID, RefusalCode, String, _ isNews: Bool) -> Void
@@ -322,7 +296,7 @@ final class PeerEvents: LinkHandler {
     ///   - onDismissal: most of the other voters refuse this node for the same reason.
     init(
         replica: Replica, recollection: Recollection, peers: Peers, versions: PeerVersions, logger: Logger,
-        check: @escaping (NodeID, PeerIdentity) -> HoldfastError?, members: @escaping () -> Members,
+        members: @escaping () -> Members,
         onUp: @escaping (NodeID) -> Void, onRefusal: @escaping (NodeID, RefusalCode, String, _ isNews: Bool) -> Void,
         onDismissal: @escaping (RefusalCode, String) -> Void
     ) {
@@ -331,7 +305,6 @@ final class PeerEvents: LinkHandler {
         self.peers = peers
         self.versions = versions
         self.logger = logger
-        self.check = check
         self.members = members
         self.onUp = onUp
         self.onRefusal = onRefusal
@@ -340,7 +313,7 @@ final class PeerEvents: LinkHandler {
 
     func linkUp(_ link: Link, _ connection: Connection) {
         guard let node = peers.node(of: link) else { return }
-        if let refusal = check(node, connection.peer) {
+        if let refusal = peers.introduction.rules.check(node, connection.peer, with: peers.proof(at: node)) {
             logger.log(
                 level: refusals.isNews(node, refusal.message, now: .now()) ? .error : .debug,
                 "This node refused another node.",
@@ -348,7 +321,6 @@ final class PeerEvents: LinkHandler {
             return connection.close(.local(refusal.message))
         }
         dismissals.admitted(by: node)
-        peers.reached(node, connection.peer)
         recollection.connected(node)
         versions.connected(node, connection)
         logger.info(
@@ -367,7 +339,9 @@ final class PeerEvents: LinkHandler {
     func linkFailed(_ link: Link, _ error: TransportError) {
         guard let node = peers.node(of: link) else { return }
         // One that is about to let this node in can still tell what it remembers of it.
-        if case .refused(let code, _) = error, code == .unavailable || code == .overloaded {
+        if case .refused(let code, _) = error, peers.proof(at: node).node == node,
+            code == .unavailable || code == .overloaded
+        {
         } else {
             recollection.missed(node)
         }
@@ -379,7 +353,11 @@ final class PeerEvents: LinkHandler {
     }
 
     private func refused(by node: NodeID, _ code: RefusalCode, _ sentence: String) {
+        // A stranger at the member's address must not choose the advice in the log, and has no say.
+        let proof = peers.proof(at: node)
+        let sentence = proof == .nothing && code != .unavailable ? AdmissionRules.unproven : sentence
         onRefusal(node, code, sentence, refusals.isNews(node, sentence, now: .now()))
+        guard proof.node == node else { return }
         if dismissals.refused(by: node, code, of: replica.raft.id, members: members()) { onDismissal(code, sentence) }
     }
 
@@ -391,7 +369,7 @@ final class PeerEvents: LinkHandler {
 
 /// Which of the other voters refuse this node.
 ///
-/// One of them may be wrong, may lie, or may be a stranger at the voter's address. So a node believes that it was
+/// One of them may be wrong, or may lie. So a node believes that it was
 /// removed only when most of the other voters say so.
 struct Dismissals {
     private var words: [NodeID: RefusalCode] = [:]

@@ -53,6 +53,8 @@ public struct ClusterStatus: Codable, Sendable, Hashable {
         public var roomBytes: UInt64?
         /// Whether its vote does not count yet: it has just started and not heard the others, or they repair its log.
         public var voteWithheld = false
+        /// The days until its certificate ends, rounded; nil if it did not answer. A node renews it by itself.
+        public var certificateDaysLeft: Int?
 
         /// A node as a test or a gateway builds it.
         public init(

@@ -55,7 +55,7 @@ extension HoldfastNode {
     /// Makes the survivor of a cluster whose quorum is lost for good the only member of a new one, with everything that it has.
     ///
     /// There is no way back, and writes that only the other members had are lost. The old members cannot join: format them anew with
-    /// `format(directory:id:joining:listen:logger:)`. An interrupted recovery is finished by calling it again.
+    /// `format(directory:id:joining:tokens:listen:logger:)`. An interrupted recovery is finished by calling it again.
     ///
     /// - Parameter listen: where the node will be, `HOST:PORT`; nil keeps its address.
     public static func recover(

@@ -1,3 +1,4 @@
+internal import Certificates
 public import CoreMetrics
 public import Logging
 internal import NIOCore
@@ -179,17 +180,20 @@ public final class HoldfastNode: Sendable {
     ///
     /// - Parameters:
     ///   - members: the addresses of all first members by ID, `HOST:PORT`.
-    ///   - token: tells clusters with the same name and members apart.
+    ///   - secret: the same for all first members. A single member needs none.
     /// - Throws: `alreadyExists` for a directory that is not empty, with nothing touched; `invalidArgument`.
     public static func format(
-        directory: String, id: UInt64, cluster: String, members: [UInt64: String], token: String = ""
+        directory: String, id: UInt64, cluster: String, members: [UInt64: String], secret: FoundingSecret? = nil
     ) throws(HoldfastError) -> String {
-        try MemberStores.format(
+        guard secret != nil || members.count <= 1 else {
+            throw HoldfastError(.invalidArgument, "The first members need a secret. Give all the same FoundingSecret.")
+        }
+        return try MemberStores.format(
             directory,
             FormatRequest(
-                node: id, cluster: cluster, token: token,
+                node: id, cluster: cluster, token: secret?.authority.publicKey.fingerprint.hex ?? "",
                 members: members.sorted { $0.key < $1.key }.map { .init(node: $0.key, endpoint: $0.value) },
-                nowMilliseconds: WallClock.milliseconds))
+                nowMilliseconds: WallClock.milliseconds), shared: secret)
     }
 
     /// Formats a directory for a node that joins a cluster that runs. The node is started and then added with `Store.addLearner`.
@@ -197,6 +201,7 @@ public final class HoldfastNode: Sendable {
     /// - Parameters:
     ///   - id: the ID of the new node. The cluster must never have used it before. If it is nil, the cluster chooses one.
     ///   - endpoints: nodes of the cluster, `HOST:PORT`; one that answers is enough.
+    ///   - tokens: a join token, or an administrator's. Without any, this looks for tokens as a client does.
     ///   - listen: where the node will listen, `HOST:PORT`; nil if the configuration says so at each start.
     ///   - timeoutMilliseconds: how long the cluster may take to describe itself.
     /// - Returns: the node's ID.
@@ -204,25 +209,33 @@ public final class HoldfastNode: Sendable {
     ///   node answers.
     @discardableResult
     public static func format(
-        directory: String, id: UInt64? = nil, joining endpoints: [String], listen: String? = nil,
+        directory: String, id: UInt64? = nil, joining endpoints: [String], tokens: [Token] = [], listen: String? = nil,
         timeoutMilliseconds: Int = 30_000, logger: Logger
     ) async throws(HoldfastError) -> UInt64 {
         var configuration = NodeConfiguration(.client(endpoints: endpoints))
         configuration.timeoutMilliseconds = timeoutMilliseconds
+        configuration.tokens = tokens
+        do {
+            // First, because the cluster replaces the key that it has for a node that waits.
+            try DataDirectory.requireUnformatted(DataLayout(directory), isPrepared: false)
+        } catch {
+            throw HoldfastError(opening: error, at: directory)
+        }
         let client = try HoldfastNode(configuration, logger: logger)
         try await client.start()
-        let report: MembershipReport
+        let key = PrivateKey()
+        let answer: JoinAnswer
         do throws(HoldfastError) {
-            report = try await client.store.membership(.stale)
+            let node = if let id { id } else { try await client.store.membership(.linearizable).nextID }
+            answer = try await client.store.carryOut(
+                JoinRequests.certify, NodeKey(node: node, key: Base64(key.publicKey.der)))
             await client.stop()
         } catch {
             await client.stop()
             throw error
         }
-        let node = id ?? report.nextID
-        try report.checkUnused(node)
-        try MemberStores.join(directory, report.joinRequest(of: node, at: listen))
-        return node
+        try answer.format(directory, key: key, address: listen)
+        return answer.node
     }
 
     // MARK: Kinds
@@ -335,6 +348,10 @@ public final class HoldfastNode: Sendable {
         var made: Member?
         do throws(HoldfastError) {
             if !isLocal, !isNew { door = try await doorway.open(for: stores) }
+            try await LaneThread.run("hf-open") {
+                [tls = settings.identity, host = door?.address.host] () throws(HoldfastError) in
+                try stores.keyring.show(on: tls, host: host, stores.applier.replicated)
+            }
             let listener =
                 door?.listener
                 ?? Listener(controlLoop: loops.request, bulkLoop: loops.bulk, settings: settings, admit: inbox.admit)
@@ -466,7 +483,7 @@ extension NodeConfiguration {
     fileprivate func check() throws(HoldfastError) {
         let times = [
             heartbeatMilliseconds, electionMilliseconds, timeoutMilliseconds, uploadIdleMilliseconds, sweepMilliseconds,
-            scrubMilliseconds, absenceMilliseconds, historyMilliseconds,
+            scrubMilliseconds, absenceMilliseconds, historyMilliseconds, certificateMilliseconds,
         ]
         guard times.allSatisfy({ $0 <= Self.millisecondsMax }) else {
             throw HoldfastError(
@@ -485,6 +502,12 @@ extension NodeConfiguration {
         }
         if let featureVersionMax, featureVersionMax < 1 {
             throw HoldfastError(.invalidArgument, "featureVersionMax (\(featureVersionMax)) must be 1 or more")
+        }
+        guard certificateMilliseconds >= 1_000 else {
+            throw HoldfastError(.invalidArgument, "certificateMilliseconds must be 1000 or more.")
+        }
+        if joinToken != nil, join.isEmpty {
+            throw HoldfastError(.invalidArgument, "A join token does not say where its cluster is. Add --join HOST.")
         }
         guard rowCacheBytes >= 0 else {
             throw HoldfastError(.invalidArgument, "rowCacheBytes (\(rowCacheBytes)) must not be negative")

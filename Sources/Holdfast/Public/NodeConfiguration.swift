@@ -26,11 +26,13 @@ public struct NodeConfiguration: Sendable {
     public var createsStore = true
     /// Where a member listens, `HOST:PORT`; port 0 lets the system choose. Nil takes the member's own address from its directory.
     public var listen: String?
-    /// Whether a member with an empty directory, and nothing in `join`, starts a new cluster. It refuses if another cluster
-    /// expects a member at its address.
+    /// Whether a member with an empty directory, and nothing in `join`, starts a new cluster. It refuses if the cluster of
+    /// one of `tokens` expects a member at its address.
     public var foundsCluster = false
     /// Nodes of the cluster that a member with an empty directory joins, `HOST:PORT`. It becomes a voter by itself.
     public var join: [String] = []
+    /// What lets this node join: a token from `Store.createJoinToken`, or an administrator's. Only the first start needs it.
+    public var joinToken: Token?
     /// The member whose place a joining node takes.
     public var replace: UInt64?
     /// Whether a member may listen beyond loopback without encryption.
@@ -41,6 +43,8 @@ public struct NodeConfiguration: Sendable {
     public var electionMilliseconds = 300
     /// How long a request may take before it fails, in milliseconds, where the call does not say.
     public var timeoutMilliseconds = 30_000
+    /// How long this node's certificates are valid. It renews them before two thirds of that time are over.
+    public var certificateMilliseconds = 30 * 24 * 3_600_000
     /// RocksDB's block cache.
     public var rowCacheBytes = 32 << 20
     /// How long an upload may be idle before it expires.

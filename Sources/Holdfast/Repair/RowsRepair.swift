@@ -60,15 +60,22 @@ struct RowsRepair {
         let state = MemberState(
             MemberState.Values(
                 ReplicatedState(members: members), lineage: directory.lineage, identity: identity, startIndex: 0))
+        let keyring = try await LaneThread.run("hf-repair") { () throws(HoldfastError) in
+            do {
+                let keyring = try Keyring(directory, configuration, logger: logger)
+                try keyring.show(on: settings.identity, host: nil, state.now.replicated)
+                return keyring
+            } catch {
+                throw HoldfastError(opening: error, at: path)
+            }
+        }
         let rules = AdmissionRules(
-            directory: directory, state: state, featureVersion: seal.known, activeFeatureVersion: { 0 })
+            directory: directory, keyring: keyring, state: state, featureVersion: seal.known,
+            activeFeatureVersion: { 0 })
         let peers = Peers(
             members: others.compactMapValues { Endpoint($0) }, self: identity.node, loops: loops, settings: settings,
             logger: logger,
-            check: { rules.check($0, $1) },
-            hello: { purpose, node, _ in
-                Hello(purpose: purpose, target: node, identity: rules.identity(endpoint: "\(endpoint)"))
-            })
+            introduction: Introduction(rules: rules, endpoint: "\(endpoint)"))
         let threads = ChunkThreads(count: 1)
         let fetch = SnapshotFetch(
             plane: PeerSnapshots(peers: peers, members: { state.now.members }),

@@ -11,8 +11,6 @@ enum ClusterRequests {
     static let members = Request(
         "cluster.members", Nothing.self, answers: MembershipReport.self,
         for: .either([.clients, .otherSite, .joining, .enrolling]))
-    /// A new disk asks for an ID. It finds itself in the answer by its incarnation.
-    static let join = change("cluster.join", Applicant.self, for: .either([.joining, .everything]))
     static let addLearner = change("cluster.addLearner", MemberPlace.self)
     static let promote = change("cluster.promote", NodeNumber.self)
     static let remove = change("cluster.remove", NodeNumber.self)
@@ -35,14 +33,6 @@ enum ClusterRequests {
             .task(members) { (_, call) async throws(HoldfastError) in
                 if call.consistency != .stale { try await call.parts.replica.barrier(deadline: call.deadline) }
                 return call.parts.members
-            },
-            .task(join) { (asked, call) async throws(HoldfastError) in
-                guard asked.incarnation != .zero, NodeIdentity.Member.isEndpoint(asked.endpoint),
-                    Endpoint(asked.endpoint)?.isWildcard == false
-                else { throw HoldfastError(.invalidArgument, "A node that joins must name its address and its disk.") }
-                if let old = asked.replaces { await call.parts.orphans.look(at: old) }
-                let wish = VoteWish(replaces: asked.replaces ?? 0)
-                return try await carryOut(.join(endpoint: asked.endpoint, disk: asked.incarnation, wish: wish), call)
             },
             .task(addLearner) { (asked, call) async throws(HoldfastError) in
                 try await carryOut(.addLearner(asked.node, endpoint: asked.endpoint), call)
@@ -69,13 +59,14 @@ enum ClusterRequests {
     }
 
     /// A change of the members. The answer names the members after it.
-    private static func change<Input>(_ name: String, _ input: Input.Type, for access: Access = .cluster(.members))
+    private static func change<Input>(_ name: String, _ input: Input.Type)
         -> Request<Input, MembershipReport>
     {
-        Request(name, input, answers: MembershipReport.self, for: access, at: .leader, isWrite: true)
+        Request(name, input, answers: MembershipReport.self, for: .cluster(.members), at: .leader, isWrite: true)
     }
 
-    private static func carryOut(
+    /// Carries a change out at the leader.
+    static func carryOut(
         _ request: MembershipRequest, _ call: Call
     ) async throws(HoldfastError) -> MembershipReport {
         if let newcomer = request.newcomer {
@@ -94,13 +85,21 @@ enum ClusterRequests {
         try await call.parts.services.answering { () throws(ReplicaCore.Refusal) in
             try await Reconfiguration.carryOut(request, at: call.parts.services, patience: patience)
         }
+        if request.leaver != nil {
+            do throws(HoldfastError) {
+                // So that no token from after this answer trusts the removed node.
+                try await TrustKeeper(node: call.parts.services).catchUp(deadline: call.deadline - .milliseconds(200))
+            } catch {
+                call.parts.services.log(.notice, "The next leader makes the new authority.", ["reason": error.message])
+            }
+        }
         return call.parts.members
     }
 }
 
 extension NodeParts {
     /// Who is a member, as applied here.
-    fileprivate var members: MembershipReport {
+    var members: MembershipReport {
         let now = state.now
         let everyone = now.members.everyone
         return MembershipReport(
@@ -133,15 +132,6 @@ struct MemberPlace: Codable, Sendable {
     var node: UInt64
     /// `HOST:PORT`.
     var endpoint: String
-}
-
-/// A node that wants to join, and has no ID yet.
-struct Applicant: Codable, Sendable {
-    /// `HOST:PORT`.
-    var endpoint: String
-    var incarnation: Incarnation
-    /// The member whose place it takes.
-    var replaces: UInt64?
 }
 
 struct MemberReplacement: Codable, Sendable {

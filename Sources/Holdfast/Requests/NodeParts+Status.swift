@@ -33,6 +33,7 @@ extension NodeParts {
             missingBytes: missing,
             quarantined: isQuarantined, feedHash: now.applied.feedHash.hex)
         node.full = isFull
+        node.certificateDaysLeft = Int(keyring.daysLeft.rounded())
         node.freeBytes = freeBytes
         node.usedBytes = diskUse.bytes
         node.roomBytes = space.roomBytes

@@ -53,6 +53,8 @@ final class NodeParts: Sendable {
         self.metricsText = metricsText
     }
 
+    var keyring: Keyring { services.keyring }
+
     /// What is wrong here and, at the leader, with the cluster. The node looks again first, so the list misses nothing new.
     var conditions: [Condition] {
         let found = facts.conditions
@@ -85,6 +87,7 @@ final class NodeParts: Sendable {
         (facts.isDiskFull, facts.freeBytes) = space.report
         facts.missingBytes = chunks.completeness.missingBytes
         facts.isVoteWithheld = now.hasNoVote
+        facts.failedRenewal = keyring.failure.map { ($0, Int(keyring.daysLeft)) }
         let growth = Growth(now.members, now.roster)
         // While the node applies its log again after a crash, the members are those of long ago.
         if now.applied.index >= now.startIndex {

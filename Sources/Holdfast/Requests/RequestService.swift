@@ -55,13 +55,9 @@ final class RequestService: @unchecked Sendable {
     /// A member's consensus connection began.
     func accepted(_ connection: ServerConnection, of peer: PeerIdentity) {
         members[ObjectIdentifier(connection)] = (connection, peer)
-        visited(by: peer)
     }
 
-    /// A node has dialled this one for consensus.
-    func visited(by peer: PeerIdentity) { replica.peers.heard(from: peer) }
-
-    /// This node has reached the other one at its address. Connections in its name may be confirmed now.
+    /// This node has reached the other one at its address. Its connections may count now.
     func reached(_ node: NodeID) {
         for (connection, peer) in members.values where peer.nodeID == node { connection.recheck() }
     }
@@ -145,9 +141,6 @@ final class RequestService: @unchecked Sendable {
             }
         }
     }
-
-    /// Whether the member that a hello names has confirmed the connection. Nothing on it is believed before.
-    func isConfirmed(_ peer: PeerIdentity) -> Bool { replica.peers.confirms(peer) }
 
     // MARK: Writes
 

@@ -27,7 +27,8 @@ struct RequestTable: Sendable {
     }
 
     static var handlers: [Handler] {
-        KeyRequests.handlers + ModelRequests.handlers + ClusterRequests.handlers + NodeRequests.handlers
+        KeyRequests.handlers + ModelRequests.handlers + ClusterRequests.handlers + JoinRequests.handlers
+            + NodeRequests.handlers
             + SiteRequests.handlers + LinkRequests.handlers + ModelLogRequests.handlers + SpaceRequests.handlers
     }
 

@@ -17,9 +17,9 @@ final class ServerConnection: ConnectionHandler, @unchecked Sendable {
     private let service: RequestService
     private var connection: Connection?
     private var isDirty = false
-    /// Whether the member has confirmed this consensus connection: see `RequestService.isConfirmed`.
-    private var isConfirmed = false
-    /// The first short frames, until the member has confirmed the connection. Others are dropped as if they were lost:
+    /// Whether this node has reached the member of this consensus connection: see `Peers.hasReached`.
+    private var isReached = false
+    /// The first short frames, until this node has reached the member. Others are dropped as if they were lost:
     /// consensus sends them again.
     private var early: [(header: FrameHeader, payload: ByteBuffer)] = []
     private var underWay = Tally()
@@ -125,7 +125,10 @@ final class ServerConnection: ConnectionHandler, @unchecked Sendable {
 
     func connected(_ connection: Connection) {
         self.connection = connection
-        if connection.purpose == .consensus { service.accepted(self, of: connection.peer) }
+        if connection.purpose == .consensus {
+            service.accepted(self, of: connection.peer)
+            service.replica.peers.heard(on: connection)
+        }
     }
 
     func received(_ connection: Connection, _ header: FrameHeader, _ payload: ByteBuffer) {
@@ -165,10 +168,10 @@ final class ServerConnection: ConnectionHandler, @unchecked Sendable {
         for job in late { job.reply.fail(Self.gone) }
     }
 
-    /// Handles the early frames if the member has confirmed the connection.
+    /// Handles the early frames if this node has reached the member.
     func recheck() {
-        guard let connection, !isConfirmed, service.isConfirmed(connection.peer) else { return }
-        isConfirmed = true
+        guard let connection, !isReached, service.replica.peers.hasReached(connection.peer) else { return }
+        isReached = true
         let early = self.early
         self.early = []
         for (header, payload) in early { receivedConsensus(connection, header, payload) }
@@ -176,11 +179,11 @@ final class ServerConnection: ConnectionHandler, @unchecked Sendable {
 
     private func receivedConsensus(_ connection: Connection, _ header: FrameHeader, _ payload: ByteBuffer) {
         recheck()
-        guard isConfirmed else {
+        guard isReached else {
             if early.count < RequestLimits.earlyFrames, payload.readableBytes <= RequestLimits.earlyFrameBytesMax {
                 early.append((header, ByteBuffer(buffer: payload)))
             }
-            return service.visited(by: connection.peer)
+            return service.replica.peers.heard(on: connection)
         }
         let node = connection.peer.nodeID
         var rest = payload

@@ -76,9 +76,11 @@ struct SiteFork: Sendable {
         let state = try await chunks.keeper.readers.run {
             [directory, rows, path, chunks] () throws(HoldfastError) -> AppliedState in
             do throws(DirectoryError) {
-                return try directory.fork(
+                let state = try directory.fork(
                     to: path, rows: rows, chunks: chunks.keeper.store, lineage: lineage,
                     nowMilliseconds: WallClock.milliseconds)
+                try NodeKeys.found(DataLayout(path), as: directory.identity.node)
+                return state
             } catch {
                 throw HoldfastError(opening: error, at: path)
             }

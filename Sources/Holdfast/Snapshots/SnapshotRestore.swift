@@ -60,6 +60,7 @@ extension HoldfastNode {
         do {
             _ = try DataDirectory.format(at: directory, request) { layout, identity throws(DirectoryError) in
                 do {
+                    try NodeKeys.found(layout, as: identity.node)
                     lacking = try fill(layout, identity, from: path, lineage: lineage)
                 } catch let error as DirectoryError {
                     throw error

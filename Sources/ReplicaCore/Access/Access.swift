@@ -47,6 +47,7 @@ extension Command {
             .all(
                 [.clients] + asked.compares.map { Access.keys(.get, .key($0.key)) }
                     + (asked.then + asked.otherwise).map(\.access))
+        case .trust: .members
         case .compact: .cluster(.compact)
         case .openSession, .closeSession: .clients
         case .uploadBegin(_, let name, _): .model(.push, name)

@@ -46,6 +46,29 @@ package struct Growth: Sendable {
 
     /// The nodes that are on their way to a vote.
     package var joining: [NodeID] { entering + replacements.map(\.new) + (candidates.count < step ? [] : candidates) }
+
+    /// What the operator must correct in the command of a node that joins, if anything.
+    package static func refusal(
+        ofJoining endpoint: String, _ disk: Incarnation, _ wish: VoteWish, _ members: Members, _ roster: Roster,
+        endpointOf: (NodeID) -> String?
+    ) -> Refusal? {
+        if let known = roster.records.first(where: { $0.incarnation == disk && !$0.isRemoved }) {
+            guard known.endpoint != endpoint else { return nil }
+            return Refusal(
+                .alreadyExists,
+                "This directory has already joined as node \(known.node) at another address. Start it with "
+                    + "--listen \(known.endpoint)")
+        }
+        let old = wish.replaces
+        guard !members.contains(old) else { return nil }
+        if old != 0, roster[old] == nil { return MembershipPlan.stranger(old) }
+        guard let other = members.everyone.first(where: { endpointOf($0) == endpoint }) else { return nil }
+        return Refusal(
+            .alreadyExists,
+            "The data directory is empty, but \(endpoint) is the address of node \(other). Is its disk mounted? "
+                + "If the disk is lost, add --replace \(other) to this command. For an additional node, choose "
+                + "another address with --listen.")
+    }
 }
 
 extension MembershipPlan {
@@ -66,27 +89,14 @@ extension MembershipPlan {
     static func joining(
         _ endpoint: String, _ disk: Incarnation, _ wish: VoteWish, _ view: MembershipView
     ) -> MembershipPlan {
-        if let known = view.roster.records.first(where: { $0.incarnation == disk && !$0.isRemoved }) {
-            guard known.endpoint != endpoint else { return .done }
-            return .refuse(
-                Refusal(
-                    .alreadyExists,
-                    "This directory has already joined as node \(known.node) at another address. Start it with "
-                        + "--listen \(known.endpoint)"))
-        }
-        let old = wish.replaces
-        if old != 0, !view.members.contains(old), view.roster[old] == nil { return .refuse(stranger(old, view)) }
-        if view.orphaned.contains(old) { return .refuse(orphaned(old)) }
-        if !view.members.contains(old),
-            let other = view.members.everyone.first(where: { view.endpoints[$0] == endpoint })
+        if let refusal = Growth.refusal(
+            ofJoining: endpoint, disk, wish, view.members, view.roster, endpointOf: { view.endpoints[$0] })
         {
-            return .refuse(
-                Refusal(
-                    .alreadyExists,
-                    "The data directory is empty, but \(endpoint) is the address of node \(other). Is its disk mounted? "
-                        + "If the disk is lost, add --replace \(other) to this command. For an additional node, choose "
-                        + "another address with --listen."))
+            return .refuse(refusal)
         }
+        if view.roster.records.contains(where: { $0.incarnation == disk && !$0.isRemoved }) { return .done }
+        let old = wish.replaces
+        if view.orphaned.contains(old) { return .refuse(orphaned(old)) }
         let node = view.roster.nextID(beside: view.members)
         let plan = adding(node, endpoint, besides: old, view)
         guard case .propose(var change) = plan else { return plan }

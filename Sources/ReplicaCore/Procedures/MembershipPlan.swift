@@ -119,14 +119,14 @@ enum MembershipPlan: Equatable {
 
     private static func promoting(_ node: NodeID, _ view: MembershipView) -> MembershipPlan {
         if view.members.voters.contains(node) { return .done }
-        guard view.members.contains(node) else { return .refuse(stranger(node, view)) }
+        guard view.members.contains(node) else { return .refuse(stranger(node)) }
         if let lack = lack(of: node, view) { return lack }
         return passing(to: view.members.voters + [node], [.init(.addVoter, node)], view)
     }
 
     private static func removing(_ node: NodeID, _ view: MembershipView) -> MembershipPlan {
         guard view.members.contains(node) else {
-            return view.roster[node] == nil ? .refuse(stranger(node, view)) : .done
+            return view.roster[node] == nil ? .refuse(stranger(node)) : .done
         }
         guard !view.orphaned.contains(node) else { return .refuse(orphaned(node)) }
         let left = view.members.voters.filter { $0 != node }
@@ -157,7 +157,7 @@ enum MembershipPlan: Equatable {
                         + "\(view.roster.nextID(beside: view.members))."))
         }
         guard view.members.contains(old) else {
-            if view.roster[old] == nil { return .refuse(stranger(old, view)) }
+            if view.roster[old] == nil { return .refuse(stranger(old)) }
             // A repeated request: the first one did it.
             if view.members.contains(new) { return .done }
             return .refuse(
@@ -252,7 +252,7 @@ enum MembershipPlan: Equatable {
     }
 
     /// The refusal of an ID that was never a member's.
-    static func stranger(_ node: NodeID, _ view: MembershipView) -> Refusal {
+    static func stranger(_ node: NodeID) -> Refusal {
         Refusal(
             .notFound, "This cluster has no node \(node). List the nodes with: holdfast cluster members")
     }

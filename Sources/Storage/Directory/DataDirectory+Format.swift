@@ -117,7 +117,7 @@ extension DataDirectory {
     }
 
     /// Refuses what is there already. Changes nothing.
-    private static func requireUnformatted(_ layout: DataLayout, isPrepared: Bool) throws(DirectoryError) {
+    package static func requireUnformatted(_ layout: DataLayout, isPrepared: Bool) throws(DirectoryError) {
         try EncryptedDirectory.requireUnlocked(layout.root)
         let names: [String]
         do {

@@ -20,7 +20,7 @@ package final class Preparation: Sendable {
 
     private static let kind = "preparing"
     /// The files that a preparation makes before the formatting begins.
-    static let names = ["lock", "claim", "preparing", "preparing.new"]
+    static let names = ["lock", "claim", "preparing", "preparing.new", "node.key", "node.key.new"]
 
     package let note: Note
     private let isResumed: Bool
@@ -74,9 +74,11 @@ package final class Preparation: Sendable {
         do throws(FileError) {
             try FileTree.replace(layout.preparing, with: SealedText(kind: Self.kind, version: 1, fields: fields).bytes)
             // See (3).
+            let keys = KeyFiles(layout)
+            if !isResumed { try FileTree.remove(keys.key) }
             for made in [
                 layout.log, layout.rows, layout.quarantine, layout.chunks, layout.peers, layout.reserve, layout.lineage,
-                layout.address, layout.identity, layout.formatting,
+                layout.address, layout.identity, layout.formatting, keys.trust, keys.authority, keys.token,
             ] {
                 try FileTree.removeTree(made)
                 try FileTree.removeTree(made + ".new")
@@ -93,6 +95,7 @@ package final class Preparation: Sendable {
     package func abandon() throws(DirectoryError) {
         guard !isResumed else { return }
         do throws(FileError) {
+            try FileTree.remove(KeyFiles(layout).key)
             try FileTree.remove(layout.preparing)
             try FileTree.remove(layout.lock)
             try FileTree.remove(layout.claim)

@@ -14,6 +14,8 @@ extension ClusterTests {
         @Test func strangersAreRefusedWithTheReason() async throws {
             try await withCluster { cluster in
                 let endpoint = try #require(cluster.members[1])
+                try await cluster.agree()
+                let (keys, token) = (try cluster.keys(2), cluster.secret.administratorToken.text)
                 let two = try identity(of: 2, in: cluster)
                 func hello(
                     _ purpose: Purpose = .consensus, target: UInt64 = 1,
@@ -23,37 +25,46 @@ extension ClusterTests {
                     change(&identity)
                     return Hello(purpose: purpose, target: target, identity: identity)
                 }
-                #expect(try await refusedHello(hello(), at: endpoint) == nil)
-                #expect(try await refusedHello(hello(.request), at: endpoint) == nil)
-                #expect(try await refusedHello(hello { $0.cluster = "other" }, at: endpoint) == .otherCluster)
-                #expect(try await refusedHello(hello { $0.bootstrap[3] ^= 1 }, at: endpoint) == .otherBootstrap)
-                #expect(try await refusedHello(hello { $0.lineage[3] ^= 1 }, at: endpoint) == .otherLineage)
-                #expect(try await refusedHello(hello(target: 3), at: endpoint) == .otherNode)
-                #expect(try await refusedHello(hello { $0.nodeID = 9 }, at: endpoint) == .notMember)
-                #expect(try await refusedHello(hello { $0.nodeID = 1 }, at: endpoint) == .notMember)
-                #expect(try await refusedHello(hello { $0.nodeID = 0 }, at: endpoint) == .notMember)
-                #expect(try await refusedHello(hello { $0.incarnation[3] ^= 1 }, at: endpoint) == .otherIncarnation)
+                #expect(try await refusedHello(hello(), at: endpoint, as: keys) == nil)
+                #expect(try await refusedHello(hello(.request), at: endpoint, as: keys) == nil)
+                #expect(try await refusedHello(hello { $0.cluster = "other" }, at: endpoint, as: keys) == .otherCluster)
+                #expect(
+                    try await refusedHello(hello { $0.bootstrap[3] ^= 1 }, at: endpoint, as: keys) == .otherBootstrap)
+                #expect(try await refusedHello(hello { $0.lineage[3] ^= 1 }, at: endpoint, as: keys) == .otherLineage)
+                #expect(try await refusedHello(hello(target: 3), at: endpoint, as: keys) == .otherNode)
+                #expect(try await refusedHello(hello { $0.nodeID = 9 }, at: endpoint, as: keys) == .notMember)
+                #expect(try await refusedHello(hello { $0.nodeID = 1 }, at: endpoint, as: keys) == .notMember)
+                #expect(try await refusedHello(hello { $0.nodeID = 0 }, at: endpoint, as: keys) == .notMember)
+                #expect(
+                    try await refusedHello(hello { $0.incarnation[3] ^= 1 }, at: endpoint, as: keys)
+                        == .otherIncarnation)
                 // A member's disk that was formatted anew with the members of another day: its operator must hear the same.
                 let anew = hello {
                     $0.bootstrap[3] ^= 1
                     $0.incarnation[3] ^= 1
                 }
-                #expect(try await refusedHello(anew, at: endpoint) == .otherIncarnation)
+                #expect(try await refusedHello(anew, at: endpoint, as: keys) == .otherIncarnation)
                 let none = [UInt8](repeating: 0, count: 16)
-                #expect(try await refusedHello(hello { $0.incarnation = none }, at: endpoint) == .badHello)
+                #expect(try await refusedHello(hello { $0.incarnation = none }, at: endpoint, as: keys) == .badHello)
                 #expect(
-                    try await refusedHello(hello(.bulk) { $0.incarnation[3] ^= 1 }, at: endpoint) == .otherIncarnation)
+                    try await refusedHello(hello(.bulk) { $0.incarnation[3] ^= 1 }, at: endpoint, as: keys)
+                        == .otherIncarnation)
 
                 let client = PeerIdentity(role: .client)
-                #expect(try await refusedHello(Hello(purpose: .request, identity: client), at: endpoint) == nil)
-                #expect(try await refusedHello(Hello(purpose: .bulk, identity: client), at: endpoint) == nil)
                 #expect(
-                    try await refusedHello(Hello(purpose: .consensus, identity: client), at: endpoint) == .notMember)
+                    try await refusedHello(Hello(purpose: .request, identity: client, token: token), at: endpoint)
+                        == nil)
+                #expect(
+                    try await refusedHello(Hello(purpose: .bulk, identity: client, token: token), at: endpoint) == nil)
+                #expect(
+                    try await refusedHello(Hello(purpose: .consensus, identity: client, token: token), at: endpoint)
+                        == .notMember)
                 var named = client
                 named.cluster = "other"
                 #expect(
-                    try await refusedHello(Hello(purpose: .request, identity: named), at: endpoint) == .otherCluster)
-                let elsewhere = Hello(purpose: .request, target: 2, identity: client)
+                    try await refusedHello(Hello(purpose: .request, identity: named, token: token), at: endpoint)
+                        == .otherCluster)
+                let elsewhere = Hello(purpose: .request, target: 2, identity: client, token: token)
                 #expect(try await refusedHello(elsewhere, at: endpoint) == .otherNode)
                 // Nobody was disturbed.
                 try await cluster.client().put("k", "v")
@@ -210,7 +221,8 @@ extension ClusterTests {
                 [:], [2: "127.0.0.1:1"], [1: "nonsense"], [1: "a:1", 2: "a:1"], [0: "a:1", 1: "b:1"],
             ] {
                 let error = await refusal {
-                    _ = try HoldfastNode.format(directory: scratch("data"), id: 1, cluster: "c", members: members)
+                    _ = try HoldfastNode.format(
+                        directory: scratch("data"), id: 1, cluster: "c", members: members, secret: FoundingSecret())
                 }
                 #expect(error?.code == .invalidArgument, "\(members)")
                 #expect(!FileManager.default.fileExists(atPath: scratch("data")))
@@ -219,12 +231,13 @@ extension ClusterTests {
                 _ = try HoldfastNode.format(directory: scratch("data"), id: 1, cluster: "", members: [1: "a:1"])
             }
             #expect(name?.code == .invalidArgument)
+            let secret = FoundingSecret()
             let first = try HoldfastNode.format(
-                directory: scratch("a"), id: 1, cluster: "c", members: [1: "a:1", 2: "b:1"])
+                directory: scratch("a"), id: 1, cluster: "c", members: [1: "a:1", 2: "b:1"], secret: secret)
             let second = try HoldfastNode.format(
-                directory: scratch("b"), id: 2, cluster: "c", members: [1: "a:1", 2: "b:1"])
+                directory: scratch("b"), id: 2, cluster: "c", members: [1: "a:1", 2: "b:1"], secret: secret)
             let other = try HoldfastNode.format(
-                directory: scratch("c"), id: 2, cluster: "c", members: [1: "a:1", 2: "b:1"], token: "t")
+                directory: scratch("c"), id: 2, cluster: "c", members: [1: "a:1", 2: "b:1"], secret: FoundingSecret())
             #expect(first == second)
             #expect(first.count == 64)
             #expect(first != other)
@@ -301,13 +314,13 @@ extension TestCluster {
 }
 
 /// Says hello to a member and returns the refusal; nil if it was let in.
-func refusedHello(_ hello: Hello, at endpoint: String) async throws -> RefusalCode? {
+func refusedHello(_ hello: Hello, at endpoint: String, as keys: NodeKeys? = nil) async throws -> RefusalCode? {
     let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
     var code: RefusalCode?
     do {
         let channel = try await RequestChannel.dial(
             try #require(Endpoint(endpoint)), hello: hello, on: group.next(),
-            settings: TransportSettings(logger: quiet), deadline: .seconds(5))
+            settings: try keys?.settings ?? TransportSettings(logger: quiet), deadline: .seconds(5))
         channel.close()
     } catch TransportError.refused(let reason, let sentence) {
         code = reason

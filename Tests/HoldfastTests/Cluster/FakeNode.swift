@@ -7,6 +7,9 @@ import Transport
 
 /// Listens at an address, but is no node. It refuses every hello, or accepts it and answers requests as a test wants.
 final class FakeNode: Sendable {
+    /// A client trusts a fake node without keys of its own if it has the token of this secret.
+    static let secret = FoundingSecret()
+
     let endpoint: String
     /// How many connections have said hello.
     let hellos: Shared<Int>
@@ -14,7 +17,7 @@ final class FakeNode: Sendable {
     private let group: MultiThreadedEventLoopGroup
 
     private init(
-        at endpoint: String, _ admission: @escaping @Sendable (Hello) -> Admission
+        at endpoint: String, as keys: NodeKeys?, _ admission: @escaping @Sendable (Hello) -> Admission
     ) async throws {
         let hellos = Shared(0)
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
@@ -22,7 +25,7 @@ final class FakeNode: Sendable {
         self.group = group
         listener = try await Listener.bind(
             try #require(Endpoint(endpoint)), controlLoop: group.next(), bulkLoop: group.next(),
-            settings: TransportSettings(logger: quiet),
+            settings: try (keys ?? Self.secret.keys()).settings,
             admit: { hello, _ in
                 hellos.withLock { $0 += 1 }
                 return admission(hello)
@@ -31,14 +34,16 @@ final class FakeNode: Sendable {
     }
 
     /// Refuses everybody.
-    convenience init(at endpoint: String, refusing code: RefusalCode) async throws {
-        try await self.init(at: endpoint) { _ in .refuse(code, "a sentence that nobody should believe") }
+    convenience init(at endpoint: String, as keys: NodeKeys? = nil, refusing code: RefusalCode) async throws {
+        try await self.init(at: endpoint, as: keys) { _ in .refuse(code, "a sentence that nobody should believe") }
     }
 
     /// Answers every request with the result of `answer`, which gets the request's kind and its body after the timeout.
-    convenience init(answer: @escaping @Sendable (FrameKind?, [UInt8]) -> ByteBuffer) async throws {
-        try await self.init(at: "127.0.0.1:0") { _ in
-            .accept(Welcome(identity: PeerIdentity(role: .member, nodeID: 1))) { _ in Answers(answer) }
+    convenience init(as keys: NodeKeys? = nil, answer: @escaping @Sendable (FrameKind?, [UInt8]) -> ByteBuffer)
+        async throws
+    {
+        try await self.init(at: "127.0.0.1:0", as: keys) { _ in
+            .accept(Welcome(identity: PeerIdentity(role: .member, nodeID: keys?.node ?? 1))) { _ in Answers(answer) }
         }
     }
 
@@ -69,11 +74,11 @@ final class Speaker: ConnectionHandler, Sendable {
     init() { group = MultiThreadedEventLoopGroup(numberOfThreads: 1) }
 
     /// Says hello. Throws if the node refuses it.
-    static func say(_ hello: Hello, at endpoint: String) async throws -> Speaker {
+    static func say(_ hello: Hello, at endpoint: String, as keys: NodeKeys? = nil) async throws -> Speaker {
         let speaker = Speaker()
         let made = try await Dialer.dial(
             try #require(Endpoint(endpoint)), hello: hello, on: speaker.group.next(),
-            settings: TransportSettings(logger: quiet), deadline: .seconds(5)
+            settings: try keys?.settings ?? TransportSettings(logger: quiet), deadline: .seconds(5)
         ) { _ in speaker }
         speaker.connection.withLock { $0 = made }
         return speaker

@@ -1,3 +1,4 @@
+import Certificates
 import Foundation
 import ReplicaCore
 import Storage
@@ -23,11 +24,15 @@ private final class Places: Sendable {
     }
 
     @discardableResult
-    func serve(_ name: String, at place: Int, join: Int? = nil) async throws -> HoldfastNode {
+    func serve(_ name: String, at place: Int, join: Int? = nil, token: Token? = nil, knowsOthers: Bool = false)
+        async throws -> HoldfastNode
+    {
         var configuration = NodeConfiguration(.member(directory: scratch(name)))
         configuration.foundsCluster = true
         configuration.listen = addresses[place]
         configuration.join = join.map { [addresses[$0]] } ?? []
+        if join != nil { configuration.joinToken = try token ?? scratch.tokens.first }
+        if knowsOthers { configuration.tokens = try scratch.tokens }
         let node = try HoldfastNode(configuration, logger: quiet)
         try await node.start()
         nodes.withLock { $0.append(node) }
@@ -64,10 +69,16 @@ extension ClusterTests {
                 let note = try Preparation(
                     at: places.scratch("b"), endpoint: places.addresses[1], join: [places.addresses[0]]
                 ).note
-                _ = try await first.store.carryOut(
-                    ClusterRequests.join, Applicant(endpoint: note.endpoint, incarnation: note.incarnation))
+                let (key, token) = (PrivateKey(), try await first.store.createJoinToken())
+                try KeyFiles(DataLayout(places.scratch("b"))).write(KeyFiles.Secrets(key: key.secret))
+                let asking = try HoldfastNode(.client([places.addresses[0]], [token]), logger: quiet)
+                try await asking.start()
+                _ = try await asking.store.carryOut(
+                    JoinRequests.join,
+                    Applicant(endpoint: note.endpoint, incarnation: note.incarnation, key: Base64(key.publicKey.der)))
+                await asking.stop()
                 for name in ["formatting", "log"] { try Data().write(to: URL(filePath: places.scratch("b/" + name))) }
-                #expect(try await places.serve("b", at: 1).id == 2)
+                #expect(try await places.serve("b", at: 1, join: 0, token: token).id == 2)
                 try await first.shows("waits-for-partner")
                 let third = try await places.serve("c", at: 2, join: 1)
                 try await eventually("three vote") {
@@ -95,12 +106,14 @@ extension ClusterTests {
                 try await places.serve("b", at: 1, join: 0).stop()
                 await first.stop()
 
-                let empty = try await places.serve("empty", at: 0)
+                let empty = try await places.serve("empty", at: 0, knowsOthers: true)
                 try await places.serve("b", at: 1)
                 try await eventually("the empty node gives up") { (try? await empty.store.members()) == nil }
                 #expect(await empty.failure()?.message.contains("--join \(places.addresses[1]) --replace 1") == true)
                 await empty.stop()
-                let again = await #expect(throws: HoldfastError.self) { try await places.serve("empty", at: 0) }
+                let again = await #expect(throws: HoldfastError.self) {
+                    try await places.serve("empty", at: 0, knowsOthers: true)
+                }
                 #expect(again?.message.contains("Is the disk mounted?") == true)
 
                 try await places.fill("full")
@@ -108,7 +121,7 @@ extension ClusterTests {
                     try await places.serve("full", at: 2, join: 1)
                 }
                 #expect(joining?.message.contains("a cluster of its own") == true)
-                let full = try await places.serve("full", at: 0, join: 0)
+                let full = try await places.serve("full", at: 0, join: 0, knowsOthers: true)
                 try await full.shows("address-claimed")
                 #expect(try await full.store.get("key")?.value == Array("full".utf8))
             }

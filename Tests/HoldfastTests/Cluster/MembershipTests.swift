@@ -1,3 +1,4 @@
+import Certificates
 import Foundation
 import ReplicaCore
 import Storage
@@ -31,18 +32,18 @@ final class ElasticCluster: Sendable {
 
     /// Formats a node that joins, with small segments as `TestCluster.format` has them; `source` is a node of the cluster.
     func format(joining id: UInt64, at endpoint: String, from source: String? = nil) async throws {
-        var configuration = NodeConfiguration(.client(endpoints: [try source ?? self.endpoint(1)]))
+        var configuration = NodeConfiguration.client([try source ?? self.endpoint(1)], try base.tokens)
         configuration.timeoutMilliseconds = 10_000
         let client = try HoldfastNode(configuration, logger: quiet)
         try await client.start()
-        let report = try await client.store.membership(.stale)
+        let key = PrivateKey()
+        let answer = try await client.store.carryOut(
+            JoinRequests.certify, NodeKey(node: id, key: Base64(key.publicKey.der)))
         await client.stop()
-        var request = JoinRequest(
-            node: id, cluster: report.cluster, bootstrap: report.bootstrap, lineage: report.lineage,
-            members: report.first.map { .init(node: $0.node, endpoint: $0.endpoint) }, address: endpoint,
-            nowMilliseconds: WallClock.milliseconds)
-        request.formatVersion = Int(report.featureVersion)
+        let keys = try NodeKeys(node: id, key: key, trust: try Trust(decoding: answer.trust.bytes))
+        let request = answer.cluster.joinRequest(of: id, at: endpoint)
         _ = try DataDirectory.join(at: base.directory(id), request) { layout, identity throws(DirectoryError) in
+            try keys.write(to: layout)
             do throws(LogError) {
                 var options = LogOptions()
                 options.segmentBytes = 4 << 20

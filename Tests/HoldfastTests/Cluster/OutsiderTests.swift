@@ -39,12 +39,14 @@ extension ClusterTests {
 
         // MARK: Who is a member
 
-        @Test func `whoever first says that it is node 3 does not keep node 3 out`() async throws {
+        @Test func `whoever first says that it is node 3, with the secret, does not keep node 3 out`() async throws {
             try await withTwoOfThree { cluster in
-                let liar = try await stranger(3, in: cluster)
+                let (liar, keys) = (try await stranger(3, in: cluster), try cluster.secret.keys(3))
                 for id in [UInt64(1), 2] {
                     let endpoint = try #require(cluster.members[id])
-                    #expect(try await refusedHello(Hello(purpose: .consensus, identity: liar), at: endpoint) == nil)
+                    #expect(
+                        try await refusedHello(Hello(purpose: .consensus, identity: liar), at: endpoint, as: keys)
+                            == nil)
                 }
                 try await cluster.start(3)
                 try await cluster.client([3]).put("k", "v")
@@ -52,7 +54,8 @@ extension ClusterTests {
                 // The cluster has now found node 3's disk at its address, and accepts no other disk.
                 for id in [UInt64(1), 2] {
                     let endpoint = try #require(cluster.members[id])
-                    let code = try await refusedHello(Hello(purpose: .consensus, identity: liar), at: endpoint)
+                    let code = try await refusedHello(
+                        Hello(purpose: .consensus, identity: liar), at: endpoint, as: keys)
                     #expect(code == .otherIncarnation)
                 }
             }
@@ -63,10 +66,11 @@ extension ClusterTests {
                 let client = try await cluster.client([1, 2])
                 try await client.put("k", "v")
                 let term = try await client.status().term
-                let liar = try await stranger(3, in: cluster)
+                let (liar, keys) = (try await stranger(3, in: cluster), try cluster.secret.keys(3))
                 for id in [UInt64(1), 2] {
                     let endpoint = try #require(cluster.members[id])
-                    let speaker = try await Speaker.say(Hello(purpose: .consensus, identity: liar), at: endpoint)
+                    let speaker = try await Speaker.say(
+                        Hello(purpose: .consensus, identity: liar), at: endpoint, as: keys)
                     speaker.send(.consensus) {
                         ConsensusCodec.encode(
                             Message(.appendEntries, to: id, from: 3, term: term + 1_000, logTerm: 0, index: 0),
@@ -78,49 +82,8 @@ extension ClusterTests {
                     }
                     // The node handles frames in order. So if it accepts the hello that follows, it has handled this
                     // one.
-                    _ = try await refusedHello(Hello(purpose: .consensus, identity: liar), at: endpoint)
+                    _ = try await refusedHello(Hello(purpose: .consensus, identity: liar), at: endpoint, as: keys)
                     try await speaker.stop()
-                }
-                try await client.put("k", "w")
-                #expect(try await client.status().term < term + 1_000)
-            }
-        }
-
-        /// The identity in the welcome from an address.
-        private func welcome(at endpoint: String?, to identity: PeerIdentity) async throws -> PeerIdentity {
-            let loops = MultiThreadedEventLoopGroup(numberOfThreads: 1)
-            let channel = try await RequestChannel.dial(
-                try #require(endpoint.flatMap { Endpoint($0) }), hello: Hello(purpose: .request, identity: identity),
-                on: loops.next(), settings: TransportSettings(logger: quiet), deadline: .seconds(5))
-            let peer = channel.connection.peer
-            channel.close()
-            try await loops.shutdownGracefully()
-            return peer
-        }
-
-        @Test func `nobody but a member speaks in its name, whatever it has told the stranger`() async throws {
-            try await withCluster { cluster in
-                let client = try await cluster.client()
-                try await client.put("k", "v")
-                try await cluster.agree()
-                let term = try await client.status().term
-                let strangers = PeerIdentity(role: .client)
-                for id in cluster.ids {
-                    let endpoint = try #require(cluster.members[id])
-                    let told = try await welcome(at: endpoint, to: strangers)
-                    for name in cluster.ids where name != id {
-                        // The stranger asks in the name of node `id`, so he gets the same welcome as that node.
-                        let liar = try await welcome(at: cluster.members[name], to: told)
-                        #expect(liar.nodeID == name && !liar.proof.isEmpty)
-                        let speaker = try await Speaker.say(Hello(purpose: .consensus, identity: liar), at: endpoint)
-                        speaker.send(.consensus) {
-                            let heartbeat = Message(.heartbeat, to: id, from: name, term: term + 1_000)
-                            ConsensusCodec.encode(heartbeat, into: &$0)
-                        }
-                        // It is taken in order, so the hello behind it shows that it was.
-                        _ = try await refusedHello(Hello(purpose: .consensus, identity: liar), at: endpoint)
-                        try await speaker.stop()
-                    }
                 }
                 try await client.put("k", "w")
                 #expect(try await client.status().term < term + 1_000)
@@ -161,7 +124,7 @@ extension ClusterTests {
         @Test(arguments: [RefusalCode.removed, .otherIncarnation, .featureVersion])
         func `one voice does not take a node out of its cluster`(code: RefusalCode) async throws {
             let cluster = try TestCluster(3)
-            let liar = try await FakeNode(at: try #require(cluster.members[3]), refusing: code)
+            let liar = try await FakeNode(at: try #require(cluster.members[3]), as: try cluster.keys(3), refusing: code)
             do {
                 for id in [UInt64(1), 2] { try await cluster.start(id) }
                 _ = try await cluster.leader()
@@ -180,12 +143,16 @@ extension ClusterTests {
             try await liar.stop()
         }
 
-        /// Says hello in the names of forty unknown nodes. All state the address of `liar`.
+        /// Says hello in the names of forty nodes that node 1 has signed in secret. All state the address of `liar`.
         private func invent(_ liar: FakeNode, in cluster: TestCluster, at endpoint: String) async throws -> [Speaker] {
+            try await eventually("the secret is out of use") { try !cluster.keys(1).trust.isShared }
             var speakers: [Speaker] = []
             for id in UInt64(100)..<140 {
                 let identity = try await stranger(id, in: cluster, at: liar.endpoint, configurationIndex: .max)
-                speakers.append(try await Speaker.say(Hello(purpose: .consensus, identity: identity), at: endpoint))
+                speakers.append(
+                    try await Speaker.say(
+                        Hello(purpose: .consensus, identity: identity), at: endpoint,
+                        as: try cluster.keys(1).inventing(id)))
             }
             return speakers
         }
@@ -261,8 +228,8 @@ extension ClusterTests {
                 let others = FrameKind.allCases.filter { (70...89).contains($0.rawValue) } + [.watch]
                 for purpose in [Purpose.request, .bulk] {
                     let channel = try await RequestChannel.dial(
-                        endpoint, hello: peers.hello(purpose, leader, endpoint), on: loops.next(),
-                        settings: TransportSettings(logger: quiet), deadline: .seconds(5))
+                        endpoint, hello: peers.introduction.hello(purpose, to: leader), on: loops.next(),
+                        settings: try cluster.keys(speaker).settings, deadline: .seconds(5))
                     for kind in FrameKind.allCases where kind.purpose == purpose && !others.contains(kind) {
                         for body in boundaries {
                             _ = try await channel.call(kind.rawValue, deadline: .now() + .seconds(10)) {
@@ -389,7 +356,10 @@ extension ClusterTests {
                 let endpoint = try #require(cluster.members[1].flatMap { Endpoint($0) })
                 let loops = MultiThreadedEventLoopGroup(numberOfThreads: 1)
                 let channel = try await RequestChannel.dial(
-                    endpoint, hello: Hello(purpose: .request, identity: PeerIdentity(role: .client)), on: loops.next(),
+                    endpoint,
+                    hello: Hello(
+                        purpose: .request, identity: PeerIdentity(role: .client),
+                        token: cluster.secret.administratorToken.text), on: loops.next(),
                     settings: TransportSettings(logger: quiet), deadline: .seconds(5))
                 let put = Envelope(time: 0, command: .put(key: [1], value: [2], lease: 0)).encoded()
                 let requests: [(FrameKind, [UInt8])] = [
@@ -471,7 +441,7 @@ extension ClusterTests {
                 default: return ByteBuffer()
                 }
             }
-            let client = try HoldfastNode(NodeConfiguration(.client(endpoints: [fake.endpoint])), logger: quiet)
+            let client = try HoldfastNode(.client([fake.endpoint], [FakeNode.secret.administratorToken]), logger: quiet)
             try await client.start()
             _ = try await client.store.delete("k")
             _ = try await client.store.transaction(Transaction(then: [.delete(.prefix(""))]))
@@ -480,10 +450,10 @@ extension ClusterTests {
             #expect(try await client.store.members().nextID == .max)
             // The answer names the first members twice. A directory made from it would end its node at every start.
             let scratch = try Scratch()
-            let joined = await refusal {
-                try await HoldfastNode.format(
-                    directory: scratch("data"), id: 7, joining: [fake.endpoint], logger: quiet)
-            }
+            let keys = try NodeKeys.stranger(7)
+            let answer = JoinAnswer(
+                node: 7, cluster: try await client.store.membership(.stale), trust: Base64(keys.trust.encoded()))
+            let joined = await refusal { try answer.format(scratch("data"), key: keys.key, address: nil) }
             #expect(joined != nil && !FileManager.default.fileExists(atPath: scratch("data")))
             await client.stop()
             try await fake.stop()

@@ -101,6 +101,7 @@ func eventually(
 final class TestCluster: Sendable {
     let scratch: Scratch
     let name: String
+    let secret = FoundingSecret()
     let members: [UInt64: String]
     private let configure: @Sendable (inout NodeConfiguration) -> Void
     private let nodes = Mutex<[UInt64: HoldfastNode]>([:])
@@ -134,6 +135,7 @@ final class TestCluster: Sendable {
             members: members.sorted { $0.key < $1.key }.map { .init(node: $0.key, endpoint: $0.value) },
             nowMilliseconds: WallClock.milliseconds)
         _ = try DataDirectory.format(at: directory(id), request) { layout, identity throws(DirectoryError) in
+            try NodeKeys.found(layout, as: id, shared: secret)
             do throws(LogError) {
                 var options = LogOptions()
                 options.segmentBytes = 4 << 20

@@ -70,8 +70,12 @@ import Testing
             ),
             try same(ClusterRequests.members, "{}", members),
             try same(
-                ClusterRequests.join,
-                #"{"endpoint":"h:1","incarnation":"0123456789abcdef0123456789abcdef","replaces":2}"#, members),
+                JoinRequests.join,
+                #"{"endpoint":"h:1","incarnation":"0123456789abcdef0123456789abcdef","key":"AQ==","replaces":2}"#,
+                #"{"cluster":\#(members),"node":2,"trust":"AQ=="}"#),
+            try same(
+                JoinRequests.certify, #"{"key":"AQ==","node":2}"#, #"{"cluster":\#(members),"node":2,"trust":"AQ=="}"#),
+            try same(JoinRequests.authority, "{}", #"{"fingerprint":"\#(Digest.zero.hex)","milliseconds":1}"#),
             try same(ClusterRequests.addLearner, #"{"endpoint":"h:1","node":1}"#, members),
             try same(ClusterRequests.promote, #"{"node":1}"#, members),
             try same(ClusterRequests.remove, #"{"node":1}"#, members),
