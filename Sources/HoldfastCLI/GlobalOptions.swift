@@ -116,8 +116,9 @@ extension GlobalOptions {
         var configuration = try configuration(for: place)
         configuration.createsStore = creating
         // A command that opens a directory by itself compacts it when it ends.
-        try ServeSettings(flags: [:], environment: ProcessInfo.processInfo.environment)
-            .set(.historyMilliseconds, &configuration.historyMilliseconds)
+        let settings = try ServeSettings(flags: [:], environment: ProcessInfo.processInfo.environment)
+        try settings.set(.historyMilliseconds, &configuration.historyMilliseconds)
+        try settings.set(.auditMilliseconds, &configuration.auditMilliseconds)
         let node = try await place.open(configuration, logger: try logger(default: .error))
         do {
             let result = try await observing(node.store, body)

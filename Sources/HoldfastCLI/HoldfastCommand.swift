@@ -7,7 +7,8 @@ struct HoldfastCommand: AsyncParsableCommand {
         abstract: "Holdfast is a replicated store for AI models and for keys.",
         subcommands: [
             ModelCommand.self, TensorCommand.self, KeyCommand.self, ServeCommand.self,
-            ClusterCommand.self, NodeCommand.self, SiteCommand.self, SnapshotCommand.self, BenchCommand.self,
+            ClusterCommand.self, NodeCommand.self, SiteCommand.self, SnapshotCommand.self, AuditVerb.self,
+            BenchCommand.self,
             CompletionCommand.self, VersionCommand.self,
         ]
     )

@@ -60,6 +60,8 @@ struct ServeCommand: AsyncParsableCommand {
     var sweepMilliseconds: String?
     @Option(help: ArgumentHelp("How long old values of keys are kept.", valueName: "n", visibility: .hidden))
     var historyMilliseconds: String?
+    @Option(help: ArgumentHelp("How long the audit trail is kept.", valueName: "n", visibility: .hidden))
+    var auditMilliseconds: String?
     @Option(help: ArgumentHelp("Log kept for members that are behind, in bytes.", valueName: "n", visibility: .hidden))
     var logBytesMax: String?
     @Option(
@@ -138,6 +140,7 @@ struct ServeCommand: AsyncParsableCommand {
         flags[.rowCacheBytes] = rowCacheBytes
         flags[.uploadIdleMilliseconds] = uploadIdleMilliseconds
         flags[.sweepMilliseconds] = sweepMilliseconds
+        flags[.auditMilliseconds] = auditMilliseconds
         flags[.historyMilliseconds] = historyMilliseconds
         flags[.logBytesMax] = logBytesMax
         flags[.logEntriesMax] = logEntriesMax

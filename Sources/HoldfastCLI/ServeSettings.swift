@@ -9,7 +9,7 @@ struct ServeSettings {
     enum Name: String, CaseIterable {
         case data, listen, join, replace, allowPlaintext, heartbeatMilliseconds, electionMilliseconds,
             timeoutMilliseconds
-        case rowCacheBytes, uploadIdleMilliseconds, sweepMilliseconds, historyMilliseconds
+        case rowCacheBytes, uploadIdleMilliseconds, sweepMilliseconds, historyMilliseconds, auditMilliseconds
         case logBytesMax, logEntriesMax, absenceMilliseconds, snapshotBytesPerSecond
         case encrypt, keyFile
         case joinToken, certificateMilliseconds
@@ -75,6 +75,7 @@ struct ServeSettings {
         try set(.rowCacheBytes, &configuration.rowCacheBytes)
         try set(.uploadIdleMilliseconds, &configuration.uploadIdleMilliseconds)
         try set(.sweepMilliseconds, &configuration.sweepMilliseconds)
+        try set(.auditMilliseconds, &configuration.auditMilliseconds)
         try set(.historyMilliseconds, &configuration.historyMilliseconds)
         try set(.logBytesMax, &configuration.logBytesMax)
         try set(.logEntriesMax, &configuration.logEntriesMax)

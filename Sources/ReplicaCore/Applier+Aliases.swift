@@ -115,6 +115,7 @@ extension Applier {
         let entry = ModelLogEntry(
             kind: kind, revision: nextRevision, time: group.time, version: version, alias: alias, previous: previous)
         try put(ModelLog.key(name, entry.place), entry.encoded()[...], lease: 0, in: .system, &group)
+        group.effects.actions.append(AuditAction(entry, of: name))
         group.output.modelLog.append((name, entry))
     }
 

@@ -25,6 +25,9 @@ extension Applier {
             if model.record.isDeleted != hides {
                 try log(hides ? .deleted : .undeleted, name, version: model.version, &group)
             }
+            if deletion.state == .freed {
+                group.effects.actions.append(AuditAction("model.free", "\(name)@\(model.version)"))
+            }
             (model.record.state, model.modRevision, model.modTime) = (deletion.state, nextRevision, group.time)
             try put(ModelName.key(name, model.version), model.record.encoded()[...], lease: 0, in: .system, &group)
             tell(of: model, &group)

@@ -5,21 +5,28 @@ extension Applier {
 
     /// Begins the effects of `nextRevision`. Its time is that of the command at hand, unless another one is given.
     func begin(_ group: inout ApplyGroup, time: UInt64? = nil) {
-        group.effects.begin(revision: nextRevision, time: time ?? group.time, previous: state.feedHash)
+        group.effects.begin(revision: nextRevision, time: time ?? group.time)
     }
 
     /// Ends the effects: with any, a revision is made, chained and fed. The latest revision either way.
-    mutating func commit(_ group: inout ApplyGroup) -> UInt64 {
-        guard group.effects.count > 0 else { return state.revision }
+    ///
+    /// - Parameter shipped: at a standby, the provenance that the primary has recorded.
+    mutating func commit(_ group: inout ApplyGroup, shipped: Bytes? = nil) -> UInt64 {
+        guard !group.effects.isEmpty else { return state.revision }
+        if let shipped {
+            group.effects.provenance.bytes.append(contentsOf: shipped)
+        } else {
+            takeProvenance(&group).encode(into: &group.effects.provenance)
+        }
         let before = state.revision
         state.revision = nextRevision
         leapsTo = nil
-        state.feedHash = group.effects.hashed.withUnsafeBytes(group.digest)
-        group.effects.encodeHead(hash: state.feedHash, into: &group.rowHead)
-        group.overlay.put(RowKey.feed(state.revision), group.rowHead, group.effects.effects[...])
+        let (hash, entryBytes) = group.effects.encodeRow(after: state.feedHash, group.digest, into: &group.rowHead)
+        state.feedHash = hash
+        group.overlay.put(RowKey.feed(state.revision), group.rowHead)
         if siteProgress.isCounting {
             siteProgress.count(
-                group.effects.hashed.count, revision: state.revision, after: before, time: group.time)
+                entryBytes + Digest.byteCount, revision: state.revision, after: before, time: group.time)
             isProgressTouched = true
             raiseFeedFloor(&group)
         }
@@ -42,6 +49,7 @@ extension Applier {
         let after = state.revision
         leapsTo = Leaps.first(after: position, site: lineage, epoch: site.epoch, due, group.digest)
         begin(&group)
+        group.effects.actions = [AuditAction("history.leap", "after revision \(after)")]
         try put(Leaps.key(after: after), [], lease: 0, in: .system, &group)
         _ = commit(&group)
     }

@@ -64,6 +64,12 @@ extension Applier {
     }
 
     private mutating func install(_ changed: Members, _ change: MembershipChange, _ group: inout ApplyGroup) {
+        if let stamp = change.stamp {
+            for step in change.steps {
+                let action = AuditAction(step, at: change.addresses?.last { $0.node == step.node }?.endpoint)
+                deferEvent(DeferredEvent(time: stamp.time, sender: access.named(stamp.sender), action: action), &group)
+            }
+        }
         let before = roster.records
         for node in members.everyone where roster[node] == nil { roster.set(MemberRecord(node: node)) }
         for node in changed.everyone where roster[node] == nil {

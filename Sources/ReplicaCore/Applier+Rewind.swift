@@ -55,6 +55,8 @@ extension Applier {
                 }
             }
         }
+        // What made no revision is not undone.
+        for event in Provenance(inRecord: entry.provenance)?.carried ?? [] { deferEvent(event, &group) }
         group.overlay.delete(RowKey.feed(revision))
         group.overlay.settle()
         state.revision = effects.leap ?? revision - 1

@@ -144,6 +144,7 @@ extension Applier {
         } catch {
             return .refused(error)
         }
+        group.overlay.put(RowKey.trailGap(state.revision), TrailGap(after: position, through: seed.target).encoded())
         state.revision = revision
         state.feedHash = seed.target.hash
         state.compactRevision = revision

@@ -259,7 +259,9 @@ extension Applier {
                 models.append((record, found.name, found.version))
             }
         }
-        for (revision, time, effects) in decoded { try replay(effects, as: revision, time: time, &group) }
+        for (entry, next) in zip(shipment.entries, decoded) {
+            try replay(next.effects, of: entry, time: next.time, &group)
+        }
         // What was applied is what was checked, unless these rows are not those of the primary.
         guard state.feedHash == shipment.hash else {
             throw .corrupted("what the primary's revision \(state.revision) changes")
@@ -305,9 +307,9 @@ extension Applier {
 
     /// Makes one revision of these effects, as the primary did.
     private mutating func replay(
-        _ effects: [FeedEntry.Effect], as revision: UInt64, time: UInt64, _ group: inout ApplyGroup
+        _ effects: [FeedEntry.Effect], of entry: FeedEntry, time: UInt64, _ group: inout ApplyGroup
     ) throws(RowError) {
-        leapsTo = revision
+        leapsTo = entry.revision
         begin(&group, time: time)
         for effect in effects {
             switch effect {
@@ -319,7 +321,7 @@ extension Applier {
             case .delete(.system, _): throw .corrupted("a deletion of system keys in the primary's feed")
             }
         }
-        _ = commit(&group)
+        _ = commit(&group, shipped: entry.provenance)
     }
 
     /// Gives up the history that the primary has given up, and not more of the feed: both can be

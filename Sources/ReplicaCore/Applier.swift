@@ -43,6 +43,7 @@ package struct Applier: Sendable {
     var renumbering: Renumbering?
     var uploads: [UploadRecord] = []
     var sessions: SessionTable
+    var deferred: DeferredEvents
     var knownKeys: [[UInt8]: KeyState] = [:]
     private var hasFailed = false
 
@@ -71,6 +72,7 @@ package struct Applier: Sendable {
 
     init(_ rows: ErasedRows, sessions: SessionTable) throws(RowError) {
         state = try AppliedState(loading: rows)
+        deferred = try DeferredEvents(loading: rows)
         members = try rows.value(Members.self, at: RowKey.members) ?? Members(voters: [])
         roster = try Roster(loading: rows)
         trust = try rows.value(Trust.self, at: RowKey.trust)
@@ -200,6 +202,7 @@ package struct Applier: Sendable {
         group.sequence = envelope.sequence
         group.time = envelope.time
         group.sender = .cluster
+        try loadDeferredEvents(&group)
         try leapIfDue(&group)
         group.sender = envelope.sender
         let holder = envelope.sender.token
@@ -233,7 +236,7 @@ package struct Applier: Sendable {
             if let fence {
                 group.answer(.refused(fence))
             } else {
-                group.answer(try perform(envelope.command, &group))
+                group.answer(try performAndRecord(envelope.command, &group))
             }
             return
         }
@@ -254,11 +257,21 @@ package struct Applier: Sendable {
                 group.answer(.refused(fence))
                 return
             }
-            let outcome = try perform(envelope.command, &group)
+            let outcome = try performAndRecord(envelope.command, &group)
             group.answer(outcome)
             if case .refused(let refusal) = outcome, refusal.isTransient { return }
             sessions.keep(outcome, of: envelope.session, sequence: envelope.sequence)
         }
+    }
+
+    /// Performs a command. The audit trail hears of it even if it makes no revision.
+    private mutating func performAndRecord(_ command: Command, _ group: inout ApplyGroup) throws(RowError) -> Outcome {
+        group.action = auditAction(of: command)
+        let outcome = try perform(command, &group)
+        guard let action = group.action.take() else { return outcome }
+        if case .refused = outcome { return outcome }
+        deferEvent(DeferredEvent(time: group.time, sender: access.named(group.sender), action: action), &group)
+        return outcome
     }
 
     /// Does what a command says, or refuses it whole: keeps (4).
@@ -291,6 +304,7 @@ package struct Applier: Sendable {
         case .alias(let asked): return try change(asked, &group)
         case .raiseFeatures(let version): return raiseFeatures(to: version, &group)
         case .site(let command): return try perform(command, &group)
+        case .audit(let command): return try perform(command, &group)
         case .openSession, .closeSession: preconditionFailure("sessions are handled before")
         }
     }

@@ -11,6 +11,8 @@ struct ApplyGroup: ~Copyable {
     var sequence: UInt64 = 0
     var time: UInt64 = 0
     var sender = Sender.cluster
+    /// What the audit trail calls the command at hand, until a revision has recorded that.
+    var action: AuditAction?
     /// Where the command at hand began, if it may have to be undone.
     var start: CommandStart?
     /// Reused for the key and the head of every row.

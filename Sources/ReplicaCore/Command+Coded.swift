@@ -23,6 +23,7 @@ extension Command: Coded {
         static let raiseFeatures: UInt8 = 38
         static let trust: UInt8 = 39
         static let site: UInt8 = 40
+        static let audit: UInt8 = 48
     }
 
     package func encode(into writer: inout ByteWriter) {
@@ -91,6 +92,9 @@ extension Command: Coded {
         case .raiseFeatures(let version):
             writer.byte(Tag.raiseFeatures)
             writer.fixed32(version)
+        case .audit(let command):
+            writer.byte(Tag.audit)
+            command.encode(into: &writer)
         case .site(let command):
             writer.byte(Tag.site)
             command.encode(into: &writer)
@@ -126,6 +130,7 @@ extension Command: Coded {
         case Tag.access: return .access(try AccessCommand.decode(from: &reader))
         case Tag.alias: return .alias(try AliasChange.decode(from: &reader))
         case Tag.raiseFeatures: return .raiseFeatures(to: try reader.fixed32())
+        case Tag.audit: return .audit(try .decode(from: &reader))
         case Tag.site: return .site(try SiteCommand.decode(from: &reader))
         case let tag: throw .unknownTag(what: codedName, tag)
         }

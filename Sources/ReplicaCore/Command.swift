@@ -63,6 +63,7 @@ package enum Command: Sendable, Hashable {
     case raiseFeatures(to: UInt32)
     /// This cluster's part in a pair of sites.
     case site(SiteCommand)
+    case audit(AuditCommand)
 }
 
 extension Command {
@@ -82,7 +83,7 @@ extension Command {
         case .put, .delete, .transaction, .compact, .openSession, .closeSession, .uploadBegin, .uploadAdd, .uploadAbort,
             .deletion, .free, .alias:
             nil
-        case .access(.found): .leader
+        case .access(.found), .audit: .leader
         case .access: nil
         case .complete(let node, let incarnation, _, _): .member(node, incarnation)
         // A member that does not lead sends `holdForSeed` when a standby asks it for history, and `drilled` when it led

@@ -1,4 +1,4 @@
-/// Removes rows that nobody can read any more: superseded rows and feed rows below the compact revision and the feed
+/// Removes rows that nobody can read any more: superseded rows below the compact revision and the feed
 /// floor, and the chunk lists of dead uploads. Every node does this in its own time. It changes no answer.
 ///
 /// Invariants:
@@ -62,7 +62,6 @@ package struct CompactionSweep: Sendable {
             isSuperseded = false
             tombstone = []
             phase = limit > done ? .versions : .uploads
-            if limit > done { batch.deleteRange(from: RowKey.feed(0), below: RowKey.feed(point.feedFloor)) }
         }
         var left = max(rowsMax, 1)
         if phase == .versions, try sweepVersions(&left, rows, into: &batch) {

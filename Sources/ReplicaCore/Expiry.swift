@@ -51,7 +51,14 @@ package struct Expiry: Sendable {
         through limit: UInt64 = .max, rows: borrowing Rows
     ) throws(RowError) -> UInt64? {
         let state = try AppliedState(loading: rows)
-        var (low, high) = (state.compactRevision, min(state.revision, limit))
+        return try newestOld(above: state.compactRevision, through: min(state.revision, limit), rows: rows)
+    }
+
+    /// The newest old revision between these two; nil if there is none.
+    func newestOld<Rows: RowReader & ~Copyable>(
+        above floor: UInt64, through limit: UInt64, rows: borrowing Rows
+    ) throws(RowError) -> UInt64? {
+        var (low, high) = (floor, limit)
         while low < high {
             let middle = low + (high - low + 1) / 2
             // No revision has a number inside a leap.
@@ -63,7 +70,7 @@ package struct Expiry: Sendable {
                 high = middle - 1
             }
         }
-        return low > state.compactRevision ? low : nil
+        return low > floor ? low : nil
     }
 }
 

@@ -9,22 +9,23 @@ package struct FeedEntry: Sendable, Hashable {
         case delete(Keyspace, KeySelector)
     }
 
-    /// The revision in 8 bytes, little-endian, its time as a varint, and the effects.
+    /// The values and the body (`EffectLog`), and then the length of the values in 4 bytes, little-endian.
     package var bytes: Bytes
 
     package init(bytes: Bytes) { self.bytes = bytes }
 
     /// The entry of a revision with these effects.
-    package init(revision: UInt64, time: UInt64 = 0, effects: [Effect]) {
+    package init(revision: UInt64, time: UInt64 = 0, provenance: Bytes = [], effects: [Effect]) {
         var log = EffectLog()
-        log.begin(revision: revision, time: time, previous: .zero)
+        log.begin(revision: revision, time: time)
+        log.provenance.bytes = Array(provenance)
         for effect in effects {
             switch effect {
             case .put(let space, let key, let value, let lease): log.put(space, key: key, value: value, lease: lease)
             case .delete(let space, let keys): log.delete(space, keys)
             }
         }
-        bytes = log.hashed[Digest.byteCount...]
+        bytes = log.entry
     }
 
     /// The revision at the beginning of the bytes; 0 if there are none.
@@ -32,21 +33,38 @@ package struct FeedEntry: Sendable, Hashable {
         bytes.prefix(8).reversed().reduce(0) { $0 << 8 | UInt64($1) }
     }
 
+    /// If the length is wrong, the body is empty, and so cannot be decoded.
+    private var parts: (values: Bytes, body: Bytes) {
+        let length = bytes.suffix(4).reversed().reduce(0) { $0 << 8 | Int($1) }
+        return (bytes.dropLast(4).prefix(length), bytes.dropLast(4).dropFirst(length))
+    }
+
+    /// The encoded `Provenance`; empty if the entry cannot be decoded.
+    var provenance: Bytes {
+        var reader = ByteReader(parts.body)
+        return (try? reader.varint()).flatMap { _ in try? reader.string() } ?? []
+    }
+
     /// The chain hash after this entry.
-    func hash(after previous: Digest, _ digest: (UnsafeRawBufferPointer) -> Digest) -> Digest {
+    package func hash(after previous: Digest, _ digest: (UnsafeRawBufferPointer) -> Digest) -> Digest {
         var hashed: [UInt8] = []
-        hashed.reserveCapacity(Digest.byteCount + bytes.count)
+        let (values, body) = parts
+        hashed.reserveCapacity(2 * Digest.byteCount + 8 + body.count)
         previous.append(to: &hashed)
-        hashed.append(contentsOf: bytes)
+        hashed.append(contentsOf: values.prefix(8))
+        values.withUnsafeBytes(digest).append(to: &hashed)
+        hashed.append(contentsOf: body)
         return hashed.withUnsafeBytes(digest)
     }
 
     /// Decodes the entry. Refuses what no site makes, before any row is written: an entry that changes a key twice,
     /// deletes system keys, or has a model key that names no version.
     package func decoded() throws(DecodeError) -> (revision: UInt64, time: UInt64, effects: [Effect]) {
-        var reader = ByteReader(bytes)
-        let revision = try reader.fixed64()
+        let parts = parts
+        var (values, reader) = (ByteReader(parts.values), ByteReader(parts.body))
+        let revision = try values.fixed64()
         let time = try reader.varint()
+        _ = try reader.string()
         var effects: [Effect] = []
         while reader.remaining > 0 {
             let first = try reader.byte()
@@ -54,9 +72,9 @@ package struct FeedEntry: Sendable, Hashable {
             switch first & 15 {
             case FeedRecord.Tag.put:
                 let key = try reader.string()
-                let lease = try reader.varint()
+                let lease = try values.varint()
                 if space == .system { _ = try ModelName.version(of: key) }
-                effects.append(.put(space, key: key, value: try reader.string(), lease: lease))
+                effects.append(.put(space, key: key, value: try values.string(), lease: lease))
             case FeedRecord.Tag.delete: effects.append(.delete(space, .key(try reader.string())))
             case FeedRecord.Tag.deletePrefix: effects.append(.delete(space, .prefix(try reader.string())))
             case FeedRecord.Tag.deleteRange:
@@ -74,6 +92,7 @@ package struct FeedEntry: Sendable, Hashable {
             }
         }
         for case .put(.system, let key, let value, _) in effects { try ModelLog.check(key: key, value: value) }
+        try values.finish()
         return (revision, time, effects)
     }
 }
@@ -168,7 +187,7 @@ package enum SiteFeed {
             case .delete(let space, let keys): effects.append(.delete(space, keys))
             }
         }
-        return FeedEntry(revision: revision, time: record.time, effects: effects)
+        return FeedEntry(revision: revision, time: record.time, provenance: record.provenance, effects: effects)
     }
 }
 

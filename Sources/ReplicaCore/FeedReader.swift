@@ -48,7 +48,7 @@ package enum FeedReader {
         return page
     }
 
-    /// The chain hash after a revision; nil outside of the feed. If the revision lies in a leap, this is the hash of
+    /// The chain hash after a revision; nil outside the audit trail. If the revision lies in a leap, this is the hash of
     /// the last revision before the leap, which was the right one at that time.
     package static func hash<Rows: RowReader & ~Copyable>(
         after revision: UInt64,

@@ -1,5 +1,5 @@
-/// The value of a feed row: format 1, the chain hash after the revision, its time, the number of effects, the
-/// effects without their values.
+/// The value of a feed row, which is also the record of the audit trail: format 1, the chain hash after the revision,
+/// the digest of its values, and its *body*: the time, the provenance, and the effects without their values.
 struct FeedRecord: Equatable {
     /// What a revision did, as callers asked for it: a range delete is one effect, however many keys it removed.
     enum Effect: Equatable {
@@ -19,6 +19,8 @@ struct FeedRecord: Equatable {
     var hash: Digest
     /// The time of the command that made the revision: milliseconds since 1970, by the leader's clock.
     var time: UInt64
+    /// A `Provenance`. Only the audit trail decodes it.
+    var provenance: Bytes
     var effects: [Effect]
 
     static let format: UInt8 = 1
@@ -28,9 +30,11 @@ struct FeedRecord: Equatable {
         var reader = ByteReader(bytes)
         try reader.version(FeedRecord.format, of: "feed record")
         hash = try reader.digest()
+        _ = try reader.digest()
         time = try reader.varint()
+        provenance = try reader.string()
         effects = []
-        for _ in 0..<(try reader.count(itemBytes: 2)) {
+        while reader.remaining > 0 {
             let first = try reader.byte()
             guard let space = Keyspace(rawValue: first >> 4) else { throw .unknownTag(what: "keyspace", first >> 4) }
             switch first & 15 {
@@ -43,40 +47,41 @@ struct FeedRecord: Equatable {
             case let tag: throw .unknownTag(what: "effect", tag)
             }
         }
-        try reader.finish()
     }
 }
 
-/// The effects of the revision being made, in the two forms that it leaves: its feed row, and
-/// the bytes under its chain hash.
+/// The revision being made, and the two forms that it leaves: its feed row and its `FeedEntry`.
 ///
-/// The chain hash is SHA-256 of: the hash before (32 bytes), the revision (8, little-endian), its time (a varint), and
-/// the effects as in the feed row, each put followed by its lease and its value with its length.
+/// ```
+///  values = revision (8 bytes, little-endian), then the lease and the value of each put
+///  hash   = SHA-256(hash before, revision, SHA-256(values), body)
+/// ```
+/// So the rows alone give the chain, also when the values are gone.
 struct EffectLog {
-    private(set) var count: UInt64 = 0
     /// The time of the revision. At a standby this is the time of the primary's command.
     private(set) var time: UInt64 = 0
-    /// Effects as in the feed row.
-    private(set) var effects: [UInt8] = []
-    /// What is hashed.
-    private(set) var hashed: [UInt8] = []
+    /// What the revision means, if its command does not say that.
+    var actions: [AuditAction] = []
+    /// The encoded `Provenance`. Set it before the revision ends.
+    var provenance = ByteWriter()
+    private var effects = ByteWriter()
+    private var values = ByteWriter()
 
-    /// Begins a revision after `previous`.
-    mutating func begin(revision: UInt64, time: UInt64, previous: Digest) {
+    var isEmpty: Bool { effects.bytes.isEmpty }
+
+    mutating func begin(revision: UInt64, time: UInt64) {
         self.time = time
-        count = 0
-        effects.removeAll(keepingCapacity: true)
-        hashed.removeAll(keepingCapacity: true)
-        previous.append(to: &hashed)
-        hashed.appendLittleEndian(revision)
-        hashed.appendVarint(time)
+        if !actions.isEmpty { actions = [] }
+        provenance.bytes.removeAll(keepingCapacity: true)
+        effects.bytes.removeAll(keepingCapacity: true)
+        values.bytes.removeAll(keepingCapacity: true)
+        values.fixed64(revision)
     }
 
     mutating func put(_ space: Keyspace, key: Bytes, value: Bytes, lease: UInt64) {
         add(FeedRecord.Tag.put, space, key)
-        hashed.appendVarint(lease)
-        hashed.appendVarint(UInt64(value.count))
-        hashed.append(contentsOf: value)
+        values.varint(lease)
+        values.string(value)
     }
 
     mutating func delete(_ space: Keyspace, _ keys: KeySelector) {
@@ -85,31 +90,48 @@ struct EffectLog {
         case .prefix(let prefix): add(FeedRecord.Tag.deletePrefix, space, prefix)
         case .range(let from, let below):
             add(FeedRecord.Tag.deleteRange, space, from)
-            EffectLog.append(below, to: &effects)
-            EffectLog.append(below, to: &hashed)
+            effects.string(below)
         case .from(let from): add(FeedRecord.Tag.deleteFrom, space, from)
         }
     }
 
-    /// Replaces `row` by the value of the feed row, up to the effects.
-    func encodeHead(hash: Digest, into row: inout [UInt8]) {
+    /// Replaces `row` by the value of the feed row. Returns the chain hash, and the size that the entry would have.
+    func encodeRow(
+        after previous: Digest, _ digest: (UnsafeRawBufferPointer) -> Digest, into row: inout [UInt8]
+    ) -> (hash: Digest, entryBytes: Int) {
+        let ofValues = values.bytes.withUnsafeBytes(digest)
+        row.removeAll(keepingCapacity: true)
+        previous.append(to: &row)
+        row.append(contentsOf: values.bytes.prefix(8))
+        ofValues.append(to: &row)
+        let start = row.count
+        appendBody(to: &row)
+        let result = (hash: row.withUnsafeBytes(digest), entryBytes: values.bytes.count + row.count - start + 4)
         row.removeAll(keepingCapacity: true)
         row.append(FeedRecord.format)
-        hash.append(to: &row)
-        row.appendVarint(time)
-        row.appendVarint(count)
+        result.hash.append(to: &row)
+        ofValues.append(to: &row)
+        appendBody(to: &row)
+        return result
+    }
+
+    /// The bytes of the `FeedEntry`.
+    var entry: Bytes {
+        var writer = values
+        appendBody(to: &writer.bytes)
+        writer.fixed32(UInt32(values.bytes.count))
+        return writer.bytes[...]
+    }
+
+    private func appendBody(to bytes: inout [UInt8]) {
+        bytes.appendVarint(time)
+        bytes.appendVarint(UInt64(provenance.bytes.count))
+        bytes.append(contentsOf: provenance.bytes)
+        bytes.append(contentsOf: effects.bytes)
     }
 
     private mutating func add(_ tag: UInt8, _ space: Keyspace, _ key: Bytes) {
-        count += 1
-        effects.append(tag | space.rawValue << 4)
-        EffectLog.append(key, to: &effects)
-        hashed.append(tag | space.rawValue << 4)
-        EffectLog.append(key, to: &hashed)
-    }
-
-    private static func append(_ string: Bytes, to bytes: inout [UInt8]) {
-        bytes.appendVarint(UInt64(string.count))
-        bytes.append(contentsOf: string)
+        effects.byte(tag | space.rawValue << 4)
+        effects.string(key)
     }
 }

@@ -28,6 +28,8 @@ package struct MembershipChange: Sendable, Hashable {
     package var leavesAutomatically: Bool
     /// Where the nodes that join are; nil if the entry's context could not be read.
     package var addresses: [MemberAddress]?
+    /// Nil for what consensus proposes by itself.
+    package var stamp: ConfigurationStamp?
 
     /// The change leaves a joint configuration.
     package var leavesJoint: Bool { steps.isEmpty && !entersJoint }

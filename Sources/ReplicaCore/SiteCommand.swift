@@ -175,6 +175,7 @@ extension Command {
         case .put, .delete, .transaction, .compact, .uploadBegin, .uploadAdd, .uploadAbort, .publish, .deletion, .free,
             .alias:
             true
+        case .audit: false
         case .openSession, .closeSession, .lineage, .trust, .uploadExpire, .complete, .raiseFeatures, .site: false
         }
     }

@@ -74,6 +74,7 @@ extension Command {
         case .put, .uploadBegin, .uploadAdd, .site(.apply), .site(.stage): true
         // A rollback must work on a full disk, and there can only be a few without a move in between.
         case .alias(let change): change.step != .rollBack && change.step != .delete
+        case .audit(.fill): true
         case .transaction(let transaction):
             (transaction.then + transaction.otherwise).contains { operation in
                 if case .put = operation { true } else { false }

@@ -34,6 +34,7 @@ extension Command {
         case .trust: return nil
         case .lineage(let lineage):
             return lineage == .zero ? Refusal(.invalidArgument, "a lineage must not be zero") : nil
+        case .audit: return nil
         case .raiseFeatures(let version):
             return version > FeatureVersion.first
                 ? nil : Refusal(.invalidArgument, "feature version \(version) is what every cluster has")

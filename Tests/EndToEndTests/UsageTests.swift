@@ -26,7 +26,7 @@ extension EndToEndTests {
                 "tensor list",
                 "tensor read", "cluster status", "cluster transfer-leader", "snapshot save", "snapshot inspect",
                 "snapshot restore", "bench put", "bench get", "bench fill",
-                "bench push", "bench pull",
+                "bench push", "bench pull", "audit",
             ]
             for verb in verbs {
                 let help = try await Program.run(verb.split(separator: " ").map(String.init) + ["--help"])

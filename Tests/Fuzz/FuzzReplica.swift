@@ -107,6 +107,8 @@ enum FuzzRows {
         survive(ModelRecord.self, bytes)
         survive(Completeness.self, bytes)
         survive(MemberRecord.self, bytes)
+        survive(Provenance.self, bytes)
+        survive(AuditCommand.self, bytes)
         _ = try? FeedRecord(decoding: bytes)
         bytes.withUnsafeBytes { raw in
             _ = VersionRecord(raw)

@@ -107,14 +107,15 @@ import Testing
             into: &batch,
             output: &output)
         try rows.write(batch)
-        let chain = String(repeating: "00", count: 32) + "010000000000000009" + "00016b" + "00" + "027676"
-        var hash = SHA256()
-        try #require(Hex.decode(chain)).withUnsafeBytes { hash.update($0) }
-        let digest = hash.finish()
+        func hash(_ hex: String) throws -> Digest {
+            try #require(Hex.decode(hex)).withUnsafeBytes(SeedReader.digest(SHA256.self))
+        }
+        let record = try hash("0100000000000000" + "00027676").hex + "09" + "06020000000000" + "00016b"
+        let digest = try hash(Digest.zero.hex + "0100000000000000" + record)
         #expect(applier.state.feedHash == digest)
         #expect(
             rows.rows.map { Hex.encode($0.key) + ":" + Hex.encode($0.value) } == [
-                "660000000000000001:01" + digest.hex + "0901" + "00016b",
+                "660000000000000001:01" + digest.hex + record,
                 "6b006b0001fffffffffffffffe:010009" + "010100" + "7676",
                 "6d01:01" + "0100000000000000" + "0300000000000000" + "0100000000000000" + "0000000000000000"
                     + "0000000000000000" + "010000000000000000000000000000000000000000000000" + digest.hex,

@@ -176,11 +176,11 @@ extension FeedRecord {
     /// A feed row with this hash, for a revision that deleted one key.
     fileprivate static func row(hash: Digest) -> Bytes {
         var log = EffectLog()
-        log.begin(revision: 1, time: 0, previous: .zero)
+        log.begin(revision: 1, time: 0)
         log.delete(.user, .key("x".asBytes))
         var row: [UInt8] = []
-        log.encodeHead(hash: hash, into: &row)
-        return row[...] + log.effects
+        _ = log.encodeRow(after: .zero, { _ in hash }, into: &row)
+        return row[...]
     }
 }
 

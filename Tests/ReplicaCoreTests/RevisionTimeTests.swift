@@ -21,7 +21,7 @@ import Testing
         }
         try pair.sites[0].run(.compact(revision: 3))
         try pair.sites[0].replica.sweep()
-        #expect(try FeedReader.time(of: 2, rows: pair.sites[0].replica.rows) == nil)
+        #expect(try FeedReader.time(of: 2, rows: pair.sites[0].replica.rows) == 2_000)
         #expect(try pair.sites[0].replica.get("b")?.time == 2_000)
     }
 }

@@ -99,9 +99,10 @@ final class ScriptedSite: SiteServices, @unchecked Sendable {
     func barrier(patience: Duration) async throws(Refusal) {}
 
     func propose(_ command: Command, patience: Duration) async throws(Refusal) -> Outcome {
-        guard case .site(let command) = command else { throw Refusal(.invalidArgument, "no command of a site") }
-        proposed.append(command)
-        if let refusal = refusal(command) { return .refused(refusal) }
+        if case .site(let command) = command {
+            proposed.append(command)
+            if let refusal = refusal(command) { return .refused(refusal) }
+        }
         pair.sites[place].replica.time = time / 1_000_000
         do {
             return try pair.sites[place].run(command)

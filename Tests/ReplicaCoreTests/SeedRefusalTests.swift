@@ -35,6 +35,7 @@ import Testing
         try pair.settle()
         try pair.sites[0].run(.delete(.key("a".asBytes)))
         try pair.giveUpFeed()
+        try pair.sites[0].run(.audit(.expire(through: 2)))
         let before = pair.sites[1]
         #expect(try pair.sites[0].relation(of: before.position) == .belowFloor)
         #expect(pair.sites[0].position.revision == before.position.revision + 1)

@@ -34,6 +34,7 @@ enum MetricHelp {
         "scrub_bad_rows": "1 if the latest scrub found the database damaged.",
         "scrub_missing_chunks": "Chunks that were missing when the latest scrub began.",
         "feed_checks_total": "How often this node compared its history with others.",
+        "audit_events_lost_total": "Reads and refusals that this node could not log.",
         "feed_tied": "1 while histories differ and no quorum can say which is right.",
         "disk_free_bytes": "Free space.",
         "disk_used_bytes": "Space that the data directory takes.",

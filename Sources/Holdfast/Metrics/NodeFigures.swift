@@ -19,6 +19,7 @@ final class NodeFigures: Sendable {
     let handOvers: Counter
     let logRepairs: Counter
     let rebuilds: Counter
+    let auditEventsLost: Counter
 
     private let factory: any MetricsFactory
 
@@ -44,6 +45,7 @@ final class NodeFigures: Sendable {
         configurationsRefused = counter("configuration_changes_refused")
         handOvers = counter("leadership_hand_overs")
         logRepairs = counter("log_repairs")
+        auditEventsLost = counter("audit_events_lost")
         rebuilds = counter("rebuilds")
     }
 

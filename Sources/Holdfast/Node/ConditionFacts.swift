@@ -22,6 +22,7 @@ struct ConditionFacts: Sendable {
         case upgradeUnfinished = "upgrade-unfinished"
         case siteFenced = "site-fenced"
         case sitesDiverged = "sites-diverged"
+        case trailsDiffer = "trails-differ"
         case standbyStuck = "standby-stuck"
         case siteDrillFailed = "site-drill-failed"
         case siteSilent = "site-silent"
@@ -39,6 +40,7 @@ struct ConditionFacts: Sendable {
             case .diskFull, .historiesDiffer, .noLeader, .quarantined, .siteFenced, .sitesDiverged, .standbyStuck,
                 .quorumDiskFull, .addressClaimed, .oldDisk, .noQuorum, .siteReplaced:
                 .critical
+            case .trailsDiffer: .warning
             case .noVote, .nodeSilent, .siteDrillFailed, .siteSilent, .siteIncomplete, .noStandby, .lossUnknown:
                 .warning
             case .changingMembers, .joining, .waitsForPartner, .incomplete, .upgradeUnfinished, .siteSeeding,
@@ -65,6 +67,8 @@ struct ConditionFacts: Sendable {
     /// Bytes of published models that are not here.
     var missingBytes: UInt64 = 0
     var isVoteWithheld = false
+    /// Why the audit trails of the two sites do not fit together.
+    var trailComplaint: String?
     var claims = Claims()
     var failedRenewal: (reason: String, daysLeft: Int)?
     /// This node's address, if the node gets no vote until another one joins.
@@ -117,6 +121,7 @@ struct ConditionFacts: Sendable {
         }
         found += conditionsOfPlace
         guard let cluster else { return found }
+        if let trailComplaint { add(.trailsDiffer, node: nil, trailComplaint, "holdfast audit --verify") }
         for new in cluster.joining {
             add(.joining, node: new, "Node \(new) has joined. New nodes become voters once they hold everything.")
         }

@@ -3,21 +3,28 @@ internal import NIOCore
 internal import ReplicaCore
 internal import Synchronization
 
-/// Frees deleted versions and compacts history when `Expiry` says that their time is over. Every member measures the
-/// time, because it may lead later. Only the leader of a site that takes writes acts.
+/// Frees deleted versions, compacts history and shortens the audit trail when `Expiry` says that their time is over.
+/// Every member measures the time, because it may lead later. Only the leader acts; at a standby only on the trail.
 final class Housekeeping: Sendable {
     private struct Ages {
         var deleted: Expiry
         var history: Expiry
         /// A compaction makes every node read all keys. So it waits until a 24th more than the kept time has gathered.
         var overdue: Expiry
+        /// The same two for the audit trail.
+        var trail: Expiry
+        var overdueTrail: Expiry
         var rewound: UInt64
 
-        init(_ state: ReplicatedState, historyMilliseconds kept: UInt64) {
+        init(_ state: ReplicatedState, _ configuration: NodeConfiguration) {
+            let kept = UInt64(max(configuration.historyMilliseconds, 1))
+            let audited = UInt64(max(configuration.auditMilliseconds, 1))
             let revision = state.applied.revision
             deleted = Expiry(span: Limits.deletedMilliseconds, revision: revision, clocks: .now)
             history = Expiry(span: kept, revision: revision, clocks: .now)
             overdue = Expiry(span: kept + kept / 24, revision: revision, clocks: .now)
+            trail = Expiry(span: audited, revision: revision, clocks: .now)
+            overdueTrail = Expiry(span: audited + audited / 24, revision: revision, clocks: .now)
             rewound = state.site.rewoundIndex
         }
     }
@@ -25,7 +32,7 @@ final class Housekeeping: Sendable {
     private let node: NodeServices
     private let peers: Peers
     private let watches: WatchHub
-    private let historyMilliseconds: UInt64
+    private let configuration: NodeConfiguration
     private let pause: Duration
     private let ages: Mutex<Ages>
 
@@ -33,9 +40,9 @@ final class Housekeeping: Sendable {
         self.node = node
         self.peers = peers
         self.watches = watches
-        historyMilliseconds = UInt64(max(configuration.historyMilliseconds, 1))
+        self.configuration = configuration
         pause = .milliseconds(max(min(configuration.sweepMilliseconds, configuration.historyMilliseconds), 100))
-        ages = Mutex(Ages(node.state, historyMilliseconds: historyMilliseconds))
+        ages = Mutex(Ages(node.state, configuration))
     }
 
     /// Makes rounds until the task is cancelled.
@@ -47,17 +54,15 @@ final class Housekeeping: Sendable {
     func round() async {
         let ages = ages.withLock { ages in
             let state = node.state
-            if state.site.rewoundIndex != ages.rewound { ages = Ages(state, historyMilliseconds: historyMilliseconds) }
-            for each in [\Ages.deleted, \.history, \.overdue] {
+            if state.site.rewoundIndex != ages.rewound { ages = Ages(state, configuration) }
+            for each in [\Ages.deleted, \.history, \.overdue, \.trail, \.overdueTrail] {
                 ages[keyPath: each].advance(to: state.applied.revision, clocks: .now)
             }
             return ages
         }
-        guard node.leads, [.alone, .primary].contains(node.state.site.role), !node.commands.isQuarantined else {
-            return
-        }
+        guard node.leads, !node.commands.isQuarantined else { return }
         do throws(ReplicaCore.Refusal) {
-            for command in try await dueCommands(ages) {
+            for command in try await dueCommands(ages) + trailCommands(ages) {
                 if case .refused(let refusal) = try await node.propose(command, patience: .seconds(10)) {
                     throw refusal
                 }
@@ -67,7 +72,16 @@ final class Housekeeping: Sendable {
         }
     }
 
+    private func trailCommands(_ ages: Ages) async throws(ReplicaCore.Refusal) -> [Command] {
+        guard try await node.read({ try ages.overdueTrail.trail(rows: $0) }) != nil else { return [] }
+        let members = node.state.members
+        let trail = ages.trail.confirmed(
+            by: await needs(of: members.everyone).mapValues(\.timeMilliseconds), of: members)
+        return try await node.read { try trail.trail(rows: $0) }.map { [.audit(.expire(through: $0))] } ?? []
+    }
+
     private func dueCommands(_ ages: Ages) async throws(ReplicaCore.Refusal) -> [Command] {
+        guard [.alone, .primary].contains(node.state.site.role) else { return [] }
         let (versions, isOverdue) = try await node.read { rows in
             let versions = try ModelReader.deleted(rows: rows).filter {
                 ages.deleted.isOld($0.modRevision, time: $0.modTime)

@@ -60,6 +60,7 @@ extension Member {
         await chunks.stop()
         await shelf.stop()
         await fetchThreads.stop()
+        await accessLog.stop()
         fault.end()
         await LaneThread.run("hf-stop") { [self] in
             replica.applyLane.stop()

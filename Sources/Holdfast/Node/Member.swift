@@ -53,6 +53,7 @@ final class Member: Sendable {
     let site: SiteService
     let rebuild: Rebuild
     let housekeeping: Housekeeping
+    let accessLog: AccessLog
     let damage: RowsDamage
     private let scrub: Scrub
     let logger: Logger
@@ -168,6 +169,10 @@ final class Member: Sendable {
         space = SpaceWatch(
             directory: stores.directory, log: stores.log, rows: stores.rows, rowsWait: room, logger: logger,
             onFault: { fault.report($0) })
+        accessLog = AccessLog(
+            directory: stores.directory.layout.audit, node: identity.node,
+            keptMilliseconds: configuration.auditMilliseconds, lost: figures.auditEventsLost, logger: logger,
+            table: { state.access }, isDiskFull: { [space] in space.report.isFull })
         let snapshots = SnapshotCounters()
         shelf = SnapshotShelf(
             directory: stores.directory.layout.snapshots, cluster: identity.cluster, rows: stores.rows,
@@ -258,7 +263,7 @@ final class Member: Sendable {
         parts = NodeParts(
             identity: identity, endpoint: "\(endpoint)", replica: replica, state: state, peers: peers, chunks: chunks,
             integrity: integrity, orphans: orphans, snapshots: shelf, seal: seal, versions: versions, space: space,
-            diskUse: diskUse, services: services, site: site,
+            diskUse: diskUse, services: services, site: site, accessLog: accessLog,
             metricsText: {
                 sampler.sample($0)
                 return registry.text()
@@ -351,6 +356,7 @@ final class Member: Sendable {
                 $0.site = Task { [site] in await site.run() }
                 $0.space = [
                     Task { [housekeeping] in await housekeeping.run() },
+                    Task { [accessLog] in await accessLog.run() },
                     Task { [use = parts.diskUse] in await use.run() },
                 ]
                 $0.trust = Task { [services] in await TrustKeeper(node: services).run() }

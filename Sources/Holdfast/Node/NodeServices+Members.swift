@@ -11,7 +11,15 @@ extension NodeServices: MemberServices {
     }
 
     func ask(_ input: @escaping @Sendable (Ticket) -> Engine.Input) async throws(ReplicaCore.Refusal) -> Engine.Answer {
-        try await refusing { () throws(HoldfastError) in try await replica.ask(input) }
+        let stamp = ConfigurationStamp(time: WallClock.milliseconds, sender: Sender.ofCall ?? .cluster)
+        return try await refusing { () throws(HoldfastError) in
+            try await replica.ask { ticket in
+                let asked = input(ticket)
+                guard case .change(_, var change) = asked, !change.steps.isEmpty else { return asked }
+                change.context = stamp.added(to: change.context)
+                return .change(ticket, change)
+            }
+        }
     }
 
     func tell(_ input: Engine.Input) async { await replica.loop.run { replica.take(input) } }

@@ -483,7 +483,7 @@ extension NodeConfiguration {
     fileprivate func check() throws(HoldfastError) {
         let times = [
             heartbeatMilliseconds, electionMilliseconds, timeoutMilliseconds, uploadIdleMilliseconds, sweepMilliseconds,
-            scrubMilliseconds, absenceMilliseconds, historyMilliseconds, certificateMilliseconds,
+            scrubMilliseconds, absenceMilliseconds, historyMilliseconds, certificateMilliseconds, auditMilliseconds,
         ]
         guard times.allSatisfy({ $0 <= Self.millisecondsMax }) else {
             throw HoldfastError(

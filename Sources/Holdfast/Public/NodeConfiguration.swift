@@ -53,6 +53,8 @@ public struct NodeConfiguration: Sendable {
     public var sweepMilliseconds = 60_000
     /// How long old values of keys are kept. The leader's setting counts.
     public var historyMilliseconds = 24 * 3_600_000
+    /// How long the audit trail is kept: a year. The leader's setting counts; give both sites the same.
+    public var auditMilliseconds = 366 * 24 * 3_600_000
     /// How often a node reads everything that it keeps at rest and compares it with its names and checksums: once a week.
     public var scrubMilliseconds = 7 * 24 * 3_600_000
     /// Bytes of chunks a second that such a scrub reads.

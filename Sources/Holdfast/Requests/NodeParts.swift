@@ -21,6 +21,7 @@ final class NodeParts: Sendable {
     let diskUse: DiskUse
     let services: NodeServices
     let site: SiteService
+    let accessLog: AccessLog
     let metricsText: @Sendable ([Condition]) -> String
     private let log = Mutex(ConditionLog())
     /// The kinds of condition that the last regular look found.
@@ -32,7 +33,7 @@ final class NodeParts: Sendable {
         identity: NodeIdentity, endpoint: String, replica: Replica, state: MemberState, peers: Peers,
         chunks: NodeChunks, integrity: IntegrityService, orphans: NodeOrphans, snapshots: SnapshotShelf,
         seal: FeatureSeal, versions: PeerVersions, space: SpaceWatch, diskUse: DiskUse, services: NodeServices,
-        site: SiteService,
+        site: SiteService, accessLog: AccessLog,
         metricsText: @escaping @Sendable ([Condition]) -> String
     ) {
         self.identity = identity
@@ -50,6 +51,7 @@ final class NodeParts: Sendable {
         self.diskUse = diskUse
         self.services = services
         self.site = site
+        self.accessLog = accessLog
         self.metricsText = metricsText
     }
 
@@ -86,6 +88,7 @@ final class NodeParts: Sendable {
         }
         (facts.isDiskFull, facts.freeBytes) = space.report
         facts.missingBytes = chunks.completeness.missingBytes
+        facts.trailComplaint = site.witness.complaint
         facts.isVoteWithheld = now.hasNoVote
         facts.failedRenewal = keyring.failure.map { ($0, Int(keyring.daysLeft)) }
         let growth = Growth(now.members, now.roster)

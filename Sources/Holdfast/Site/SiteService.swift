@@ -11,6 +11,7 @@ final class SiteService: Sendable {
     let node: NodeServices
     let source: SiteSource<NodeServices>
     let leader: SiteLeader<NodeServices>
+    let witness: TrailWitness<NodeServices>
     let fork: SiteFork
     let looks: DiskLooks
     let isDrilling = Mutex(false)
@@ -33,6 +34,7 @@ final class SiteService: Sendable {
         self.logger = logger
         source = SiteSource(node: node, settings: settings)
         leader = SiteLeader(node: node, settings: settings)
+        witness = TrailWitness(node)
         repair = SiteRepair(node: node, leader: leader, logger: logger)
     }
 
@@ -47,7 +49,9 @@ final class SiteService: Sendable {
                 metadata: ["error": "\(error.message)"])
         }
         async let repaired: Void = repair.run()
+        async let witnessed: Void = witness.run()
         await leader.run()
+        await witnessed
         await repaired
     }
 

@@ -63,6 +63,8 @@ extension Command {
         case .site(.follow): .everything
         // What an operator begins. The later steps are the leader's own, so that a revocation leaves nothing half done.
         case .site(.freeze), .site(.force), .site(.limit), .site(.pace), .site(.dropOrphans): .cluster(.sites)
+        case .site(.rewind): .cluster(.sites)
+        case .audit: .members
         case .complete, .lineage, .uploadExpire, .raiseFeatures, .site, .free: .members
         }
     }

@@ -5,6 +5,7 @@ package import RaftCore
 extension MembershipChange {
     /// Consensus' change in the words of the state machine.
     package init(_ change: ConfigurationChange) {
+        let (stamp, context) = ConfigurationStamp.split(change.context)
         self.init(
             change.steps.map { step in
                 let kind: Step.Kind =
@@ -17,7 +18,8 @@ extension MembershipChange {
                 return Step(kind, step.node)
             },
             entersJoint: change.entersJoint, leavesAutomatically: change.entersJoint && change.autoLeaves,
-            addresses: MemberAddress.decode(change.context))
+            addresses: MemberAddress.decode(context))
+        self.stamp = stamp
     }
 }
 

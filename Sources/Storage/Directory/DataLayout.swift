@@ -35,6 +35,8 @@ package struct DataLayout: Sendable, Equatable {
     package var staging: String { root + "/staging" }
     /// A fork of this node that a drill tries out; never there for longer.
     package var drill: String { root + "/drill" }
+    /// This node's log of reads and refusals.
+    package var audit: String { root + "/audit" }
     package var chunks: String { root + "/chunks" }
     package var quarantine: String { root + "/quarantine" }
     /// Present while something of this node must be repaired.

@@ -42,11 +42,25 @@ import Testing
         let members =
             #"{"addresses":[{"endpoint":"h:1","incarnation":"\#(UploadID(1, 2).hex)","node":1}],"bootstrap":"\#(zero)","cluster":"c","featureVersion":2,"first":[],"lineage":"\#(Lineage(1, 2).hex)","members":{"learners":[],"leavesAutomatically":false,"nextLearners":[],"outgoingVoters":[],"voters":[1]},"nextID":2,"otherSite":"\#(Lineage.zero.hex)","removed":[],"site":{"epoch":1,"lineage":"\#(Lineage(1, 2).hex)","site":"\#(Lineage(3, 4).hex)"}}"#
         let place = #"{"index":2,"revision":1}"#
+        let filter = #""filter":{"by":"ci","kind":"read","model":"m","sinceMilliseconds":1}"#
+        let events =
+            #"{"events":[{"action":"model.push","address":"h:1","by":"ci","detail":"","kind":"change","model":"m","node":1,"revision":2,"subject":"m@1","timeMilliseconds":7,"tokenID":"abcdefgh"}],"next":2,"revision":3}"#
         let kept = [
             try same(
                 KeyRequests.history, #"{"key":"aw==","limit":9,"revision":4}"#,
                 #"{"changes":[{"createRevision":1,"revision":2,"time":8,"value":"/w==","version":2},{"createRevision":0,"revision":1,"time":7,"version":0}],"more":false,"wholeFrom":1}"#
             ),
+            try same(AuditRequests.deferred, #"{"below":3,\#(filter)}"#, events),
+            try same(AuditRequests.changes, #"{"below":3,\#(filter)}"#, events),
+            try same(AuditRequests.log, #"{"below":3,\#(filter),"node":1,"part":"reads"}"#, events),
+            try same(
+                AuditRequests.head, "{}",
+                #"{"baseHash":"\#(zero)","baseRevision":0,"endpoints":["h:1"],"hash":"\#(zero)","isStandby":false,"keptMilliseconds":9,"members":[1],"otherSite":["h:2"],"revision":2,"signedRevision":1}"#
+            ),
+            try same(AuditRequests.sign, #"{"revision":1}"#, "{}"),
+            try same(AuditRequests.values, #"{"first":1,"through":2}"#, #"{"checked":2,"next":3,"reason":""}"#),
+            try same(AuditRequests.records, #"{"after":1,"fromEnd":false,"through":2}"#, #"{"coded":"AQA="}"#),
+            try same(AuditRequests.signatures, #"{"revision":1}"#, #"{"coded":"AQA="}"#),
             try same(ModelRequests.list, #"{"name":"m"}"#, #"{"models":[\#(model)]}"#),
             try same(
                 ModelLogRequests.log,

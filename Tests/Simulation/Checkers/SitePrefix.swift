@@ -195,10 +195,10 @@ extension SiteRecord {
 extension FeedEntry {
     /// The chain hash after this entry, of the hash that the simulator puts in the place of SHA-256.
     func quickHash(after previous: Digest) -> Digest {
-        var hashed: [UInt8] = previous.bytes
-        hashed.append(contentsOf: bytes)
-        var function = QuickHash()
-        hashed.withUnsafeBytes { function.update($0) }
-        return function.finish()
+        hash(after: previous) { bytes in
+            var function = QuickHash()
+            function.update(bytes)
+            return function.finish()
+        }
     }
 }
