@@ -27,7 +27,8 @@ let package = Package(
     ],
     targets: [
         // C: processor instructions and Linux calls; libcrypto's SHA-256, libzstd.
-        .target(name: "CHoldfast", linkerSettings: [.linkedLibrary("crypto"), .linkedLibrary("zstd")]),
+        .target(
+            name: "CHoldfast", linkerSettings: [.linkedLibrary("crypto"), .linkedLibrary("zstd"), .linkedLibrary("z")]),
         .systemLibrary(name: "CRocksDB", pkgConfig: "rocksdb", providers: [.apt(["librocksdb-dev"])]),
         .target(name: "CRocksDBShim", linkerSettings: [.linkedLibrary("rocksdb")]),
 

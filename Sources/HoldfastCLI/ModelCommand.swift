@@ -11,7 +11,7 @@ struct ModelCommand: ParsableCommand {
             ModelPush.self, ModelPull.self, ModelListVerb.self, ModelShow.self, ModelVerify.self, ModelDelete.self,
             ModelUndelete.self, ModelRetire.self,
             ModelAliasCommand.self, ModelRollback.self, ModelLogVerb.self, ModelWatch.self, ModelCopy.self,
-            ModelDiff.self, ModelImport.self, ModelUploads.self,
+            ModelDiff.self, ModelImport.self, ModelUploads.self, ModelPolicyCommand.self,
         ])
 }
 

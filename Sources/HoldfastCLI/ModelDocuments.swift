@@ -32,11 +32,15 @@ struct FileDocument: Encodable {
     var path: String
     var bytes: UInt64
     var sha256: String
+    var content: String
+    var marked: Bool
 
     init(_ file: ModelFile) {
         path = file.path
         bytes = file.bytes
         sha256 = file.sha256
+        content = file.content.rawValue
+        marked = file.isMarked
     }
 }
 
@@ -48,9 +52,11 @@ struct PulledDocument: Encodable {
     /// Only a pull has these two.
     var directory: String?
     var removed: [String]?
+    var signers: [String]?
 
     init(_ result: PullResult, directory: String? = nil) {
         self.directory = directory
+        signers = result.model.signers
         removed = directory == nil ? nil : result.removed
         name = result.model.name
         version = result.model.version
@@ -73,6 +79,7 @@ struct VersionDocument: Encodable {
     var chunks: Int
     var publishedMilliseconds: UInt64
     var freedAfterMilliseconds: UInt64?
+    var signers: [String]?
     var ownBytes: UInt64?
 
     init(_ model: ModelVersion, ownBytes: UInt64? = nil) {
@@ -81,6 +88,7 @@ struct VersionDocument: Encodable {
         aliases = model.aliases
         message = model.message
         labels = model.labels
+        signers = model.signers
         newBytes = model.newBytes
         root = model.root
         revision = model.revision
@@ -126,6 +134,7 @@ struct ModelDocument: Encodable {
     var ownBytes: UInt64?
     var files: [FileDocument]
     var tensors: Int
+    var signers: [String]?
 
     init(_ model: Model, ownBytes: UInt64?) {
         let version = model.version
@@ -134,6 +143,7 @@ struct ModelDocument: Encodable {
         aliases = version.aliases
         message = version.message
         labels = version.labels
+        signers = version.signers
         newBytes = version.newBytes
         root = version.root
         revision = version.revision

@@ -54,5 +54,6 @@ struct ModelPull: AsyncParsableCommand {
         let kept = result.files.count - result.written.count
         StandardOutput.line(
             "pulled \(result.model.reference) into \(directory): \(size)" + (kept > 0 ? ", \(kept) already there" : ""))
+        FileTable.warn(of: result.files, in: result.model)
     }
 }

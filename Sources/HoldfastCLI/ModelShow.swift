@@ -29,6 +29,7 @@ struct ModelShow: AsyncParsableCommand {
             ("message", version.message),
             ("labels", version.labelWords.joined(separator: ", ")),
             ("published", Units.time(milliseconds: version.publishedMilliseconds)),
+            ("signed by", version.signers == [] ? "none of the policy's signers" : version.signerWords),
             ("revision", "\(version.revision)"),
             ("size", Units.bytes(version.bytes)),
             ("own", own.map { "\(Units.bytes($0)) on each node that no other version shares" } ?? "unknown"),
@@ -51,32 +52,73 @@ struct ModelVerify: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "verify",
         abstract: "Read every byte of a version and check it.",
-        discussion: "Example:\n  holdfast model verify all-minilm@1")
+        discussion: """
+            With --signature, --signer or --signed, it also checks an OpenSSF signature, as model_signing writes it. The \
+            signature must cover every file. The defaults are the version's model.sig and the signers of its policies.
+
+            Example:
+              holdfast model verify all-minilm@1
+              holdfast model verify all-minilm@1 --signed
+              holdfast model verify all-minilm@1 --signature model.sig --signer ci.pub
+            """)
 
     @OptionGroup
     var model: ModelArgument
+    @Option(help: ArgumentHelp("Check this signature.", valueName: "file"), completion: .file())
+    var signature: String?
+    @Option(help: ArgumentHelp("Trust this public key or certificate.", valueName: "file"), completion: .file())
+    var signer: [String] = []
+    @Flag(help: "Check the version's own signature.")
+    var signed = false
+    @Option(help: ArgumentHelp("This file or directory need not be signed.", valueName: "path"))
+    var ignorePath: [String] = []
     @OptionGroup(title: "Global options")
     var global: GlobalOptions
 
     func run() async throws {
         let reference = try model.reference()
+        let (bundle, signers) = (try signature.map(SigningFile.read), try signer.map(ModelSigner.init(file:)))
+        let needsSignature = signed || signature != nil || !(signer + ignorePath).isEmpty
         let progress = Progress("verify \(reference.name)", style: Progress.style(json: global.json))
         let result = try await global.withStore { store in
             defer { progress.finish() }
-            return try await store.verify(reference, progress: { progress.update($0) })
+            guard needsSignature else { return try await store.verify(reference, progress: { progress.update($0) }) }
+            return try await store.verifySignature(
+                of: reference, signature: bundle, signers: signers, ignoring: ignorePath,
+                progress: { progress.update($0) })
         }
         if global.json { return StandardOutput.json(PulledDocument(result)) }
         FileTable.print(result.files)
         StandardOutput.line("verified \(result.model.reference): every byte is right")
+        if needsSignature { StandardOutput.line("signed by \(result.model.signerWords)") }
     }
 }
 
 /// Files of a model as a table.
 enum FileTable {
-    /// Prints size, hash and path of every file.
+    /// Prints size, hash, content and path of every file.
     static func print(_ files: [ModelFile]) {
-        var table = Table([("SIZE", .right), ("SHA-256", .left), ("FILE", .left)])
-        for file in files { table.add([Units.bytes(file.bytes), Table.hash(file.sha256), file.path]) }
+        var table = Table([("SIZE", .right), ("SHA-256", .left), ("CONTENT", .left), ("FILE", .left)])
+        for file in files {
+            table.add([Units.bytes(file.bytes), Table.hash(file.sha256), content(of: file), file.path])
+        }
         table.print()
     }
+
+    /// Warns of files that run code.
+    static func warn(of files: [ModelFile], in model: ModelVersion) {
+        let marked = files.filter(\.isMarked)
+        guard let file = marked.first(where: \.content.runsCode) ?? marked.first else { return }
+        var text = "Warning: '\(file.path)' (\(file.content)) \(danger(of: file)) when it is loaded."
+        if marked.count > 1 {
+            text += " See all \(marked.count) such files with: holdfast model show \(model.reference)"
+        }
+        StandardError.text(Report.fitted([text], after: CommandLine.arguments))
+    }
+
+    private static func content(of file: ModelFile) -> String {
+        file.isMarked ? "\(file.content): \(danger(of: file))" : "\(file.content)"
+    }
+
+    private static func danger(of file: ModelFile) -> String { file.content.runsCode ? "runs code" : "may run code" }
 }

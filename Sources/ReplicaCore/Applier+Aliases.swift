@@ -27,6 +27,7 @@ extension Applier {
                         "\(asked.name)@\(target) is deleted, so \(asked.alias) cannot name it. Choose another version "
                             + "with: holdfast model alias set \(asked.name) \(asked.alias) VERSION"))
             }
+            if let refusal = try breach(of: model, as: asked.alias, &group) { return .refused(refusal) }
             entry.version = model.version
         }
         guard entry.version != entry.previous else { return .alias(entry) }

@@ -15,7 +15,9 @@ extension Applier {
             case (.freed, .undeleted): return .refused(.isDeleted(name, version, isFreed: true))
             case (.freed, _), (.deleted, .deleted), (.published, .undeleted), (.undeleted, .undeleted):
                 outcome = .brief(model)
-            default: changing.append(model)
+            default:
+                if !hides, let refusal = try breach(of: model, as: version, &group) { return .refused(refusal) }
+                changing.append(model)
             }
         }
         guard !changing.isEmpty else { return outcome }
@@ -61,7 +63,7 @@ extension Outcome {
     /// The version without its notes. A session keeps thousands of answers, and writes them all with every command.
     fileprivate static func brief(_ model: ModelVersion) -> Outcome {
         var model = model
-        model.record.notes = VersionNotes()
+        (model.record.notes, model.record.marks) = (VersionNotes(), FileMarks())
         return .model(model)
     }
 }

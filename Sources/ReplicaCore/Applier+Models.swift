@@ -20,6 +20,9 @@ extension Applier {
             }
             version = String(next)
         }
+        if let breach = access.policies.breach(wanted.name, as: version, wanted.marks, wanted.signed) {
+            return .refused(breach.refusal(wanted.name, nil))
+        }
         if let existing = try model(wanted.name, version, &group) {
             guard existing.record.root == wanted.root else {
                 return .refused(.hasOtherContent(wanted.name, version))
@@ -27,13 +30,16 @@ extension Applier {
             guard !existing.record.isDeleted else {
                 return .refused(.wasDeleted(wanted.name, version))
             }
+            if !wanted.signed.signers.isEmpty {
+                _ = try perform(.endorse(name: wanted.name, version: version, root: wanted.root, wanted.signed), &group)
+            }
             close(place, as: version, &group)
             return .model(existing)
         }
         let record = ModelRecord(
             root: wanted.root, bytes: wanted.bytes, chunks: wanted.chunks, files: wanted.files, upload: upload.id,
-            uploadNumber: upload.number, time: group.time, notes: wanted.notes)
-        let model = try write(record, wanted.name, version, &group)
+            uploadNumber: upload.number, time: group.time, notes: wanted.notes, marks: wanted.marks)
+        let model = try write(record, wanted.signed, wanted.name, version, &group)
         close(place, as: version, &group)
         tell(of: model, &group)
         return .model(model)
@@ -103,12 +109,16 @@ extension Applier {
 
     private mutating func write(
         _ record: ModelRecord,
+        _ signed: Endorsement,
         _ name: String,
         _ version: String,
         _ group: inout ApplyGroup
     ) throws(RowError) -> ModelVersion {
         begin(&group)
         try put(ModelName.key(name, version), record.encoded()[...], lease: 0, in: .system, &group)
+        if !signed.signers.isEmpty {
+            try put(Endorsement.key(name, version), signed.encoded()[...], lease: 0, in: .system, &group)
+        }
         try log(.published, name, version: version, &group)
         let revision = commit(&group)
         return ModelVersion(

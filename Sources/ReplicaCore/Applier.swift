@@ -302,6 +302,7 @@ package struct Applier: Sendable {
                 Completeness(node: node, incarnation: incarnation, through: through), rewound: rewound, &group)
         case .access(let command): return try perform(command, &group)
         case .alias(let asked): return try change(asked, &group)
+        case .policy(let command): return try perform(command, &group)
         case .raiseFeatures(let version): return raiseFeatures(to: version, &group)
         case .site(let command): return try perform(command, &group)
         case .audit(let command): return try perform(command, &group)

@@ -20,6 +20,7 @@ extension Command: Coded {
         static let alias: UInt8 = 20
         static let free: UInt8 = 21
         static let access: UInt8 = 33
+        static let policy: UInt8 = 56
         static let raiseFeatures: UInt8 = 38
         static let trust: UInt8 = 39
         static let site: UInt8 = 40
@@ -86,6 +87,9 @@ extension Command: Coded {
         case .access(let command):
             writer.byte(Tag.access)
             command.encode(into: &writer)
+        case .policy(let command):
+            writer.byte(Tag.policy)
+            command.encode(into: &writer)
         case .alias(let change):
             writer.byte(Tag.alias)
             change.encode(into: &writer)
@@ -128,6 +132,7 @@ extension Command: Coded {
                 node: try reader.varint(), incarnation: try reader.identifier(), through: try reader.varint(),
                 rewound: try reader.varint())
         case Tag.access: return .access(try AccessCommand.decode(from: &reader))
+        case Tag.policy: return .policy(try .decode(from: &reader))
         case Tag.alias: return .alias(try AliasChange.decode(from: &reader))
         case Tag.raiseFeatures: return .raiseFeatures(to: try reader.fixed32())
         case Tag.audit: return .audit(try .decode(from: &reader))
@@ -150,6 +155,8 @@ extension Publication: Coded {
         writer.varint(files)
         durableOn.encode(into: &writer)
         notes.encode(into: &writer)
+        marks.encode(into: &writer)
+        signed.encode(into: &writer)
         writer.bool(reusesLatest)
     }
 
@@ -165,6 +172,8 @@ extension Publication: Coded {
             durableOn: [])
         publication.durableOn = try .decode(from: &reader)
         publication.notes = try .decode(from: &reader)
+        publication.marks = try .decode(from: &reader)
+        publication.signed = try .decode(from: &reader)
         publication.reusesLatest = try reader.bool()
         return publication
     }

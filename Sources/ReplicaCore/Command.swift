@@ -53,6 +53,7 @@ package enum Command: Sendable, Hashable {
     /// Frees a version that has been deleted since this revision: its day is over, or a member's disk is full.
     case free(name: String, version: String, deletedAt: UInt64)
     case alias(AliasChange)
+    case policy(PolicyCommand)
     case access(AccessCommand)
     /// A node holds every byte that revisions through `through` name. `rewound` is the log index of the last rewind
     /// that the node knew when it looked; 0 for none. A report from before a later rewind does not count, because it is
@@ -84,6 +85,8 @@ extension Command {
             .deletion, .free, .alias:
             nil
         case .access(.found), .audit: .leader
+        case .policy(.endorse): .leader
+        case .policy: nil
         case .access: nil
         case .complete(let node, let incarnation, _, _): .member(node, incarnation)
         // A member that does not lead sends `holdForSeed` when a standby asks it for history, and `drilled` when it led
@@ -178,6 +181,9 @@ package struct Publication: Sendable, Hashable {
     package var notes = VersionNotes()
     /// If no version is named and the highest one has the same content, the answer is that version.
     package var reusesLatest = false
+    /// What the leader found in the bytes.
+    package var marks = FileMarks()
+    package var signed = Endorsement()
 
     package init(
         upload: UploadID,

@@ -84,6 +84,7 @@ package enum ModelLog {
     /// Throws if a system key from the other site holds something that nobody could read later.
     static func check(key: Bytes, value: Bytes) throws(DecodeError) {
         if key.starts(with: AliasTable.allKeys) { _ = try AliasTable(decoding: value) }
+        if key.starts(with: Endorsement.allKeys) { _ = try Endorsement(decoding: value) }
         _ = try entry(key: key, value: value)
         _ = try AccessTable.Change(key: key, value: value)
     }

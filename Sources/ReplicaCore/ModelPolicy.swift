@@ -46,15 +46,16 @@ package struct ModelPolicy: Sendable, Hashable {
     package static let allKeys: Bytes = Array("policy/".utf8)[...]
     static func key(of models: String) -> Bytes { allKeys + models.utf8 }
 
-    /// Whether the policy applies to this model.
-    package func covers(_ name: String) -> Bool {
-        models.utf8.last == UInt8(ascii: "*") ? name.utf8.starts(with: models.utf8.dropLast()) : name == models
+    /// The models that the policy applies to.
+    package var pattern: NamePattern {
+        models.last == "*" ? NamePattern(prefix: String(models.dropLast())) : NamePattern(exactly: models)
     }
+
+    package func covers(_ name: String) -> Bool { pattern.contains(Bytes(name.utf8)) }
 
     /// Why there can be no such policy, if so.
     package var refusal: Refusal? {
-        let isPrefix = models.utf8.last == UInt8(ascii: "*")
-        guard ModelName.isValid(isPrefix ? models.dropLast() + "x" : models) else {
+        guard ModelName.isValid(pattern.isPrefix ? models.dropLast() + "x" : models) else {
             return Refusal(.invalidArgument, "A policy needs a model's name or a prefix. Write it like 'team-a/*'.")
         }
         guard max(signers.count, signedAliases.count) <= Self.itemsMax, withdrawn.count <= Self.withdrawnMax else {
@@ -96,8 +97,11 @@ package struct PolicyTable: Sendable, Hashable {
     /// Whether the nodes log who reads this model.
     package func isProtected(_ name: String) -> Bool { all.contains { $0.isProtected && $0.covers(name) } }
 
-    /// The rule of the narrowest policy that has one.
-    package func codeRule(of name: String) -> ModelPolicy.CodeRule { covering(name).compactMap(\.code).last ?? .mark }
+    /// The rule of the narrowest policy that has one. But no policy lifts what a wider one refuses.
+    package func codeRule(of name: String) -> ModelPolicy.CodeRule {
+        let rules = covering(name).compactMap(\.code)
+        return [.refuse, .templatesOnly].first(where: rules.contains) ?? rules.last ?? .mark
+    }
 }
 
 extension ModelPolicy: Coded {

@@ -112,6 +112,21 @@ package enum ModelReader {
         }
     }
 
+    /// The version with this name or alias, as of the last revision of these rows.
+    package static func resolve<Rows: RowReader & ~Copyable>(
+        name: String, version: String?, rows: borrowing Rows
+    ) throws(RowError) -> ModelVersion? {
+        try resolve(name: name, version: version, at: ReadPoint(AppliedState(loading: rows)), rows: rows)
+    }
+
+    /// Whether the upload with this number names all of these chunks.
+    package static func upload<Rows: RowReader & ~Copyable>(
+        number: UInt64, names ids: [ChunkID], rows: borrowing Rows
+    ) throws(RowError) -> Bool {
+        for id in ids where try rows.get(RowKey.chunk(id, number: number)) == nil { return false }
+        return true
+    }
+
     /// The versions, `NAME@VERSION`, of which some chunk is missing; `holds` says which chunks there are. In the order
     /// of `list`, without deleted versions.
     package static func lacking<Rows: RowReader & ~Copyable>(

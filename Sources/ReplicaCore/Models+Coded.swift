@@ -41,6 +41,7 @@ extension ModelRecord: Coded {
         writer.varint(time)
         writer.byte(state.rawValue)
         notes.encode(into: &writer)
+        marks.encode(into: &writer)
     }
 
     package static func decode(from reader: inout ByteReader) throws(DecodeError) -> ModelRecord {
@@ -53,7 +54,8 @@ extension ModelRecord: Coded {
             uploadNumber: try reader.varint(),
             time: try reader.varint(),
             state: try State.decode(from: &reader),
-            notes: try .decode(from: &reader))
+            notes: try .decode(from: &reader),
+            marks: try .decode(from: &reader))
     }
 }
 

@@ -55,6 +55,7 @@ package struct ModelRecord: Sendable, Hashable {
     package var time: UInt64
     package var state: State
     package var notes: VersionNotes
+    package var marks: FileMarks
 
     /// Whether the version is hidden.
     package var isDeleted: Bool { state == .deleted || state == .freed }
@@ -68,7 +69,8 @@ package struct ModelRecord: Sendable, Hashable {
         uploadNumber: UInt64,
         time: UInt64,
         state: State = .published,
-        notes: VersionNotes = VersionNotes()
+        notes: VersionNotes = VersionNotes(),
+        marks: FileMarks = FileMarks()
     ) {
         self.root = root
         self.bytes = bytes
@@ -79,6 +81,7 @@ package struct ModelRecord: Sendable, Hashable {
         self.time = time
         self.state = state
         self.notes = notes
+        self.marks = marks
     }
 }
 

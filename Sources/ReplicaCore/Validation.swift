@@ -28,6 +28,8 @@ extension Command {
         case .deletion(let deletion):
             return deletion.refusal ?? Check.name(deletion.name) ?? deletion.versions.compactMap(Check.version).first
         case .free(let name, let version, _): return Check.name(name) ?? Check.version(version)
+        case .policy(.replace(let old, let new)): return old.refusal ?? new.refusal
+        case .policy(.endorse(let name, let version, _, _)): return Check.name(name) ?? Check.version(version)
         case .access(let command): return command.refusal
         case .alias(let change):
             return Check.name(change.name) ?? change.refusalOfAlias ?? change.versions.compactMap(Check.version).first

@@ -65,7 +65,7 @@ import Testing
         let document = try object(JSON.text(PulledDocument(result)))
         #expect(document.keys.sorted() == ["files", "name", "version"])
         let files = try #require(document["files"] as? [[String: any Sendable]])
-        #expect(files.first?.keys.sorted() == ["bytes", "path", "sha256"])
+        #expect(files.first?.keys.sorted() == ["bytes", "content", "marked", "path", "sha256"])
     }
 
     @Test func aStatusAlwaysHasALeaderFieldAndEveryNodeField() throws {

@@ -61,7 +61,7 @@ extension EndToEndTests {
             #expect(document.names == ["directory", "files", "name", "removed", "version"])
             let files = try #require(document.list("files"))
             #expect(files.map { $0.text("path") } == ["a/b/deep.bin", "a/empty", "model.safetensors"])
-            for file in files { #expect(file.names == ["bytes", "path", "sha256"]) }
+            for file in files { #expect(file.names == ["bytes", "content", "marked", "path", "sha256"]) }
             #expect(
                 files[1].text("sha256") == "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855")
             #expect(try tree(target) == tree(path))

@@ -102,6 +102,22 @@ int chf_zstd_expand(void *to, size_t capacity, const void *from, size_t count);
 // 1 if the bytes are equal, else 0. The time does not depend on where they differ.
 int chf_same_secret(const void *left, const void *right, size_t count);
 
+// What DER bytes are: the public key of an elliptic curve, a certificate, or neither.
+enum { CHF_SIGNER_NONE, CHF_SIGNER_KEY, CHF_SIGNER_CERTIFICATE };
+int chf_signer_kind(const uint8_t *der, size_t count);
+// The SHA-256 of a public key, or of a certificate's key, into 32 bytes: 1, or 0 if there is no key.
+int chf_signer_key_id(const uint8_t *der, size_t count, uint8_t *digest);
+// Whether a key or a certificate has signed the message with ECDSA and the hash that fits its curve.
+int chf_signer_verify(const uint8_t *der, size_t count, const uint8_t *message, size_t message_count,
+                      const uint8_t *signature, size_t signature_count);
+// Why the first of the certificates in `chain` may not sign code for the authority at that time; NULL if it may.
+const char *chf_signer_chain_fault(const uint8_t *authority, size_t authority_count, const uint8_t *chain,
+                                   size_t chain_count, int64_t seconds);
+// Unpacks gzip, zlib or raw deflate until `to` is full, or the input ends or is damaged. Returns the bytes at `to`,
+// CHF_NOT_DEFLATED if the damage comes first, or -1 without memory.
+enum { CHF_NOT_DEFLATED = -2 };
+ssize_t chf_inflate(uint8_t *to, uint32_t capacity, const uint8_t *from, uint32_t count, int is_raw);
+
 // The versions of the libraries that are linked, such as "1.5.4".
 const char *chf_zstd_version(void);
 const char *chf_openssl_version(void);

@@ -28,6 +28,10 @@ package struct ChunkFigures: Sendable, Hashable {
     package var refusedFull: UInt64 = 0
     /// Chunks that peers sent with other bytes than their name says.
     package var mismatchedFetches: UInt64 = 0
+    /// Bytes that the leader read to mark files and check signatures.
+    package var inspectedBytes: UInt64 = 0
+    /// Versions that the leader refused because of a policy.
+    package var refusedByPolicy: UInt64 = 0
     /// Announcements of peers that were dropped because too many waited.
     package var droppedAnnouncements: UInt64 = 0
     /// Chunks and bytes that nothing named and that were removed.

@@ -16,6 +16,7 @@ package final class NodeChunks: Sendable {
     private let commands: any CommandPlane
     private let announcer: Announcer
     let publisher: Publisher
+    let inspector: Inspector
     private let watch: CompletenessWatch
     private let mayHaveFreed = Atomic(false)
     private let nest = TaskNest()
@@ -40,6 +41,7 @@ package final class NodeChunks: Sendable {
         watch = CompletenessWatch(
             keeper: keeper, fetcher: fetcher, commands: commands, lookMilliseconds: options.lookMilliseconds,
             logger: logger)
+        inspector = Inspector(keeper: keeper, peers: peers, nest: nest, watch: watch, logger: logger)
     }
 
     /// Begins background work: relaying, completing, sweeping. Called once.
@@ -177,10 +179,12 @@ package final class NodeChunks: Sendable {
     /// Publishes, on the leader: see `Publisher`.
     package func publish(
         _ upload: UploadID, name: String, version: String?, root: ChunkID, totals: UploadTotals,
-        notes: VersionNotes = VersionNotes(), deadline: NIODeadline
+        notes: VersionNotes = VersionNotes(), deadline: NIODeadline,
+        inspect: (inout Publication) async throws(HoldfastError) -> Void = { (_) in }
     ) async throws(HoldfastError) -> ReplicaCore.ModelVersion {
         try await publisher.publish(
-            upload, name: name, version: version, root: root, totals: totals, notes: notes, deadline: deadline)
+            upload, name: name, version: version, root: root, totals: totals, notes: notes, deadline: deadline,
+            inspect: inspect)
     }
 
     /// Keeps every chunk of a version from being swept here while the pin is held.

@@ -20,7 +20,7 @@ struct Publisher: Sendable {
     ///   `preconditionFailed` (the upload names other chunks than stated), `alreadyExists`, `outcomeUnknown`.
     func publish(
         _ upload: UploadID, name: String, version: String?, root: ChunkID, totals: UploadTotals, notes: VersionNotes,
-        deadline: NIODeadline
+        deadline: NIODeadline, inspect: (inout Publication) async throws(HoldfastError) -> Void
     ) async throws(HoldfastError) -> ReplicaCore.ModelVersion {
         if let refusal = notes.refusal { throw HoldfastError(refusal) }
         var pause = RetryPause()
@@ -33,6 +33,7 @@ struct Publisher: Sendable {
                 upload: upload, name: name, version: version, root: root, bytes: totals.bytes,
                 chunks: UInt64(totals.chunks), files: UInt64(totals.files), durableOn: receipts)
             (publication.notes, publication.reusesLatest) = (notes, true)
+            try await inspect(&publication)
             do throws(HoldfastError) {
                 switch try await commands.propose(.publish(publication), deadline: deadline) {
                 case .model(let model): return model

@@ -159,5 +159,6 @@ extension ModelVersion {
         labels = version.record.notes.labels
         newBytes = version.record.notes.newBytes
         upload = version.record.upload.hex
+        marks = Base64(version.record.marks.encoded())
     }
 }

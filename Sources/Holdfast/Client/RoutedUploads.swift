@@ -109,8 +109,20 @@ struct RoutedUploads: UploadPlane {
             upload: upload, name: name, version: version, root: root, bytes: totals.bytes, files: UInt64(totals.files),
             chunks: UInt64(totals.chunks),
             notes: VersionNotes(message: notes.message, labels: notes.labels, newBytes: totals.newBytes))
-        return try await router.call(
-            ModelRequests.publish, request, deadline: store.deadline, attempt: patience, in: history)
+        do throws(HoldfastError) {
+            return try await Inspector.patiently { () async throws(HoldfastError) in
+                try await router.call(
+                    ModelRequests.publish, request, deadline: store.deadline, attempt: patience, in: history)
+            }
+        } catch let failure {
+            do throws(HoldfastError) {
+                // The same files would be refused again, so nothing can be resumed.
+                if failure.details[Store.policyDetail] != nil { try await abort(upload) }
+            } catch {
+                router.logger.warning("A refused upload stays open until it expires.", metadata: ["error": "\(error)"])
+            }
+            throw failure
+        }
     }
 }
 

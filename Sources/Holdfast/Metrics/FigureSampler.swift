@@ -137,6 +137,8 @@ final class FigureSampler: Sendable {
             ("overloaded", figures.refusedOverloaded), ("full", figures.refusedFull),
         ] { set("chunks_refused", count, [("reason", reason)]) }
         set("chunks_fetched_wrong", figures.mismatchedFetches)
+        set("models_inspected_bytes", figures.inspectedBytes)
+        set("models_refused_by_policy", figures.refusedByPolicy)
         set("chunks_swept", figures.sweptChunks)
         set("chunks_swept_bytes", figures.sweptBytes)
         set("chunks_sweeps_failed", figures.failedSweeps)

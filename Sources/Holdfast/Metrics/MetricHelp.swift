@@ -86,6 +86,8 @@ enum MetricHelp {
         "chunks_refused": "Refused chunks, by reason.",
         "chunks_fetched_wrong": "Damaged chunks from another node.",
         "chunks_quarantined": "Damaged chunks on this node.",
+        "models_inspected_bytes": "Model data that the leader read to mark files and check signatures.",
+        "models_refused_by_policy": "Versions that the leader did not publish because of a policy.",
         "chunks_swept": "Unused chunks that the node removed.",
         "chunks_swept_bytes": "Unused model data that the node removed.",
         "chunks_sweeps_failed": "Clean-ups that stopped at unreadable data.",

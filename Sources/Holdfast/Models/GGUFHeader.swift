@@ -10,6 +10,10 @@ package struct GGUFHeader: Sendable {
 
     /// The tensors. Shapes have the outermost dimension first, as in safetensors; GGUF writes them the other way round.
     package var tensors: [Manifest.Tensor]
+    /// Whether the metadata has a chat template.
+    package var hasTemplate = false
+    /// Whether more than padding follows the last tensor.
+    package var hasTrailingBytes = false
 
     /// Whether a file of this path is read as GGUF.
     package static func isNamed(_ path: String) -> Bool { path.utf8.suffix(5).elementsEqual(".gguf".utf8) }
@@ -44,7 +48,9 @@ package struct GGUFHeader: Sendable {
             end = tensor.offset + tensor.bytes
             tensors[index].offset += dataStart
         }
-        return GGUFHeader(tensors: tensors)
+        return GGUFHeader(
+            tensors: tensors, hasTemplate: reader.hasTemplate,
+            hasTrailingBytes: fileBytes >= dataStart + end + alignment)
     }
 }
 
@@ -56,6 +62,7 @@ private struct GGUFReader {
     var position: UInt64 = 0
     var window: [UInt8] = []
     var windowStart: UInt64 = 0
+    var hasTemplate = false
 
     /// The window holds the longest key that the format allows.
     private static let windowBytes = 1 << 16
@@ -74,7 +81,9 @@ private struct GGUFReader {
     mutating func alignmentOfMetadata() throws(HoldfastError) -> UInt64 {
         var alignment: UInt64 = 32
         for _ in 0..<(try number(8)) {
-            let isAlignment = try name().elementsEqual("general.alignment".utf8)
+            let key = try name()
+            if key.starts(with: "tokenizer.chat_template".utf8) { hasTemplate = true }
+            let isAlignment = key.elementsEqual("general.alignment".utf8)
             let type = try number(4)
             guard isAlignment else {
                 try skipValues(1, of: type, depth: 0)

@@ -80,14 +80,15 @@ extension Manifest {
             chunks.append(Chunk(id: id, bytes: length))
         }
         var files: [File] = []
-        for _ in 0..<(try reader.count(itemBytes: 38)) { files.append(try file(&reader)) }
+        var (filesLeft, left) = (ModelLimits.filesMax, ModelLimits.manifestItemsMax)
+        for _ in 0..<(try count(&reader, itemBytes: 38, &filesLeft)) { files.append(try file(&reader, &left)) }
         var tensors: [Tensor] = []
-        for _ in 0..<(try reader.count(itemBytes: 6)) { tensors.append(try tensor(&reader)) }
+        for _ in 0..<(try count(&reader, itemBytes: 6, &left)) { tensors.append(try tensor(&reader, &left)) }
         try reader.finish()
         return Manifest(files: files, tensors: tensors, chunks: chunks)
     }
 
-    private static func file(_ reader: inout ByteReader) throws(DecodeError) -> File {
+    private static func file(_ reader: inout ByteReader, _ left: inout Int) throws(DecodeError) -> File {
         let path = try reader.text()
         let code = try reader.byte()
         guard let kind = Kind(rawValue: code) else { throw .unknownTag(what: "file kind", code) }
@@ -96,7 +97,7 @@ extension Manifest {
         let firstChunk = try index(&reader, "first chunk")
         let chunkCount = try index(&reader, "chunk count")
         var notes: [SafetensorsHeader.Note] = []
-        for _ in 0..<(try reader.count(itemBytes: 2)) {
+        for _ in 0..<(try count(&reader, itemBytes: 2, &left)) {
             notes.append(SafetensorsHeader.Note(key: try reader.text(), value: try reader.text()))
         }
         return File(
@@ -104,15 +105,23 @@ extension Manifest {
             notes: notes)
     }
 
-    private static func tensor(_ reader: inout ByteReader) throws(DecodeError) -> Tensor {
+    private static func tensor(_ reader: inout ByteReader, _ left: inout Int) throws(DecodeError) -> Tensor {
         let name = try reader.text()
         let code = try reader.byte()
         guard let type = ElementType(code: code) else { throw .unknownTag(what: "element type", code) }
         var shape: [UInt64] = []
-        for _ in 0..<(try reader.count(itemBytes: 1)) { shape.append(try reader.varint()) }
+        for _ in 0..<(try count(&reader, itemBytes: 1, &left)) { shape.append(try reader.varint()) }
         let file = try index(&reader, "file index")
         return Tensor(
             name: name, type: type, shape: shape, file: file, offset: try reader.varint(), bytes: try reader.varint())
+    }
+
+    private static func count(_ reader: inout ByteReader, itemBytes: Int, _ left: inout Int) throws(DecodeError) -> Int
+    {
+        let count = try reader.count(itemBytes: itemBytes)
+        left -= count
+        guard left >= 0 else { throw .invalid(what: "number of files or tensors") }
+        return count
     }
 
     private static func index(_ reader: inout ByteReader, _ what: String) throws(DecodeError) -> Int {

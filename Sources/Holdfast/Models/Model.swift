@@ -20,17 +20,17 @@ public struct Model: Sendable {
     {
         let chunks = VerifiedChunks(source)
         do throws(HoldfastError) {
-            return Model(version, try await chunks.manifest(of: version), chunks)
+            return try Model(version, try await chunks.manifest(of: version), chunks)
         } catch {
             throw ChunkFault.reading(version, error)
         }
     }
 
-    private init(_ version: ModelVersion, _ manifest: Manifest, _ chunks: VerifiedChunks) {
+    private init(_ version: ModelVersion, _ manifest: Manifest, _ chunks: VerifiedChunks) throws(HoldfastError) {
         self.version = version
         self.manifest = manifest
         self.chunks = chunks
-        files = manifest.files.map(\.described)
+        files = try version.described(manifest)
         tensors = manifest.tensors.map { tensor in
             TensorInfo(
                 name: tensor.name, dtype: tensor.type.rawValue, shape: tensor.shape, bytes: tensor.bytes,

@@ -29,8 +29,10 @@ package enum ModelLimits {
     package static let uploadIdleMin = Duration.seconds(3_600)
     /// Chunks fetched at once by a pull.
     package static let fetchesMax = 8
-    /// The encoded manifest: at 33 to 36 bytes a chunk, 256 MiB names 28 TiB of files.
-    package static let manifestBytesMax = 256 << 20
+    /// The encoded manifest: at 33 to 36 bytes a chunk, 64 MiB names 7 TiB of files. The leader holds it whole.
+    package static let manifestBytesMax = 64 << 20
+    /// Tensors, their dimensions and metadata of one manifest together. They take far more memory than bytes.
+    package static let manifestItemsMax = 2_000_000
     /// The most bytes that the files of one model may have. The limit follows from the size of a manifest, which takes
     /// more than a byte for each chunk.
     package static let modelBytesMax = UInt64(manifestBytesMax) * UInt64(chunkBytesMax)

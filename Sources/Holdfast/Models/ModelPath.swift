@@ -46,15 +46,10 @@ package enum ModelPath {
 
     /// The first path that is also a directory of another one; `paths` are distinct.
     package static func conflict(in paths: [String]) -> String? {
-        // Dictionaries and sets are only asked here, never walked, so the answer depends on the order of `paths` alone.
-        let files = Set(paths)
-        for path in paths {
-            for index in path.utf8.indices where path.utf8[index] == UInt8(ascii: "/") {
-                let parent = String(path[..<index])
-                if files.contains(parent) { return parent }
-            }
-        }
-        return nil
+        // With a slash behind each, a directory sorts just before what is in it. No path is hashed once for each part.
+        let sorted = paths.map { $0 + "/" }.sorted(by: precedes)
+        return zip(sorted, sorted.dropFirst()).first { $1.utf8.starts(with: $0.utf8) }
+            .map { String(decoding: $0.0.utf8.dropLast(), as: UTF8.self) }
     }
 }
 

@@ -26,6 +26,7 @@ package struct Puller: Sendable {
             if let unknown = paths.first(where: { path in !files.contains { $0.path == path } }) {
                 throw model.lacks(file: unknown)
             }
+            let described = try model.described(manifest).filter { paths.isEmpty || paths.contains($0.path) }
             let root = try await ModelThreads.run { () throws(HoldfastError) in
                 try DirectoryHandle.create(path: directory)
             }
@@ -40,7 +41,7 @@ package struct Puller: Sendable {
             try await Puller(chunks: chunks, manifest: manifest, meter: meter)
                 .update(root, by: plan, isWhole: paths.isEmpty)
             return PullResult(
-                model: model, files: files.map(\.described), written: plan.wanted.map(\.path), removed: plan.removed)
+                model: model, files: described, written: plan.wanted.map(\.path), removed: plan.removed)
         } catch {
             throw ChunkFault.reading(model, HoldfastError(wrapping: error))
         }
@@ -56,7 +57,7 @@ package struct Puller: Sendable {
             let manifest = try await chunks.manifest(of: model)
             let meter = TransferMeter(totalBytes: manifest.totalBytes, progress: progress)
             try await Puller(chunks: chunks, manifest: manifest, meter: meter).readAll()
-            return PullResult(model: model, files: manifest.files.map(\.described))
+            return PullResult(model: model, files: try model.described(manifest))
         } catch {
             throw ChunkFault.reading(model, HoldfastError(wrapping: error))
         }
@@ -168,9 +169,4 @@ extension ModelVersion {
             .notFound,
             "\(name)@\(version) has no file '\(path)'. List its files with: holdfast model show \(name)@\(version)")
     }
-}
-
-extension Manifest.File {
-    /// The file as callers see it.
-    package var described: ModelFile { ModelFile(path: path, bytes: bytes, sha256: sha256.hex) }
 }

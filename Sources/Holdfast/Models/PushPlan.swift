@@ -125,33 +125,9 @@ package struct PushPlan: Sendable {
 
     private static func file(_ opened: OpenFile, _ path: String, _ identity: FileIdentity) throws(HoldfastError) -> File
     {
-        if SafetensorsHeader.isNamed(path) {
-            let header = try header(of: opened, path, identity.bytes)
-            let tensors = header.tensors.map { tensor in
-                Manifest.Tensor(
-                    name: tensor.name, type: tensor.type, shape: tensor.shape, file: 0,
-                    offset: header.dataStart + tensor.begin, bytes: tensor.end - tensor.begin)
-            }
-            return File(
-                path: path, identity: identity, kind: .safetensors, tensors: tensors, notes: header.notes,
-                chunks: ChunkCuts.safetensors(header))
-        }
-        if GGUFHeader.isNamed(path),
-            let header = try GGUFHeader.read(file: path, fileBytes: identity.bytes, from: opened.read(count:at:))
-        {
-            return File(
-                path: path, identity: identity, kind: .gguf, tensors: header.tensors,
-                chunks: ChunkCuts.gguf(header, fileBytes: identity.bytes))
-        }
-        return File(path: path, identity: identity, chunks: ChunkCuts.plain(bytes: identity.bytes))
-    }
-
-    private static func header(
-        of file: OpenFile, _ path: String, _ bytes: UInt64
-    ) throws(HoldfastError) -> SafetensorsHeader {
-        let prefix = try file.read(count: 8, at: 0)
-        let length = try SafetensorsHeader.length(prefix: prefix, file: path, fileBytes: bytes)
-        let json = try file.read(count: Int(length), at: 8)
-        return try SafetensorsHeader(json: json, file: path, fileBytes: bytes)
+        let table = try TensorTable(path: path, fileBytes: identity.bytes, from: opened.read(count:at:))
+        return File(
+            path: path, identity: identity, kind: table.kind, tensors: table.tensors, notes: table.notes,
+            chunks: table.cuts())
     }
 }

@@ -46,13 +46,8 @@ package struct VerifiedChunks: Sendable {
     func manifestAndChunks(of model: ModelVersion) async throws(HoldfastError) -> (
         manifest: Manifest, root: ChunkID, parts: [ChunkID]
     ) {
-        guard let root = ChunkID(hex: model.root) else {
-            throw HoldfastError(.corrupted, "The node gave a damaged description of \(model.reference).")
-        }
-        let what = "the manifest of \(model.name)@\(model.version)"
-        let description = try await read(root, bytes: nil, of: what) { (chunk) throws(HoldfastError) in
-            try ManifestRoot(decoding: Array(chunk.readableBytesView))
-        }
+        let (root, description) = try await root(of: model)
+        let what = "the manifest of \(model.reference)"
         var encoded: [UInt8] = []
         encoded.reserveCapacity(Int(description.manifestBytes))
         for (index, part) in description.parts.enumerated() {
@@ -68,5 +63,17 @@ package struct VerifiedChunks: Sendable {
                 .corrupted, "\(model.reference) does not have the files and bytes that were published. Push it again.")
         }
         return (manifest, root, description.parts)
+    }
+
+    /// Where the manifest of a version is.
+    func root(of model: ModelVersion) async throws(HoldfastError) -> (id: ChunkID, description: ManifestRoot) {
+        guard let root = ChunkID(hex: model.root) else {
+            throw HoldfastError(.corrupted, "The node gave a damaged description of \(model.reference).")
+        }
+        let what = "the manifest of \(model.name)@\(model.version)"
+        let description = try await read(root, bytes: nil, of: what) { (chunk) throws(HoldfastError) in
+            try ManifestRoot(decoding: Array(chunk.readableBytesView))
+        }
+        return (root, description)
     }
 }

@@ -41,6 +41,11 @@ public struct ModelVersion: Codable, Sendable, Hashable {
     public var newBytes: UInt64 = 0
     /// The ID of the upload that made it.
     var upload: String?
+    /// The encoded `FileMarks`, and whether a policy says that code needs no mark.
+    var marks: Base64?
+    var allowsCode: Bool?
+    /// Those signers of today's policies who have signed it. Nil in lists, and if no policy names a signer.
+    public var signers: [String]?
     /// The SHA-256, in hex, of the manifest's root chunk: equal roots are equal models.
     public var root: String
     /// The revision at which it was published.
@@ -85,6 +90,10 @@ public struct ModelFile: Sendable, Hashable {
     public var bytes: UInt64
     /// The SHA-256 of its content, in hex.
     public var sha256: String
+    /// What its bytes are, whatever its name.
+    public var content = FileContent.unknown
+    /// Whether loading it runs code or may run code, unless a policy allows that. Ask this before you load it.
+    public var isMarked = false
 
     /// A file as a test or a gateway builds it.
     public init(path: String, bytes: UInt64, sha256: String) {

@@ -46,7 +46,10 @@ extension Store {
             path, as: name, version: options.version, upload: options.upload,
             rateLimitBytesPerSecond: options.rateLimitBytesPerSecond, plane: RoutedUploads(store: self, notes: notes),
             progress: progress, began: began,
-            admit: { (plan) async throws(HoldfastError) in try await checkRoom(for: plan, progress: progress) })
+            admit: { (plan) async throws(HoldfastError) in
+                try await checkPolicies(of: name, for: plan)
+                try await checkRoom(for: plan, progress: progress)
+            })
         // An upload that is resumed gets the answer of its first publish, however long ago that was.
         if options.upload != nil, result.model.isDeleted {
             throw HoldfastError(

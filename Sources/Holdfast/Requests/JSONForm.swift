@@ -30,6 +30,9 @@ enum JSONForm {
         }
     }
 
+    /// The bytes that a text in base64 stands for.
+    static func bytes(base64 text: String) -> [UInt8]? { Data(base64Encoded: text).map(Array.init) }
+
     private static func reason(_ error: any Error) -> String {
         switch error {
         case DecodingError.keyNotFound(let key, _): "it lacks '\(key.stringValue)'"

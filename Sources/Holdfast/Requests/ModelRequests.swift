@@ -29,14 +29,14 @@ enum ModelRequests {
     static var handlers: [Handler] {
         [
             .read(list) { (asked, view, call) throws(HoldfastError) in try page(asked, view, for: call.rights) },
-            .read(find) { (asked, view) throws(HoldfastError) in
+            .read(find) { (asked, view, call) throws(HoldfastError) in
                 let found = try RequestService.rows { () throws(RowError) in try view.model(asked.name, asked.version) }
                 guard let found else { throw HoldfastError(Refusal.noVersion(asked.name, asked.version)) }
                 guard !found.isDeleted else {
                     throw HoldfastError(
                         Refusal.isDeleted(found.name, found.version, isFreed: found.freedAfterMilliseconds == nil))
                 }
-                return found
+                return try view.judged(found, by: call.parts.state.access.policies)
             },
             .read(uploads) { (_, view) throws(HoldfastError) in
                 let uploads = try RequestService.rows { () throws(RowError) in try ModelReader.uploads(rows: view.rows)
@@ -52,7 +52,8 @@ enum ModelRequests {
                 ModelVersion(
                     try await call.parts.chunks.publish(
                         asked.upload, name: asked.name, version: asked.version, root: asked.root,
-                        totals: try asked.totals, notes: asked.notes ?? VersionNotes(), deadline: call.deadline))
+                        totals: try asked.totals, notes: asked.notes ?? VersionNotes(), deadline: call.deadline,
+                        inspect: call.inspect))
             },
             .frame(.chunkMessage, "chunk.message", for: .clients) { (payload, call) async throws(HoldfastError) in
                 try await answer(payload, call)

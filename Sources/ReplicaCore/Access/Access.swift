@@ -58,6 +58,7 @@ extension Command {
             .all(
                 [.model(asked.state == .freed ? .deleteNow : .delete, asked.name)]
                     + (asked.isForced ? [.model(.alias, asked.name)] : []))
+        case .policy(let command): command.access
         case .alias(let change): .model(.alias, change.name)
         case .access(let command): command.access
         case .site(.follow): .everything

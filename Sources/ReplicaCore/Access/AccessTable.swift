@@ -24,6 +24,7 @@ package struct AccessTable: Sendable, Equatable {
     private(set) var ownRoles: [String: RoleRecord] = [:]
     /// The token of this site's first administrator; nil until the log has named it.
     package private(set) var first: TokenID?
+    package private(set) var policies = PolicyTable()
     /// The last revision that changed the table; 0 for none.
     package private(set) var lastRevision: UInt64 = 0
 
@@ -110,6 +111,7 @@ package struct AccessTable: Sendable, Equatable {
 
     /// What a system key says about access. A nil record was deleted: its key has an empty value.
     package enum Change: Sendable, Hashable {
+        case policy(String, ModelPolicy?)
         case token(TokenID, TokenRecord?)
         case role(String, RoleRecord?)
 
@@ -121,6 +123,11 @@ package struct AccessTable: Sendable, Equatable {
                     token.map({ $0.id == id && !$0.isLocal && $0.refusal == nil }) ?? true
                 else { throw .invalid(what: TokenRecord.codedName) }
                 self = .token(id, token)
+            } else if key.starts(with: ModelPolicy.allKeys) {
+                let models = String(decoding: key.dropFirst(ModelPolicy.allKeys.count), as: UTF8.self)
+                let policy = value.isEmpty ? nil : try ModelPolicy(decoding: value)
+                guard policy?.models ?? models == models else { throw .invalid(what: ModelPolicy.codedName) }
+                self = .policy(models, policy)
             } else if key.starts(with: RoleRecord.allKeys) {
                 let name = String(decoding: key.dropFirst(RoleRecord.allKeys.count), as: UTF8.self)
                 let role = value.isEmpty ? nil : try RoleRecord(decoding: value)
@@ -137,6 +144,7 @@ package struct AccessTable: Sendable, Equatable {
     /// Keeps (2).
     package mutating func take(_ change: Change) {
         switch change {
+        case .policy(let models, let policy): policies[models] = policy
         case .token(let id, let token): entries[id] = (token ?? localTokens[id]).map { Entry($0, role: role($0.role)) }
         case .role(let name, let role):
             ownRoles[name] = role
@@ -170,7 +178,7 @@ package struct AccessTable: Sendable, Equatable {
     /// Reads the table as of a revision. Rows that a seed has staged above it do not count.
     package init<Rows: RowReader & ~Copyable>(at point: ReadPoint, rows: borrowing Rows) throws(RowError) {
         self.init()
-        for prefix in [RoleRecord.allKeys, TokenRecord.allKeys] {
+        for prefix in [ModelPolicy.allKeys, RoleRecord.allKeys, TokenRecord.allKeys] {
             let found = try History.read(
                 RangeQuery(.prefix(prefix), space: .system), at: point, bytesMax: .max, rows: rows)
             for kv in found.kvs { try take(key: kv.key, value: kv.value, revision: kv.modRevision) }

@@ -1,0 +1,30 @@
+internal import NIOCore
+
+/// Bounds of what a node spends on looking at a version.
+enum InspectionLimits {
+    /// Inspections at once, and those of one sender. Each has a thread, and holds about 12 MiB for a usual model.
+    static let runningMax = 4
+    static let runningOfSenderMax = 2
+    /// Inspections that run, or whose result nobody has fetched yet.
+    static let jobsMax = 64
+    /// How long one request waits for an inspection, before it tells the client to ask again.
+    static let wait = TimeAmount.seconds(10)
+    /// An inspection ends if nobody has asked for it for this long.
+    static let idle = TimeAmount.seconds(60)
+    /// Bytes that may be examined, beyond the size of the different chunks that were read: about 10 s of work.
+    static let workBytes = 1 << 30
+    /// Bytes that may be examined for one file. The largest tokenizers have 40 MB.
+    static let fileWorkBytes = 256 << 20
+    /// The work that the shortest read counts as.
+    static let readBytesMin = 256
+    /// The beginning of a file in which formats and source code are looked for.
+    static let headBytes = 64 << 10
+    /// The most that is held whole: a header of 130,000 tensors, a signature of 50,000 files, an unpacked file.
+    static let wholeBytesMax = 16 << 20
+    /// Archives inside each other.
+    static let archiveDepthMax = 2
+    /// Nesting of a JSON file.
+    static let jsonDepthMax = 10_000
+    /// Certificates in one signature.
+    static let certificatesMax = 8
+}
