@@ -47,7 +47,6 @@ class Loopback:
             each.close()
         self.endpoints = [[f"127.0.0.1:{port}" for port in ports[:3]], [f"127.0.0.1:{port}" for port in ports[3:]]]
 
-    serve = []
 
     def prefix(self, place):
         return []
@@ -60,8 +59,6 @@ class Namespaces:
     """A network namespace for each site, and one link between them."""
 
     mode = "namespaces"
-    # Nobody but the nodes and clients of this run is in these networks.
-    serve = ["--allow-plaintext"]
 
     def __init__(self):
         self.names = [f"holdfast-{os.getpid()}-{place}" for place in (1, 2)]
@@ -119,7 +116,7 @@ class Site:
 
     def __init__(self, name, program, work, network, place):
         self.name, self.program, self.work = name, program, work
-        self.prefix, self.serve = network.prefix(place), network.serve
+        self.prefix = network.prefix(place)
         self.members = {node + 1: endpoint for node, endpoint in enumerate(network.endpoints[place])}
         self.processes = {}
         first = ",".join(f"{node}={endpoint}" for node, endpoint in self.members.items())
@@ -139,7 +136,7 @@ class Site:
             log = open(self.directory(node) + ".log", "ab")
             # `ip netns exec` replaces itself by the program: the process is the node.
             self.processes[node] = subprocess.Popen(
-                self.prefix + [self.program, "serve", "--data", self.directory(node), *self.serve], stdout=log, stderr=log)
+                self.prefix + [self.program, "serve", "--data", self.directory(node)], stdout=log, stderr=log)
         ready = self.call("cluster", "status", "--wait", "ready", "--timeout", "60", check=False)
         if ready.returncode != 0:
             ended = [str(node) for node, process in self.processes.items() if process.poll() is not None]

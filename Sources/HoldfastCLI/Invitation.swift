@@ -29,6 +29,7 @@ struct Invitation {
                 \(more)
                 """
         }
+        let ownPort = String(address.split(separator: ":").last ?? "")
         var stem = directory
         while stem.hasSuffix("/") { stem.removeLast() }
         // Nothing may lie inside this node's own directory.
@@ -39,8 +40,8 @@ struct Invitation {
               \(Self.serve(stem + "-2")) --join \(place) --join-token \(tokens.0.text)
               \(Self.serve(stem + "-3")) --join \(place) --join-token \(tokens.1.text)
             \(more)
-            For other machines on a network that you trust, restart this node instead:
-              \(Self.serve(directory)) --allow-plaintext
+            To let other machines connect, restart this node instead:
+              \(Self.serve(directory)) --listen 0.0.0.0\(address.hasSuffix(port) ? "" : ":" + ownPort)
             """
     }
 

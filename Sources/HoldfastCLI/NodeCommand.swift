@@ -128,7 +128,7 @@ struct NodeCommand: ParsableCommand {
         }
 
         private func showStart(at address: String?) {
-            let options = address.map { Endpoint.isLoopback($0) ? "" : " --allow-plaintext" } ?? " --listen HOST:PORT"
+            let options = address == nil ? " --listen HOST:PORT" : ""
             StandardOutput.text("Start the node:\n  \(Invitation.serve(data))\(options)")
         }
     }

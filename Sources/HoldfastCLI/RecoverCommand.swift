@@ -82,9 +82,9 @@ struct RecoverVerb: AsyncParsableCommand {
         let place = listen ?? (survivor.endpoint == "localhost:1" ? "127.0.0.1" : survivor.endpoint)
         Report.print([
             "Node \(survivor.node) is now a cluster of its own (ID \(made.lineage)).",
-            "Start it:", "  " + Report.serve(data, at: place),
+            "Start it:", "  " + Invitation.serve(data),
             "Then start each other node with a new, empty directory:",
-            "  holdfast serve --data DIR --join \(place)" + Report.plaintextOption(for: place),
+            "  holdfast serve --data DIR --join \(place)",
         ])
     }
 

@@ -17,16 +17,6 @@ enum Report {
         return Screen.isWide ? text : Screen.wrapped(text, columns: Screen.usualColumns)
     }
 
-    /// The command that starts a directory whose node has this address.
-    static func serve(_ directory: String, at endpoint: String) -> String {
-        "holdfast serve --data \(Shell.word(directory))" + plaintextOption(for: endpoint)
-    }
-
-    /// What `serve` needs if other machines reach it at this address.
-    static func plaintextOption(for endpoint: String) -> String {
-        ["127.", "localhost:", "[::1]:"].contains { endpoint.hasPrefix($0) } ? "" : " --allow-plaintext"
-    }
-
     /// `1 key`, `2 keys`.
     static func count(_ number: some BinaryInteger, _ noun: String) -> String {
         "\(number) \(noun)\(number == 1 ? "" : "s")"

@@ -31,7 +31,8 @@ struct ServeCommand: AsyncParsableCommand {
     var replace: String?
     @Option(
         help: ArgumentHelp(
-            "Where to listen. A new cluster uses 127.0.0.1:7001. Port 0 lets the system choose.", valueName: "host:port"
+            "Where to listen. A new cluster uses 127.0.0.1:7001. Write 0.0.0.0 to let other machines connect. "
+                + "Port 0 lets the system choose.", valueName: "host:port"
         ))
     var listen: String?
     @Flag(help: "Keep the directory encrypted. It must be empty at first.")
@@ -40,10 +41,6 @@ struct ServeCommand: AsyncParsableCommand {
     var keyFile: String?
     @Option(help: ArgumentHelp("A YAML file with settings.", valueName: "file"), completion: .file())
     var config: String?
-    @Flag(
-        inversion: .prefixedNo,
-        help: "Let other machines connect. There is no encryption, so you must trust the network.")
-    var allowPlaintext: Bool?
     @Option(help: ArgumentHelp("How often the leader sends a heartbeat.", valueName: "n", visibility: .hidden))
     var heartbeatMilliseconds: String?
     @Option(help: ArgumentHelp("The shortest election timeout.", valueName: "n", visibility: .hidden))
@@ -133,7 +130,6 @@ struct ServeCommand: AsyncParsableCommand {
         flags[.joinToken] = joinToken
         flags[.certificateMilliseconds] = certificateMilliseconds
         flags[.replace] = replace
-        flags[.allowPlaintext] = allowPlaintext.map { $0 ? "true" : "false" }
         flags[.heartbeatMilliseconds] = heartbeatMilliseconds
         flags[.electionMilliseconds] = electionMilliseconds
         flags[.timeoutMilliseconds] = timeoutMilliseconds

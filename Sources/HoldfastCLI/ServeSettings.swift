@@ -7,7 +7,7 @@ struct ServeSettings {
     /// Every setting by its one name: in Swift, in the file and in the documentation. The environment writes
     /// `rowCacheBytes` as `HOLDFAST_ROW_CACHE_BYTES`, the command line as `--row-cache-bytes`.
     enum Name: String, CaseIterable {
-        case data, listen, join, replace, allowPlaintext, heartbeatMilliseconds, electionMilliseconds,
+        case data, listen, join, replace, heartbeatMilliseconds, electionMilliseconds,
             timeoutMilliseconds
         case rowCacheBytes, uploadIdleMilliseconds, sweepMilliseconds, historyMilliseconds, auditMilliseconds
         case logBytesMax, logEntriesMax, absenceMilliseconds, snapshotBytesPerSecond
@@ -68,7 +68,6 @@ struct ServeSettings {
         }
         try set(.certificateMilliseconds, &configuration.certificateMilliseconds)
         configuration.replace = try number(.replace).map { UInt64($0) }
-        configuration.allowPlaintext = try truth(.allowPlaintext) ?? configuration.allowPlaintext
         try set(.heartbeatMilliseconds, &configuration.heartbeatMilliseconds)
         try set(.electionMilliseconds, &configuration.electionMilliseconds)
         try set(.timeoutMilliseconds, &configuration.timeoutMilliseconds)

@@ -207,7 +207,7 @@ struct SnapshotCommand: ParsableCommand {
                 try HoldfastNode.restoreSnapshot(at: file, directory: data, id: id, endpoint: listen, cluster: cluster)
             }
             SnapshotCommand.show("Restored \(file) into \(data).", file, summary, json: global.json)
-            if !global.json { Report.print(["Start the new cluster:", "  " + Report.serve(data, at: listen)]) }
+            if !global.json { Report.print(["Start the new cluster:", "  " + Invitation.serve(data)]) }
             SnapshotCommand.warn(
                 summary.lackingModels,
                 "These versions are missing from the file. Nobody can pull them until you push them again"

@@ -26,8 +26,6 @@ package enum TransportError: Error, Sendable, Hashable {
     case addressInUse(endpoint: String)
     /// The address cannot be listened on.
     case bindFailed(endpoint: String, message: String)
-    /// The address is beyond loopback and plaintext was not allowed.
-    case plaintextRefused(endpoint: String, address: String)
 
     /// Whether a request that ended with this may nevertheless have been carried out.
     package var mayHaveHappened: Bool {
@@ -78,9 +76,6 @@ extension TransportError: CustomStringConvertible {
             "\(endpoint) is in use by another process. Choose another port with --listen HOST:PORT."
         case .bindFailed(let endpoint, let message):
             "The node cannot listen on \(endpoint): \(message). Choose another address with --listen."
-        case .plaintextRefused(let endpoint, let address):
-            "Other machines can reach \(address), and Holdfast has no encryption yet. If you trust the network, add "
-                + "--allow-plaintext to listen on \(endpoint)."
         }
     }
 }

@@ -25,8 +25,6 @@ package struct TransportSettings: Sendable {
     package var memberBudget = ClientBudget(bytesMax: TransportLimits.memberBytesMax)
     /// How often a listener looks at its connections.
     package var lookInterval = TimeAmount.milliseconds(TransportLimits.lookMilliseconds)
-    /// Whether a listener may be reached from beyond this machine without encryption.
-    package var allowPlaintext = false
 
     package init(logger: Logger, meter: TransportMeter = TransportMeter()) {
         self.logger = logger

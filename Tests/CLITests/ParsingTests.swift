@@ -29,7 +29,7 @@ private func parse<Command>(_ type: Command.Type, _ arguments: String...) throws
         let id = "0123456789abcdef0123456789abcdef"
         let lines: [[String]] = [
             ["node", "format", "--data", "d", "--id", "1", "--cluster", "c", "--members", "1=h:1"],
-            ["serve", "--config", "f"], ["serve", "--data", "d", "--listen", "127.0.0.1:0", "--allow-plaintext"],
+            ["serve", "--config", "f"], ["serve", "--data", "d", "--listen", "127.0.0.1:0"],
             ["key", "put", "k", "v", "--if-revision", "0"], ["key", "put", "k", "-"], ["key", "put", "k"],
             ["key", "get", "k", "--revision", "3", "--stale"], ["key", "delete", "k", "--if-revision", "3"],
             ["key", "list", "p", "--limit", "3"], ["key", "transaction", "f"], ["key", "transaction", "-"],

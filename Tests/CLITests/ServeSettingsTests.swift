@@ -10,7 +10,6 @@ import Testing
         listen: 127.0.0.1:1
         heartbeatMilliseconds: 10
         electionMilliseconds: 100
-        allowPlaintext: true
         """
 
     private func directory(_ configuration: NodeConfiguration) -> String? {
@@ -27,7 +26,6 @@ import Testing
         #expect(configuration.heartbeatMilliseconds == 30)
         #expect(configuration.electionMilliseconds == 200)
         #expect(configuration.listen == "127.0.0.1:1")
-        #expect(configuration.allowPlaintext)
         #expect(directory(configuration) == "/file")
     }
 
@@ -36,7 +34,6 @@ import Testing
         let defaults = NodeConfiguration(.member(directory: "/d"))
         #expect(configuration.heartbeatMilliseconds == defaults.heartbeatMilliseconds)
         #expect(configuration.rowCacheBytes == defaults.rowCacheBytes)
-        #expect(configuration.allowPlaintext == defaults.allowPlaintext)
         #expect(configuration.listen == nil)
     }
 
@@ -92,7 +89,7 @@ import Testing
     @Test func aValueThatDoesNotFitNamesWhereItStands() {
         let cases: [(ServeSettings.Name, String, String)] = [
             (.heartbeatMilliseconds, "fast", "--heartbeat-milliseconds"), (.rowCacheBytes, "0", "--row-cache-bytes"),
-            (.allowPlaintext, "perhaps", "--allow-plaintext"),
+            (.encrypt, "perhaps", "--encrypt"),
         ]
         for (name, text, origin) in cases {
             let failure = #expect(throws: Failure.self) {
@@ -100,13 +97,6 @@ import Testing
             }
             #expect(failure?.error.message.contains(origin) == true)
         }
-    }
-
-    @Test func plaintextIsAllowedByTheVariableOfTheContract() throws {
-        let environment = ["HOLDFAST_DATA": "/d", "HOLDFAST_ALLOW_PLAINTEXT": "1"]
-        #expect(try ServeSettings(flags: [:], environment: environment).configuration().allowPlaintext)
-        let refused = try ServeSettings(flags: [.allowPlaintext: "false"], environment: environment)
-        #expect(try !refused.configuration().allowPlaintext)
     }
 
     @Test func aSettingHasOneNameEverywhere() {

@@ -32,9 +32,6 @@ struct Network: Sendable {
     /// What stands before a command that runs at a place.
     func prefix(_ place: Int) -> [String] { hasNamespaces ? ["ip", "netns", "exec", Self.name(place)] : [] }
 
-    /// What `serve` needs to listen there.
-    var arguments: [String] { hasNamespaces ? ["--allow-plaintext"] : [] }
-
     /// Lets a place drop every packet that comes from these places; replaces what it dropped before.
     func drop(at place: Int, from others: [Int]) async throws {
         guard hasNamespaces else { throw CampaignError("links on loopback cannot be cut") }

@@ -82,7 +82,7 @@ actor World {
             network.prefix(place) + ["env"] + variables + [
                 program, "serve", "--data", data(place), "--log-level", "info",
             ]
-                + ["--listen", network.endpoints[place]] + Self.shortLog + network.arguments,
+                + ["--listen", network.endpoints[place]] + Self.shortLog,
             environment: ["XDG_CONFIG_HOME": Program.configDirectory], log: "\(directory)/place\(place + 1).log")
         places[place].isMeantToRun = true
         memberPlaces.set(memberPlaces.all.filter { $0 != place } + [place])

@@ -24,7 +24,7 @@ extension EndToEndTests {
             let data = scratch.path + "/node"
             let first = ["serve", "--data", data, "--listen", address]
             nodes.append(try RunningProgram(first))
-            _ = try await nodes[0].line("with the last command") { $0.contains("--allow-plaintext") }
+            _ = try await nodes[0].line("with the last command") { $0.contains("--listen 0.0.0.0") }
             #expect(try await Program.run(["key", "put", "k", "v", "--endpoint", address]).status == 0)
             for line in try nodes[0].lines() where line.contains("--join") {
                 nodes.append(try RunningProgram(Array(words(line).dropFirst())))

@@ -224,25 +224,15 @@ extension EndToEndTests {
             #expect(!FileManager.default.fileExists(atPath: target + "/weights"))
         }
 
-        @Test func aNodeListensBeyondLoopbackOnlyWhereItIsToldTo() async throws {
-            let data = try await formatted("n1")
-            let line = ["serve", "--data", data, "--listen", "0.0.0.0:0"]
-            let refused = try await Program.run(line + ["--json"])
-            #expect(refused.status != 0)
-            #expect(try refused.failure.text("code") == "permissionDenied")
-            #expect(try refused.failure.text("message")?.contains("--allow-plaintext") == true)
-            #expect(refused.output.isEmpty)
-            for (flags, environment) in [(["--allow-plaintext"], [:]), ([], ["HOLDFAST_ALLOW_PLAINTEXT": "1"])] {
-                let node = try RunningProgram(line + flags, environment: environment)
-                defer { node.signal(SIGKILL) }
-                let ready = try await node.line("of readiness") { _ in true }
-                #expect(ready.hasPrefix("ready node=1 endpoint=0.0.0.0:"))
-                node.signal(SIGTERM)
-                let end = try await node.outcome(seconds: 10)
-                #expect(end.status == 0)
-                #expect(end.error.contains("warning"))
-                #expect(end.lines == [ready])
-            }
+        @Test func aNodeListensOnAllAddressesWithoutFurtherPermission() async throws {
+            let node = try RunningProgram(["serve", "--data", try await formatted("n1"), "--listen", "0.0.0.0:0"])
+            defer { node.signal(SIGKILL) }
+            let ready = try await node.line("of readiness") { _ in true }
+            #expect(ready.hasPrefix("ready node=1 endpoint=0.0.0.0:"))
+            node.signal(SIGTERM)
+            let end = try await node.outcome(seconds: 10)
+            #expect(end.status == 0)
+            #expect(end.lines == [ready])
         }
 
         @Test func aServedDirectoryAndAUsedPortAreRefused() async throws {

@@ -51,7 +51,7 @@ final class Doorway: Sendable {
     /// disk must be where the others look for it.
     func openForFounder(kept: Endpoint?, isEmpty: Bool = false) async throws(HoldfastError) -> Door {
         var usual = kept ?? Endpoint(host: Self.loopback, port: NodeConfiguration.defaultPort)
-        if configuration.allowPlaintext, await usual.isLoopback {
+        if try asked(kept: kept)?.first?.isWildcard == true, await usual.isLoopback {
             usual.host = await Endpoint.machineHost ?? usual.host
         }
         return door(try await bind(try asked(kept: kept) ?? [usual], mayJoin: isEmpty), host: usual.host)
@@ -124,7 +124,6 @@ final class Doorway: Sendable {
                         "\(endpoint) is in use. If a node runs there, add --join \(endpoint) to join its cluster. "
                             + "For a separate cluster, choose another port with --listen HOST:PORT.")
                 }
-                if case .plaintextRefused = error { throw HoldfastError(.permissionDenied, "\(error)") }
                 throw HoldfastError(.unavailable, "\(error)")
             }
         }

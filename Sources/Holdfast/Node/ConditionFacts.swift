@@ -160,8 +160,7 @@ struct ConditionFacts: Sendable {
             Condition(
                 .waitsForPartner, node: node,
                 "Node \(node) waits for a partner, because new nodes become voters two at a time. Start one more node.",
-                "holdfast serve --data DIR --join \($0)"
-                    + (["127.", "localhost:", "[::1]"].contains(where: $0.hasPrefix) ? "" : " --allow-plaintext"))
+                "holdfast serve --data DIR --join \($0)")
         }
         let foreign = claims.foreign.map {
             Condition(

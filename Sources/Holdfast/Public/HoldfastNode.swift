@@ -300,7 +300,6 @@ public final class HoldfastNode: Sendable {
         let group = MultiThreadedEventLoopGroup(numberOfThreads: isLocal ? 2 : 3)
         let loops = ClientLoops(request: group.next(), bulk: group.next(), clients: isLocal ? nil : group.next())
         var settings = TransportSettings(logger: logger)
-        settings.allowPlaintext = configuration.allowPlaintext
         settings.connectionsMax = budget.clientConnections
         settings.bulkConnectionsMax = budget.bulkConnections
         settings.memberConnectionsMax = budget.memberConnections

@@ -35,8 +35,6 @@ public struct NodeConfiguration: Sendable {
     public var joinToken: Token?
     /// The member whose place a joining node takes.
     public var replace: UInt64?
-    /// Whether a member may listen beyond loopback without encryption.
-    public var allowPlaintext = false
     /// How often a leader is heard of, in milliseconds.
     public var heartbeatMilliseconds = 50
     /// The shortest election timeout; the longest is twice as long.

@@ -269,15 +269,11 @@ extension ClusterTests {
             }
         }
 
-        @Test func beyondLoopbackNeedsThePermission() async throws {
+        @Test func anAddressToListenOnIsChecked() async throws {
             let scratch = try Scratch()
             let directory = scratch("data")
             _ = try HoldfastNode.format(directory: directory, id: 1, cluster: "c", members: [1: "127.0.0.1:1"])
             var configuration = NodeConfiguration(.member(directory: directory))
-            configuration.listen = "0.0.0.0:0"
-            let error = await refusal { try await start(configuration) }
-            #expect(error?.code == .permissionDenied)
-            #expect(error?.message.contains("--allow-plaintext") == true)
             configuration.listen = "nonsense"
             let nonsense = await refusal { try await start(configuration) }
             #expect(nonsense?.code == .invalidArgument)
