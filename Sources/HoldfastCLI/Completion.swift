@@ -86,6 +86,12 @@ struct Completion {
         switch verb.words.first {
         case "model", "tensor":
             return try await names(for: name, of: (arguments.first ?? "") + (version.map { "@" + $0 } ?? ""))
+        case "login": return try Logins.read().all.map(\.name)
+        case "access" where name == "token":
+            return try await ask { try await $0.tokens(consistency: .stale).map(\.name) }
+        case "access" where name == "role": return try await ask { try await $0.roles(consistency: .stale).map(\.name) }
+        case "access" where name == "verb":
+            return AccessRole.Grant.modelVerbs + AccessRole.Grant.keyVerbs + AccessRole.Grant.clusterVerbs
         case "cluster" where ["node", "old"].contains(name):
             return try await ask { try await $0.status().nodes.map { String($0.id) } }
         default: return Self.isPath(name) ? nil : []

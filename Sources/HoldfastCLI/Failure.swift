@@ -52,14 +52,19 @@ struct Failure: Error, Equatable {
         if arguments.prefix(while: { $0 != "--" }).contains("--wide") {
             lines += ["code: \(error.code.rawValue)"] + error.details.map { "\($0): \($1)" }.sorted()
         }
-        return "holdfast: " + lines.map(Visible.line).joined(separator: "\n  ")
+        return Self.withoutSecrets("holdfast: " + lines.map(Visible.line).joined(separator: "\n  "))
+    }
+
+    /// Errors repeat wrong arguments, and a token may have been typed in the wrong place.
+    private static func withoutSecrets(_ text: String) -> String {
+        text.replacing(/(hold[js]?_[0-9A-Za-z]{8})[0-9A-Za-z]{32,}/) { "\($0.1)…" }
     }
 
     /// `command` with the cluster or directory that `arguments` name, if it needs one and names none.
     static func suggestion(_ command: String, after arguments: [String]) -> String {
         let words = command.split(separator: " ").dropFirst().map(String.init)
         // Other verbs need no store. A command for the other site names that site itself.
-        let verbs = ["key", "model", "tensor", "cluster", "snapshot save", "site"]
+        let verbs = ["access", "key", "model", "tensor", "cluster", "snapshot save", "site"]
         guard verbs.contains(where: { command.hasPrefix("holdfast " + $0) }),
             GlobalOptions.placeWords(in: words).isEmpty,
             !words.contains(where: ["--help", "--data", "--"].contains)
@@ -69,9 +74,10 @@ struct Failure: Error, Equatable {
 
     /// The object that `--json` promises on standard error.
     var json: String {
-        JSON.text(
-            Document(
-                error: Document.Body(code: error.code.rawValue, message: error.message, details: error.details)))
+        Self.withoutSecrets(
+            JSON.text(
+                Document(
+                    error: Document.Body(code: error.code.rawValue, message: error.message, details: error.details))))
     }
 
     private struct Document: Encodable {

@@ -1,5 +1,6 @@
 internal import Foundation
 internal import Holdfast
+internal import Logging
 internal import Synchronization
 
 // Who the user is: options go before the environment, and the environment before the current login.
@@ -35,6 +36,18 @@ extension GlobalOptions {
             throw Failure.usage("The owner of a directory may do everything. To use a token, give --endpoint HOST.")
         }
         return configuration
+    }
+
+    /// Keeps the login that named the cluster up to date. The verb has succeeded, so a failure here is only logged.
+    func refreshLogin(using tokens: [Token], at store: Store, logger: Logger) async {
+        do {
+            guard let old = try placeLogin(), tokens == [old.token] else { return }
+            let new = try await store.withTimeout(milliseconds: 500).refreshed(old)
+            guard new != old else { return }
+            try Logins.change { if $0.all.contains(old) { $0.set(new) } }
+        } catch {
+            logger.info("The login could not be brought up to date.", metadata: ["reason": "\(error)"])
+        }
     }
 
     /// A script must not take a missing login for a missing key, so the status is that of a wrong option.

@@ -110,19 +110,26 @@ extension GlobalOptions {
 
     /// Opens the place, hands its store to `body`, and closes it again.
     ///
-    /// - Parameter creating: makes a local store if there is none. Only verbs that add something do so.
-    func withStore<Result>(creating: Bool = false, _ body: (Store) async throws -> Result) async throws -> Result {
+    /// - Parameters:
+    ///   - creating: makes a local store if there is none. Only verbs that add something do so.
+    ///   - tokens: replace those that the options name.
+    func withStore<Result>(creating: Bool = false, as tokens: [Token]? = nil, _ body: (Store) async throws -> Result)
+        async throws -> Result
+    {
         let place = try place()
         var configuration = try configuration(for: place)
+        if let tokens { configuration.tokens = tokens }
         configuration.createsStore = creating
         // A command that opens a directory by itself compacts it when it ends.
         let settings = try ServeSettings(flags: [:], environment: ProcessInfo.processInfo.environment)
         try settings.set(.historyMilliseconds, &configuration.historyMilliseconds)
         try settings.set(.auditMilliseconds, &configuration.auditMilliseconds)
-        let node = try await place.open(configuration, logger: try logger(default: .error))
+        let logger = try logger(default: .error)
+        let node = try await place.open(configuration, logger: logger)
         do {
             let result = try await observing(node.store, body)
             await SiteNote.take(from: node.store)
+            await refreshLogin(using: configuration.tokens, at: node.store, logger: logger)
             await node.stop()
             return result
         } catch {

@@ -6,10 +6,9 @@ struct HoldfastCommand: AsyncParsableCommand {
         commandName: "holdfast",
         abstract: "Holdfast is a replicated store for AI models and for keys.",
         subcommands: [
-            ModelCommand.self, TensorCommand.self, KeyCommand.self, ServeCommand.self,
-            ClusterCommand.self, NodeCommand.self, SiteCommand.self, SnapshotCommand.self, AuditVerb.self,
-            BenchCommand.self,
-            CompletionCommand.self, VersionCommand.self,
+            ModelCommand.self, TensorCommand.self, KeyCommand.self, ServeCommand.self, LoginCommand.self,
+            AccessCommand.self, AuditVerb.self, ClusterCommand.self, NodeCommand.self, SiteCommand.self,
+            SnapshotCommand.self, BenchCommand.self, CompletionCommand.self, VersionCommand.self,
         ]
     )
 

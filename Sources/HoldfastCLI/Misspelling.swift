@@ -46,6 +46,9 @@ enum Misspelling {
         // The parser suggests only the options that a verb's help lists.
         for word in arguments.map({ String($0.prefix { $0 != "=" }) })
         where message.hasPrefix("Unknown option '\(word)'") {
+            if word == "--token" {
+                return .usage("Other users could see a token among the arguments. Use --token-file or HOLDFAST_TOKEN.")
+            }
             guard let meant = GlobalOptions.names.first(where: { distance(word, $0) <= ($0.count > 7 ? 2 : 1) }) else {
                 break
             }
@@ -78,7 +81,9 @@ enum Misspelling {
 
     private static func wrongWord(in arguments: [String]) -> (VerbPath, Int)? {
         let (verb, place) = VerbPath.find(in: arguments)
-        guard verb.isGroup, verb.command.configuration.defaultSubcommand == nil, place < arguments.count,
+        // `login NAME --endpoint HOST` is short for `login add`.
+        let isShortForm = verb.words == ["login"] && arguments.contains { $0.hasPrefix("--endpoint") }
+        guard verb.isGroup, !isShortForm, place < arguments.count,
             !arguments[place].hasPrefix("-")
         else { return nil }
         return (verb, place)

@@ -207,7 +207,13 @@ struct SnapshotCommand: ParsableCommand {
                 try HoldfastNode.restoreSnapshot(at: file, directory: data, id: id, endpoint: listen, cluster: cluster)
             }
             SnapshotCommand.show("Restored \(file) into \(data).", file, summary, json: global.json)
-            if !global.json { Report.print(["Start the new cluster:", "  " + Invitation.serve(data)]) }
+            if !global.json {
+                Report.print([
+                    "Start the new cluster:", "  " + Invitation.serve(data),
+                    "The new administrator's token is in \(data)/admin.token. Old tokens work again once their users "
+                        + "have converted them with \(data)/ca.pem. See: holdfast access token convert --help",
+                ])
+            }
             SnapshotCommand.warn(
                 summary.lackingModels,
                 "These versions are missing from the file. Nobody can pull them until you push them again"

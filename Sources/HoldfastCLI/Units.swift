@@ -38,6 +38,13 @@ enum Units {
         return "\(whole / 3600) h \(padded(whole % 3600 / 60)) min"
     }
 
+    /// The seconds in `45s`, `30m`, `12h`, `90d`, `2w` or `1y`; nil for any other text.
+    static func seconds(in text: String) -> UInt64? {
+        let units: [Character: UInt64] = ["s": 1, "m": 60, "h": 3_600, "d": 86_400, "w": 604_800, "y": 31_536_000]
+        guard let unit = text.last.flatMap({ units[$0] }), let count = UInt32(text.dropLast()) else { return nil }
+        return UInt64(count) * unit
+    }
+
     /// A number with so many digits after the point.
     static func decimal(_ value: Double, _ digits: Int) -> String { String(format: "%.\(digits)f", value) }
 

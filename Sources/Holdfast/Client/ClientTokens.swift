@@ -49,9 +49,10 @@ final class ClientTokens: Sendable {
     func token(
         for certificates: [[UInt8]], of name: String, at seconds: Int64, knowsCluster: Bool = false
     ) -> Result<Token, TransportError> {
-        guard let chain = CertificateChain(certificates), chain.node != nil else {
+        guard let chain = CertificateChain(certificates), let node = chain.node else {
             return .failure(.unreachable(endpoint: name, message: "it does not show the certificate of a node"))
         }
+        guard node != 0 else { return .failure(.refused(.unavailable, "The node is starting. Try again in a moment.")) }
         let all = tokens.withLock { $0 }
         let keys = Set(chain.others.map(\.key.fingerprint))
         let named = all.filter { keys.contains($0.authority) }

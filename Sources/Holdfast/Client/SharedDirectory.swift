@@ -102,7 +102,7 @@ final class SharedDirectory: RequestTarget {
 
     func call(_ kind: FrameKind, _ body: ByteBuffer, deadline: NIODeadline) async throws(CallFailure) -> ByteBuffer {
         try await ask(deadline: deadline) { target throws(CallFailure) in
-            try await target.call(kind, body, deadline: deadline)
+            try await Relay.call(kind, body, at: target, deadline: deadline)
         }
     }
 

@@ -281,13 +281,8 @@ public final class HoldfastNode: Sendable {
             _ = try? await group.shutdownGracefully()
             throw error
         }
-        // If the host is a follower in a cluster, it names the leader.
-        let settings = TransportSettings(logger: logger)
-        let router = Router([shared], learns: false, logger: logger) { endpoint, history in
-            RemoteNode(endpoint, loops: loops, settings: settings, check: { history.refusal(of: $0) }) {
-                Hello(purpose: $0, identity: PeerIdentity(role: .client, featureVersion: FeatureVersion.known))
-            }
-        }
+        // Everything goes through the host, also if it is a follower in a cluster.
+        let router = Router([shared], learns: false, logger: logger) { _, _ in shared }
         let source = RoutedChunks(router: router, timeout: timeout, directory: DataLayout(directory))
         let store = Store(router: router, chunkSource: source, timeoutMilliseconds: configuration.timeoutMilliseconds)
         began(Running(store: store, member: nil, router: router, group: group, fault: shared.fault, shared: shared))

@@ -23,6 +23,8 @@ package enum FrameKind: UInt8, Sendable, CaseIterable {
 
     /// A request that its payload names: see `RequestTable`. The kinds below are those of requests with a format of their own.
     case call = 46
+    /// Another request, which the node passes on to the leader: see `Relay`.
+    case relay = 47
 
     // Keys.
     case command = 32

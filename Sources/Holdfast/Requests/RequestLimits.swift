@@ -29,6 +29,8 @@ enum RequestLimits {
     static let sharedVersionsMax: UInt64 = 32
     /// Versions in one page of a list or a history. With the longest notes and aliases, they are 5 MB: less than a frame.
     static let versionsPage: UInt64 = 256
+    /// Tokens or roles in one page. With the longest patterns, they are 4 MB.
+    static let accessPage = 256
     /// Chunks that one `model.newChunks` looks at: 4 GiB of a model.
     static let newChunksPage = 1_024
 

@@ -142,6 +142,19 @@ import Testing
             try same(
                 SiteRequests.orphans, #"{"revision":2,"rewind":1}"#, #"{"orphans":[{"orphan":"/w==","rewind":1}]}"#),
             try same(SiteRequests.dropOrphans, #"{"rewind":1}"#, "{}"),
+            try same(
+                AccessRequests.whoami, "{}",
+                #"{"authorities":["\#(zero)"],"authority":"\#(zero)","certificate":"c","endpoints":["h:1"],"takesWrites":true,"timeMilliseconds":1}"#
+            ),
+            try same(
+                AccessRequests.tokens, #"{"after":"a","name":"ci"}"#,
+                #"{"items":[{"createdMilliseconds":1,"expiresMilliseconds":2,"id":"i","isLocal":false,"keys":["k"],"kind":"client","models":["m*"],"name":"ci","role":"r","state":"active"}],"next":"i"}"#
+            ),
+            try same(
+                AccessRequests.roles, #"{"after":"a"}"#,
+                #"{"items":[{"grants":[{"keys":[],"models":["*"],"verbs":["pull"]}],"isBuiltIn":false,"name":"r"}]}"#),
+            try same(
+                AccessRequests.check, #"{"name":"m","token":"ci","verb":"push"}"#, #"{"isAllowed":true,"reason":"r"}"#),
             try same(SiteRequests.limit, #"{"bytes":1,"milliseconds":2}"#, "{}"),
             try same(SiteRequests.pause, "{}", "{}"),
             try same(SiteRequests.resume, "{}", "{}"),
