@@ -23,6 +23,7 @@ struct Target: Sendable {
         Target(name: "manifest", run: FuzzManifest.run),
         Target(name: "safetensors", run: FuzzSafetensors.run),
         Target(name: "gguf", run: FuzzGGUF.run),
+        Target(name: "files", run: FuzzFiles.run),
     ]
 
     /// The one that `HOLDFAST_FUZZ_TARGET` names: libFuzzer owns the command line.

@@ -52,3 +52,12 @@ enum FuzzGGUF {
         precondition(ChunkCuts.gguf(header, fileBytes: size).reduce(0, +) == UInt32(size), "the cuts miss bytes")
     }
 }
+
+/// Files and signatures that the leader inspects: every file gets a mark, and nothing counts without a signer.
+enum FuzzFiles {
+    static func run(_ bytes: [UInt8]) {
+        precondition((try? FileExaminer().mark(of: FileBytes(bytes), named: "f")) != nil, "a file has no mark")
+        precondition((try? SignatureBundle(bytes).endorsement(by: [], atMilliseconds: 0)) == nil, "nobody has signed")
+        _ = try? SignedFiles(bytes)
+    }
+}
