@@ -92,7 +92,9 @@ let package = Package(
             name: "TransportTests",
             dependencies: ["Transport", "Certificates", .product(name: "NIOEmbedded", package: "swift-nio")]),
         .testTarget(name: "ModelTests", dependencies: ["Holdfast"]),
-        .testTarget(name: "HoldfastTests", dependencies: ["Holdfast", "HoldfastService"]),
+        .testTarget(
+            name: "HoldfastTests",
+            dependencies: ["Holdfast", "HoldfastService", .product(name: "NIOEmbedded", package: "swift-nio")]),
         .testTarget(name: "CLITests", dependencies: ["HoldfastCLI", "Processes"]),
 
         // Real processes of the built program; the tests depend on the program so that it is built with them.

@@ -4,9 +4,6 @@ package enum ConnectionHolder: Sendable, Hashable {
     case client
     /// A member of the cluster, by its node ID.
     case member(UInt64)
-    /// Nodes that want to speak consensus, and have not confirmed their connections yet. Together they have as many
-    /// slots as one member.
-    case unconfirmed
 }
 
 /// How many connections a listener accepts.
@@ -30,9 +27,7 @@ package struct SlotLimits: Sendable, Hashable {
 /// Invariants:
 /// 1. A member that the node lets in always gets a slot, however many clients there are. Otherwise, clients that come
 ///    back at once could keep the members of a restarted cluster apart, and there would be no leader.
-/// 2. One member has at most `perMember` connections for each purpose. All unconfirmed nodes together have no more. So
-///    strangers who claim to be members cannot take the slots of a member. They may take the place of a member that is
-///    not confirmed yet, but this member is confirmed when it dials again.
+/// 2. One member has at most `perMember` connections for each purpose.
 /// 3. A client's connection is closed for another client only if it has done nothing for `idleLooksMin` looks, or if
 ///    its address holds more than twice as many connections as the new one's.
 package struct ConnectionSlots: Sendable {

@@ -35,7 +35,8 @@ final class DialHandshake: WireReader {
         wire.channel.write(Opening.preamble(purpose), promise: nil)
         guard !wire.channel.isUnixSocket else { return greet() }
         do {
-            try wire.secure(with: settings.identity.dialling(), isDialling: true)
+            try wire.secure(
+                with: settings.identity.dialling(), isDialling: true, serverName: Pass.serverName(settings.passes()))
         } catch {
             fail(.handshakeFailed("\(error)"))
         }

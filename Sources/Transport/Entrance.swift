@@ -61,9 +61,9 @@ final class Entrance: @unchecked Sendable {
     }
 
     /// A connection is ready for its handshake.
-    func spoke(_ id: UInt64, _ purpose: Purpose) {
+    func spoke(_ id: UInt64, _ purpose: Purpose, passes: [Pass]) {
         loop.preconditionInEventLoop()
-        strangers.spoke(id, purpose)
+        strangers.spoke(id, purpose, pass: passes.first(where: settings.knowsPass))
         beginSoon()
     }
 

@@ -37,7 +37,7 @@ final class SocketWire: ChannelDuplexHandler, Wire {
     }
 
     /// Puts TLS between the socket and this wire, and begins its handshake.
-    func secure(with tls: NIOSSLContext, isDialling: Bool) throws {
+    func secure(with tls: NIOSSLContext, isDialling: Bool, serverName: String? = nil) throws {
         let note: NIOSSLCustomVerificationCallback = { [weak self] chain, verdict in
             guard chain.count <= TransportLimits.certificatesMax else { return verdict.succeed(.failed) }
             do {
@@ -49,7 +49,7 @@ final class SocketWire: ChannelDuplexHandler, Wire {
         }
         let handler: NIOSSLHandler =
             isDialling
-            ? try NIOSSLClientHandler(context: tls, serverHostname: nil, customVerificationCallback: note)
+            ? try NIOSSLClientHandler(context: tls, serverHostname: serverName, customVerificationCallback: note)
             : NIOSSLServerHandler(context: tls, customVerificationCallback: note)
         try channel.pipeline.syncOperations.addHandler(handler, position: .before(self))
         tlsContext = try channel.pipeline.syncOperations.context(handler: handler)

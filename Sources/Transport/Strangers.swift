@@ -1,12 +1,14 @@
 /// The connections that are not let in yet. Decides whose handshake begins next, and who is closed when there are too
 /// many. This is a pure value.
 ///
-/// Connections of one address, stage and purpose form a group.
+/// Connections of one address, pass, stage and purpose form a group.
 ///
 /// Invariants:
 /// 1. There are at most `placesMax` connections. The largest group gives way, with its oldest connection. So a flood
-///    pushes out only its own kind, and never keeps more places than another address that wants them.
-/// 2. The waiting groups take turns. Addresses from which somebody was let in lately get three turns of four.
+///    pushes out only its own kind, and never keeps more places than another address that wants them. A group with
+///    a pass counts as a quarter of its size.
+/// 2. The waiting groups take turns. Three turns of four go to those with a pass, or else to addresses from which
+///    somebody was let in lately.
 /// 3. At most `TransportLimits.consensusHandshakesMax` handshakes are on the control loop.
 struct Strangers {
     private enum Stage: Hashable {
@@ -18,6 +20,7 @@ struct Strangers {
 
     private struct Group: Hashable {
         var address: String
+        var pass: Pass?
         var stage: Stage
     }
 
@@ -44,24 +47,26 @@ struct Strangers {
         return makeRoom { _ in true }
     }
 
-    /// A connection has sent its first TLS record, and waits for its turn.
-    mutating func spoke(_ id: UInt64, _ purpose: Purpose) {
+    /// A connection has sent its first TLS record, and waits for its turn. `pass` is one that the node knows.
+    mutating func spoke(_ id: UInt64, _ purpose: Purpose, pass: Pass?) {
         guard let group = remove(id) else { return }
-        add(id, to: Group(address: group.address, stage: .waiting(purpose)))
+        add(id, to: Group(address: group.address, pass: pass, stage: .waiting(purpose)))
     }
 
     /// The connection whose handshake begins now, and the one to close for it. Keeps (2) and (3).
     mutating func next() -> (id: UInt64, closing: UInt64?)? {
         guard !line.isEmpty else { return nil }
         turns += 1
-        let favoured = line.firstIndex { known.newer.contains($0.address) || known.older.contains($0.address) }
+        let favoured =
+            line.firstIndex { $0.pass != nil }
+            ?? line.firstIndex { known.newer.contains($0.address) || known.older.contains($0.address) }
         let group = line.remove(at: turns % 4 == 0 ? 0 : favoured ?? 0)
         line.append(group)
         guard case .waiting(let purpose) = group.stage, let id = groups[group]?.first else { return nil }
         let isFull = purpose == .consensus && onControlLoop >= TransportLimits.consensusHandshakesMax
         let closing = isFull ? makeRoom { $0.stage == .begun(.consensus) } : nil
         remove(id)
-        add(id, to: Group(address: group.address, stage: .begun(purpose)))
+        add(id, to: Group(address: group.address, pass: group.pass, stage: .begun(purpose)))
         return (id, closing)
     }
 
@@ -73,10 +78,11 @@ struct Strangers {
     }
 
     private mutating func makeRoom(among isCandidate: (Group) -> Bool) -> UInt64? {
-        var largest: (count: Int, oldest: UInt64)?
+        var largest: (size: Int, oldest: UInt64)?
         for (group, ids) in groups where isCandidate(group) {
-            if let largest, (ids.count, largest.oldest) < (largest.count, ids[0]) { continue }
-            largest = (ids.count, ids[0])
+            let size = ids.count * (group.pass == nil ? 4 : 1)
+            if let largest, (size, largest.oldest) < (largest.size, ids[0]) { continue }
+            largest = (size, ids[0])
         }
         if let largest { remove(largest.oldest) }
         return largest?.oldest

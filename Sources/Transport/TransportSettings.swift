@@ -7,6 +7,9 @@ package struct TransportSettings: Sendable {
     package var meter: TransportMeter
     /// What this process shows in TLS handshakes. Copies of the settings share it.
     package var identity = TLSIdentity()
+    /// The passes that a dialler shows, and whether a listener knows one. Both must be quick.
+    package var passes: @Sendable () -> [Pass] = { [] }
+    package var knowsPass: @Sendable (Pass) -> Bool = { _ in false }
     /// From accept to hello, and from connect to welcome.
     package var handshakeDeadline = TimeAmount.milliseconds(TransportLimits.handshakeMilliseconds)
     package var connectDeadline = TimeAmount.milliseconds(TransportLimits.connectMilliseconds)

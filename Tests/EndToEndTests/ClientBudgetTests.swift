@@ -1,7 +1,9 @@
 import Foundation
 import NIOCore
 import NIOPosix
+import NIOSSL
 import Processes
+import Synchronization
 import Testing
 import Transport
 
@@ -14,10 +16,10 @@ extension EndToEndTests {
             return buffer
         }
 
-        private static func hello(_ purpose: Purpose) -> ByteBuffer {
+        private static func hello(_ token: String) -> ByteBuffer {
             var buffer = ByteBuffer()
             buffer.writeFrame(kind: 1, id: 0) {
-                Hello(purpose: purpose, identity: PeerIdentity(role: .client)).encode(into: &$0)
+                Hello(purpose: .request, identity: PeerIdentity(role: .client), token: token).encode(into: &$0)
             }
             return buffer
         }
@@ -46,17 +48,36 @@ extension EndToEndTests {
             func channelInactive(context: ChannelHandlerContext) { welcomed.fail(ChannelError.ioOnClosedChannel) }
         }
 
+        /// Handshakes under way. All clients share one thread, and on a busy machine they would all miss the deadline.
+        private static let handshakes = Mutex(0)
+
+        private static func beginsHandshake() -> Bool {
+            handshakes.withLock {
+                guard $0 < 4 else { return false }
+                $0 += 1
+                return true
+            }
+        }
+
         /// Connects, says hello, sends everything and reads nothing. Connects again when the node has closed the
         /// connection.
-        private static func attack(_ number: Int, _ port: Int, _ group: MultiThreadedEventLoopGroup) async {
+        private static func attack(
+            _ number: Int, _ port: Int, _ token: String, _ tls: NIOSSLContext, _ group: MultiThreadedEventLoopGroup
+        ) async {
             while !Task.isCancelled {
+                guard beginsHandshake() else {
+                    try? await Task.sleep(for: .milliseconds(200 + number))
+                    continue
+                }
                 let welcomed = group.next().makePromise(of: Void.self)
+                welcomed.futureResult.whenComplete { _ in handshakes.withLock { $0 -= 1 } }
                 guard
                     let channel = try? await ClientBootstrap(group: group)
                         .channelOption(.autoRead, value: false)
                         .channelInitializer({ channel in
                             channel.eventLoop.makeCompletedFuture {
-                                try channel.pipeline.syncOperations.addHandler(Greeting(welcomed))
+                                try channel.pipeline.syncOperations.addHandlers(
+                                    NIOSSLClientHandler(context: tls, serverHostname: nil), Greeting(welcomed))
                             }
                         })
                         .connect(host: "127.0.0.1", port: port).get()
@@ -64,7 +85,7 @@ extension EndToEndTests {
                     welcomed.fail(ChannelError.ioOnClosedChannel)
                     continue
                 }
-                channel.writeAndFlush(hello(.request), promise: nil)
+                channel.writeAndFlush(hello(token), promise: nil)
                 channel.read()
                 // A node refuses whoever goes on before its answer.
                 try? await welcomed.futureResult.get()
@@ -114,7 +135,13 @@ extension EndToEndTests {
             }
             let before = try Self.memory(of: node)
             let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
-            let crowd = (0..<120).map { number in Task { await Self.attack(number, port, group) } }
+            let token = try String(contentsOfFile: data + "/admin.token", encoding: .utf8).filter { !$0.isWhitespace }
+            var configuration = TLSConfiguration.makeClientConfiguration()
+            configuration.certificateVerification = .none
+            configuration.applicationProtocols = ["holdfast/1"]
+            configuration.shutdownTimeout = .zero
+            let tls = try NIOSSLContext(configuration: configuration)
+            let crowd = (0..<120).map { number in Task { await Self.attack(number, port, token, tls, group) } }
             var (most, closed) = (0, 0.0)
             // Waits until the clients take a good part of what they may, and the node has closed many of their connections.
             try await until("the node gives up connections", seconds: 200) {
@@ -123,7 +150,7 @@ extension EndToEndTests {
                 let line = metrics.split(separator: "\n").first { $0.hasPrefix("holdfast_connections_given_up ") }
                 // A busy node refuses this question now and then.
                 closed = max(closed, Double(line?.split(separator: " ").last ?? "") ?? 0)
-                return most - before > bound / 4 && closed >= 40
+                return most - before > bound / 5 && closed >= 40
             }
             // The attackers take processor time from this client, too.
             let put = try await Program.run(

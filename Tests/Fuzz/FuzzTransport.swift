@@ -67,9 +67,14 @@ enum FuzzFrames {
     }
 }
 
-/// Hello, welcome and refusal: what decodes encodes to a prefix of what came.
+/// Hello, welcome and refusal: what decodes encodes to a prefix of what came. First bytes: more of them never change what
+/// they say.
 enum FuzzHandshake {
     static func run(_ bytes: [UInt8]) {
+        let early = Opening.read(ByteBuffer(bytes: bytes.prefix(bytes.count / 2)), needsTLS: true)
+        let whole = Opening.read(ByteBuffer(bytes: bytes), needsTLS: true)
+        precondition(early == .incomplete || early == whole, "later bytes change the opening")
+        precondition(Pass.all(in: ByteBuffer(bytes: bytes)).count <= Pass.countMax, "too many passes")
         var input = Input(bytes)
         let kind = input.below(3)
         let payload = ByteBuffer(bytes: input.rest())

@@ -43,12 +43,15 @@ enum Seeds {
     private static var handshake: [[UInt8]] {
         let identity = PeerIdentity(role: .member, cluster: "demo", nodeID: 3, endpoint: "127.0.0.1:7001")
         var hello = ByteBuffer()
-        Hello(purpose: .request, target: 1, identity: identity).encode(into: &hello)
+        Hello(purpose: .request, target: 1, identity: identity, token: "hold_a").encode(into: &hello)
         var welcome = ByteBuffer()
         Welcome(identity: identity).encode(into: &welcome)
         var refusal = ByteBuffer()
         Refusal(.otherNode, "another").encode(into: &refusal)
-        return [hello, welcome, refusal].enumerated().map { [UInt8($0)] + Array($1.readableBytesView) }
+        var record: [UInt8] = [22, 3, 1, 0, 56] + [UInt8](repeating: 0, count: 42)
+        record += [0, 12, 0, 0, 0, 8, 0, 6, 0, 0, 3] + Array("a.b".utf8)
+        let openings = [record, Array(buffer: Opening.preamble(.bulk)) + record]
+        return openings + [hello, welcome, refusal].enumerated().map { [UInt8($0)] + Array($1.readableBytesView) }
     }
 
     private static var message: [[UInt8]] {

@@ -32,7 +32,7 @@ import Testing
         #expect((slots.clients, slots.members) == (3, 4))
     }
 
-    @Test("whoever claims to be a member gains a few connections of each purpose, and no more")
+    @Test("a member gets a few connections of each purpose, and no more")
     func oneMemberHasFew() {
         var slots = ConnectionSlots(Self.limits)
         for id in 1...20 as ClosedRange<UInt64> {
@@ -40,12 +40,7 @@ import Testing
             #expect(enter(&slots, id, .member(2), .consensus) == .admitted(closing: closing))
         }
         #expect(enter(&slots, 21, .member(2), .bulk) == .admitted(closing: nil))
-        // They give way to each other, and none of a confirmed member does.
-        for id in 22...40 as ClosedRange<UInt64> {
-            let closing = id > 25 ? id - 4 : nil
-            #expect(enter(&slots, id, .unconfirmed, .consensus) == .admitted(closing: closing))
-        }
-        #expect(slots.members == 4 + 1 + 4)
+        #expect(slots.members == 4 + 1)
     }
 
     @Test("a client's connection that does nothing gives way to another client, one that is used does not")
@@ -92,7 +87,7 @@ import Testing
         for id in 1...2_000 as ClosedRange<UInt64> {
             if Bool.random(using: &dice) {
                 let holder: ConnectionHolder =
-                    [.client, .client, .member(1), .member(2), .unconfirmed].randomElement(using: &dice) ?? .client
+                    [.client, .client, .member(1), .member(2), .member(3)].randomElement(using: &dice) ?? .client
                 let purpose = Purpose.allCases.randomElement(using: &dice) ?? .request
                 let verdict = slots.greeted(id, from: "\(UInt8.random(in: 0...3, using: &dice))", by: holder, purpose)
                 if case .admitted(let closing?) = verdict { #expect(open.remove(closing) != nil, "seed \(seed)") }

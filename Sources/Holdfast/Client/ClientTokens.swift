@@ -29,8 +29,10 @@ final class ClientTokens: Sendable {
     func remote(
         _ endpoint: Endpoint, loops: ClientLoops, settings: TransportSettings, history: ClientHistory = ClientHistory()
     ) -> RemoteNode {
-        RemoteNode(
-            endpoint, loops: loops, settings: settings, check: { history.refusal(of: $0) },
+        var own = settings
+        own.passes = { self.tokens.withLock { $0 }.map { Pass(hash: $0.secretHash.bytes) } }
+        return RemoteNode(
+            endpoint, loops: loops, settings: own, check: { history.refusal(of: $0) },
             onRefusal: { self.lookAgain(settings.logger) },
             greeting: { purpose, chain in
                 let now = Int64(WallClock.milliseconds / 1_000)

@@ -202,6 +202,7 @@ final class FigureSampler: Sendable {
             set("bytes_received", traffic.bytesIn, dimensions)
             set("bytes_sent", traffic.bytesOut, dimensions)
         }
+        set("handshakes", UInt64(counters.strangers))
         set("connections_accepted", counters.accepted)
         set("connections_refused", counters.refused)
         set("connections_given_up", counters.givenUp)

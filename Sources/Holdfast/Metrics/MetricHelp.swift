@@ -111,6 +111,7 @@ enum MetricHelp {
         "frames_sent": "Messages sent.",
         "bytes_received": "Bytes received.",
         "bytes_sent": "Bytes sent.",
+        "handshakes": "Incoming connections that have not proved who they are yet.",
         "connections_accepted": "Incoming connections that the node accepted.",
         "connections_refused": "Incoming connections that the node refused.",
         "handshakes_failed": "Connections that ended before their greeting.",

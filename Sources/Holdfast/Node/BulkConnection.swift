@@ -27,7 +27,7 @@ final class BulkConnection: ConnectionHandler, @unchecked Sendable {
 
     /// What one request came to.
     private enum BulkAnswer: Sendable {
-        /// Sent from its file to the socket without a copy.
+        /// Read from its file only as fast as the other end takes it.
         case file(OutgoingChunk)
         case payload(ByteBuffer)
         case failure(HoldfastError)

@@ -326,6 +326,9 @@ public final class HoldfastNode: Sendable {
     ) async throws(HoldfastError) -> Running {
         let inbox = Inbox(loop: loops.request)
         var settings = settings
+        let passes = KnownPasses(inbox)
+        settings.passes = { passes.own }
+        settings.knowsPass = { passes.contains($0) }
         settings.pages = { try await inbox.page(for: $0) }
         let doorway = Doorway(configuration: configuration, loops: loops, settings: settings, inbox: inbox)
         let first = FirstStart(directory: directory, configuration: configuration, doorway: doorway, logger: logger)

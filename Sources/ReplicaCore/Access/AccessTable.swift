@@ -36,6 +36,11 @@ package struct AccessTable: Sendable, Equatable {
     package var tokens: [TokenRecord] { entries.values.map(\.record).sorted(by: Self.isOlder) }
     package var tokenCount: Int { entries.count }
 
+    /// The hashes of the secrets of all tokens that are valid at a time.
+    package func validSecretHashes(at time: UInt64) -> [Digest] {
+        entries.values.filter { $0.record.state == .active && !$0.record.hasExpired(at: time) }.map(\.record.secretHash)
+    }
+
     /// The oldest of the tokens that fit.
     package func token(where fits: (TokenRecord) -> Bool) -> TokenRecord? {
         entries.values.filter { fits($0.record) }.map(\.record).min(by: Self.isOlder)

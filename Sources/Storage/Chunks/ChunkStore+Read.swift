@@ -1,7 +1,7 @@
 internal import Glibc
 package import ReplicaCore
 
-/// A chunk opened for reading, for sendfile(2) and the like.
+/// A chunk opened for reading.
 package struct ChunkFile: ~Copyable {
     private let file: OpenFile
     /// The size in bytes.

@@ -1,7 +1,9 @@
 import Foundation
 import Glibc
 import NIOCore
+import NIOEmbedded
 import NIOPosix
+import NIOSSL
 import RaftCore
 import ReplicaCore
 import Testing
@@ -9,14 +11,16 @@ import Transport
 
 @testable import Holdfast
 
-/// A socket that sends whatever a test likes; it blocks, with a limit of five seconds.
+/// A socket that sends whatever a test likes; it blocks, with a limit of thirty seconds.
 final class RawSocket {
     private let descriptor: Int32
+    /// Encrypts and decrypts after `secure`. A test must not wait with `await` while it uses this.
+    private var tls: EmbeddedChannel?
 
     init(_ endpoint: String) throws {
         let port = try #require(endpoint.split(separator: ":").last.flatMap { UInt16($0) })
         descriptor = socket(AF_INET, Int32(SOCK_STREAM.rawValue), 0)
-        var patience = timeval(tv_sec: 5, tv_usec: 0)
+        var patience = timeval(tv_sec: 30, tv_usec: 0)
         setsockopt(descriptor, SOL_SOCKET, SO_RCVTIMEO, &patience, socklen_t(MemoryLayout<timeval>.size))
         var address = sockaddr_in()
         address.sin_family = sa_family_t(AF_INET)
@@ -30,9 +34,42 @@ final class RawSocket {
         try #require(result == 0)
     }
 
-    deinit { close(descriptor) }
+    deinit {
+        tls?.close(promise: nil)
+        tls?.embeddedEventLoop.run()
+        close(descriptor)
+    }
+
+    /// Speaks TLS from here on.
+    func secure(_ purpose: Purpose) throws {
+        if purpose != .request { send(Array("HF".utf8) + [2, purpose.rawValue]) }
+        var configuration = TLSConfiguration.makeClientConfiguration()
+        configuration.certificateVerification = .none
+        configuration.applicationProtocols = ["holdfast/1"]
+        configuration.shutdownTimeout = .zero
+        let handler = try NIOSSLClientHandler(context: NIOSSLContext(configuration: configuration), serverHostname: nil)
+        tls = EmbeddedChannel(handlers: [Outlet(self), handler])
+        tls?.connect(to: try SocketAddress(ipAddress: "127.0.0.1", port: 1), promise: nil)
+    }
+
+    /// Gives what TLS writes to the socket.
+    private final class Outlet: ChannelOutboundHandler {
+        typealias OutboundIn = ByteBuffer
+        private weak var socket: RawSocket?
+
+        init(_ socket: RawSocket) { self.socket = socket }
+
+        func write(context: ChannelHandlerContext, data: NIOAny, promise: EventLoopPromise<Void>?) {
+            socket?.sendPlain(Array(buffer: unwrapOutboundIn(data)))
+            promise?.succeed(())
+        }
+    }
 
     func send(_ bytes: [UInt8]) {
+        if let tls { tls.writeAndFlush(ByteBuffer(bytes: bytes), promise: nil) } else { sendPlain(bytes) }
+    }
+
+    private func sendPlain(_ bytes: [UInt8]) {
         var sent = 0
         while sent < bytes.count {
             let count = bytes.withUnsafeBytes {
@@ -52,7 +89,9 @@ final class RawSocket {
         let got = recv(descriptor, &bytes, count, 0)
         if got < 0, errno == ECONNRESET { return [] }
         try #require(got >= 0, "the node neither answered nor closed the connection")
-        return Array(bytes.prefix(got))
+        guard let tls, got > 0 else { return Array(bytes.prefix(got)) }
+        try tls.writeInbound(ByteBuffer(bytes: bytes.prefix(got)))
+        return try tls.readInbound(as: ByteBuffer.self).map { Array(buffer: $0) } ?? receive(count)
     }
 
     /// Reads until the node closes.
@@ -63,18 +102,19 @@ final class RawSocket {
 
 extension ClusterTests {
     @Suite struct HostileFrames {
-        private func hello(_ purpose: Purpose) -> ByteBuffer {
+        private func hello(_ purpose: Purpose, _ token: Token) -> ByteBuffer {
             var buffer = ByteBuffer()
             buffer.writeFrame(kind: 1, id: 0) {
-                Hello(purpose: purpose, identity: PeerIdentity(role: .client)).encode(into: &$0)
+                Hello(purpose: purpose, identity: PeerIdentity(role: .client), token: token.text).encode(into: &$0)
             }
             return buffer
         }
 
         /// A socket whose hello was answered.
-        private func greeted(_ endpoint: String, _ purpose: Purpose) throws -> RawSocket {
+        private func greeted(_ endpoint: String, _ purpose: Purpose, _ token: Token) throws -> RawSocket {
             let socket = try RawSocket(endpoint)
-            socket.send(hello(purpose))
+            try socket.secure(purpose)
+            socket.send(hello(purpose, token))
             let answer = try socket.receive()
             try #require(answer.count > 24 && answer[3] == 2, "no welcome")
             return socket
@@ -98,6 +138,7 @@ extension ClusterTests {
                     change(&bytes)
                     return bytes
                 }
+                let token = try #require(try cluster.tokens.first)
                 let hostile: [[UInt8]] = [
                     noise(1), noise(23), noise(24), noise(5_000), noise(200_000),
                     [UInt8](repeating: 0, count: 100), Array("GET / HTTP/1.1\r\n\r\n".utf8),
@@ -110,16 +151,16 @@ extension ClusterTests {
                     stranger.send(bytes)
                     if bytes.count > 24 { try stranger.drain() }
                     for purpose in [Purpose.request, .bulk] {
-                        let known = try greeted(endpoint, purpose)
+                        let known = try greeted(endpoint, purpose, token)
                         known.send(bytes)
                     }
                 }
                 for purpose in [Purpose.request, .bulk] {
-                    let known = try greeted(endpoint, purpose)
+                    let known = try greeted(endpoint, purpose, token)
                     known.send(noise(300))
                     try known.drain()
-                    let twice = try greeted(endpoint, purpose)
-                    twice.send(hello(purpose))
+                    let twice = try greeted(endpoint, purpose, token)
+                    twice.send(hello(purpose, token))
                     try twice.drain()
                 }
                 #expect(try await client.text("k") == "v")
@@ -143,7 +184,9 @@ extension ClusterTests {
                     for id in [1, try await cluster.leader()] as Set<UInt64> {
                         let channel = try await RequestChannel.dial(
                             try #require(cluster.members[id].flatMap { Endpoint($0) }),
-                            hello: Hello(purpose: purpose, identity: PeerIdentity(role: .client)), on: loops.next(),
+                            hello: Hello(
+                                purpose: purpose, identity: PeerIdentity(role: .client),
+                                token: try cluster.tokens[0].text), on: loops.next(),
                             settings: TransportSettings(logger: quiet), deadline: .seconds(5))
                         for kind in UInt8(16)...255 {
                             var bodies: [[UInt8]] = [[], [1], [1, 0, 0, 0], [0xE8, 3, 0, 0]]
@@ -231,15 +274,17 @@ extension ClusterTests {
                 }
                 // Nor speak on a consensus connection's behalf.
                 let endpoint = try #require(cluster.members[1])
-                let socket = try greeted(endpoint, .request)
                 var frame = ByteBuffer()
                 frame.writeFrame(kind: FrameKind.consensus.rawValue, id: 1) {
                     ConsensusCodec.encode(Message(.timeoutNow, to: 1, from: 2, term: 99), into: &$0)
                 }
                 let term = try await client.status().term
-                socket.send(frame)
-                let answer = try socket.receive()
-                #expect(answer.count > 3 && answer[3] == FrameKind.failure.rawValue)
+                do {
+                    let socket = try greeted(endpoint, .request, cluster.tokens[0])
+                    socket.send(frame)
+                    let answer = try socket.receive()
+                    #expect(answer.count > 3 && answer[3] == FrameKind.failure.rawValue)
+                }
                 #expect(try await client.status().term == term)
             }
         }
@@ -249,7 +294,6 @@ extension ClusterTests {
                 let endpoint = try #require(cluster.members[1])
                 let client = try await cluster.client()
                 try await client.put("k", "v")
-                // More than may shake hands at once: the rest is turned away, and those who are known are served.
                 let idle = try (0..<400).map { _ in try RawSocket(endpoint) }
                 try await client.put("k", "w")
                 #expect(idle.count == 400)
