@@ -11,8 +11,8 @@ package struct Certificate: Sendable, Hashable {
         case deputy(UInt64)
         /// The key that a member uses for TLS. It signs no certificates.
         case node(UInt64)
-        /// The authority of the other site.
-        case otherSite
+        /// The authority of the other site, as the primary of an epoch has signed it.
+        case otherSite(epoch: UInt64)
     }
 
     package let der: [UInt8]
@@ -70,18 +70,21 @@ package struct Certificate: Sendable, Hashable {
 extension Certificate.Role {
     var maySign: Bool { if case .node = self { false } else { true } }
 
+    /// Nil unless the certificate leads to another site.
+    var epoch: UInt64? { if case .otherSite(let epoch) = self { epoch } else { nil } }
+
     var uri: String {
         switch self {
         case .authority: "holdfast:authority"
         case .deputy(let node): "holdfast:deputy:\(node)"
         case .node(let node): "holdfast:node:\(node)"
-        case .otherSite: "holdfast:other-site"
+        case .otherSite(let epoch): "holdfast:other-site:\(epoch)"
         }
     }
 
     fileprivate init?(uri: String) {
-        let node = uri.split(separator: ":").last.flatMap { UInt64($0) } ?? 0
-        let roles: [Self] = [.authority, .deputy(node), .node(node), .otherSite]
+        let number = uri.split(separator: ":").last.flatMap { UInt64($0) } ?? 0
+        let roles: [Self] = [.authority, .deputy(number), .node(number), .otherSite(epoch: number)]
         guard let role = roles.first(where: { $0.uri == uri }) else { return nil }
         self = role
     }

@@ -34,18 +34,19 @@ package struct CertificateChain: Sendable {
     /// - Parameter seconds: the time since 1970; nil if dates do not matter. Only the end of a certificate counts,
     ///   so a clock that is behind locks nobody out.
     package func leads(to authority: Digest, at seconds: Int64?) -> Bool {
-        node != nil && path(to: authority, at: seconds, crossingsMax: 1) != nil
+        node != nil && path(to: authority, at: seconds, mayCross: true) != nil
     }
 
     /// The certificates from the first one up to the one that the authority has signed; nil if there is no such path
     /// within one site.
     package func path(to authority: Digest, at seconds: Int64? = nil) -> [Certificate]? {
-        path(to: authority, at: seconds, crossingsMax: 0)
+        path(to: authority, at: seconds, mayCross: false)
     }
 
-    /// Goes down from the authority, and checks each signature once at most. No path crosses to the other site and back:
-    /// it could end at an earlier authority, which trusts removed members.
-    private func path(to authority: Digest, at seconds: Int64?, crossingsMax: Int) -> [Certificate]? {
+    /// Goes down from the authority, and checks each signature once at most. A path may go on to the standby of a
+    /// later primary, but only with rising epochs. Otherwise it could come back to an earlier authority, which trusts
+    /// removed members.
+    private func path(to authority: Digest, at seconds: Int64?, mayCross: Bool) -> [Certificate]? {
         guard let root = others.first(where: { $0.key.fingerprint == authority }) else { return nil }
         var unchecked = Dictionary(grouping: [first] + others, by: \.issuer)
         var signers = [(name: authority, key: root.key, path: [Certificate]())]
@@ -53,8 +54,10 @@ package struct CertificateChain: Sendable {
             let signer = signers.removeFirst()
             for certificate in unchecked.removeValue(forKey: signer.name) ?? [] {
                 let path = [certificate] + signer.path
+                let before = signer.path.lazy.compactMap(\.role.epoch).first ?? 0
                 guard seconds ?? 0 <= certificate.validity.upperBound,
-                    path.count(where: { $0.role == .otherSite }) <= crossingsMax, certificate.isSigned(by: signer.key)
+                    certificate.role.epoch.map({ mayCross && $0 > before }) ?? true,
+                    certificate.isSigned(by: signer.key)
                 else { continue }
                 if certificate == first { return path }
                 if certificate.role.maySign { signers.append((certificate.subject, certificate.key, path)) }

@@ -31,7 +31,7 @@ package struct Signer: Sendable {
     ) throws(CertificateError) -> Certificate {
         // A deputy has another name under each authority. Otherwise a removed member could reach the new authority
         // through what that deputy signed under the old one.
-        let isAuthority = role == .authority || role == .otherSite
+        let isAuthority = role == .authority || role.epoch != nil
         let subjectName = isAuthority ? subject.fingerprint : Digest(hashing: subject.der + name.bytes)
         let names = ["URI:" + role.uri] + hosts.compactMap(Self.alternativeName).prefix(Self.hostsMax)
         var der = [UInt8](repeating: 0, count: Certificate.bytesMax)

@@ -73,12 +73,16 @@ private struct Holder {
     @Test("a path crosses to the other site only for clients, and never back") func sites() throws {
         let (old, standby) = (try Holder.authority(), try Holder.authority())
         let new = try old.signs(.deputy(1)).signs(.authority)
-        let there = try new.signs(.deputy(1)).signs(.otherSite, standby.key)
-        let back = try standby.signs(.deputy(1)).signs(.otherSite, old.key)
+        let there = try new.signs(.deputy(1)).signs(.otherSite(epoch: 3), standby.key)
+        let back = try standby.signs(.deputy(1)).signs(.otherSite(epoch: 2), old.key)
         let chain = try standby.signs(.deputy(2)).signs(.node(2)).shown(with: there)
         #expect(chain.leads(to: new.name, at: 1) && chain.leads(to: old.name, at: 1))
         #expect(chain.path(to: new.name) == nil)
         #expect(try !old.signs(.deputy(2)).signs(.node(2)).shown(with: there, back).leads(to: new.name, at: 1))
+        // The standby has taken over, and has a new standby.
+        let third = try Holder.authority()
+        let onward = try standby.signs(.deputy(1)).signs(.otherSite(epoch: 4), third.key)
+        #expect(try third.signs(.deputy(1)).signs(.node(1)).shown(with: there, onward).leads(to: old.name, at: 1))
     }
 
     @Test("no changed byte makes a signed certificate say something else") func damage() throws {

@@ -75,11 +75,6 @@ final class Keyring: Sendable {
     /// The certificates that lead from `key` to the authorities.
     var deputyChain: [[UInt8]] { trust.chain(of: keys.node) }
 
-    /// Signs the other site's authority, so that this site's tokens recognise the nodes there.
-    func vouch(forSite authority: PublicKey) throws(HoldfastError) -> [[UInt8]] {
-        try keys.chain(for: authority, as: .otherSite)
-    }
-
     /// How long the TLS certificate is still valid.
     var daysLeft: Double {
         max(0, Double(facts.withLock { $0.endMilliseconds }) - Double(WallClock.milliseconds)) / 86_400_000
