@@ -47,7 +47,6 @@ class Loopback:
             each.close()
         self.endpoints = [[f"127.0.0.1:{port}" for port in ports[:3]], [f"127.0.0.1:{port}" for port in ports[3:]]]
 
-
     def prefix(self, place):
         return []
 
@@ -120,9 +119,14 @@ class Site:
         self.members = {node + 1: endpoint for node, endpoint in enumerate(network.endpoints[place])}
         self.processes = {}
         first = ",".join(f"{node}={endpoint}" for node, endpoint in self.members.items())
+        # The first start of each site saves a login there.
+        os.environ["XDG_CONFIG_HOME"] = str(work / "config")
+        secret = str(work / f"{name}.secret")
+        run([program, "node", "secret", secret])
+        self.token = []
         for node in self.members:
             run([program, "node", "format", "--data", self.directory(node), "--id", str(node), "--cluster", name,
-                 "--members", first])
+                 "--members", first, "--secret-file", secret])
 
     @property
     def endpoints(self):
@@ -151,7 +155,8 @@ class Site:
         self.processes = {}
 
     def call(self, *arguments, check=True, timeout=120):
-        return run(self.prefix + [self.program, *arguments, "--endpoint", self.endpoints], check=check, timeout=timeout)
+        return run(self.prefix + [self.program, *arguments, "--endpoint", self.endpoints, *self.token],
+                   check=check, timeout=timeout)
 
     def status(self):
         return json.loads(self.call("site", "status", "--json").stdout)
@@ -185,6 +190,9 @@ def pair(first, second, starts=True):
         time.sleep(0.1)
     token = first.call("site", "enroll").stdout.strip()
     second.call("site", "follow", "--primary", first.endpoints, "--token", token)
+    second.wait("in step", lambda status: status["revision"] > 0)
+    # From here on, clients have only a token of the first site.
+    first.token = second.token = ["--token-file", first.directory(1) + "/admin.token"]
     say("the second site follows")
 
 

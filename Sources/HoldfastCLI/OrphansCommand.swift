@@ -148,6 +148,11 @@ struct OrphanDocument: Encodable {
             case .alias(let move): return Change(type: "alias", name: "\(move.name)@\(move.alias)", value: move.version)
             case .published(let model): return Change(type: "published", name: "\(model.name)@\(model.version)")
             case .deleted(let name, let version): return Change(type: "deleted", name: "\(name)@\(version)")
+            case .token(let token): return Change(type: "token-\(token.state)", name: token.name, value: token.id)
+            case .role(let name, let grants):
+                let words = grants?.flatMap(\.words).joined(separator: " ")
+                return Change(type: grants == nil ? "role-deleted" : "role-set", name: name, value: words)
+            case .rule(let name): return Change(type: "rule", name: name)
             }
         }
     }

@@ -14,6 +14,8 @@ extension OrphansCommand {
                 Models are pulled into a temporary directory, and pushed to the primary under the same name and \
                 version. Aliases get the version that they named here, unless the primary has moved them.
 
+                Revoked tokens are revoked again. Repeat other changes of tokens, roles, policies and quotas yourself.
+
                 The command names everything that it skips, with the reason. You can run it again: it does nothing \
                 twice.
 
@@ -44,10 +46,14 @@ extension OrphansCommand {
             // Lines about what is skipped would tear a bar apart.
             let progress = Progress("orphans replay", style: global.json ? .none : .log)
             defer { progress.finish() }
-            var plan = ReplayPlan()
-            try await global.forEachOrphan { plan.add($0) }
+            var (plan, access) = (ReplayPlan(), AccessReplay())
+            try await global.forEachOrphan {
+                plan.add($0)
+                access.add($0)
+            }
             plan.finish()
             var document = ReplayDocument()
+            document.tokensRevoked = try await global.withStore { try await access.run(at: $0) }
             // The newest branch comes first. The older ones then find these keys changed, and leave them as they are.
             for (place, branch) in plan.branches.enumerated().reversed() {
                 let later = plan.branches[(place + 1)...]
@@ -78,6 +84,9 @@ extension OrphansCommand {
                     + "\(document.modelsPushed) of \(document.models) versions of models.")
             if document.aliases > 0 {
                 StandardOutput.line("Repeated the changes to \(document.aliasesMoved) of \(document.aliases) aliases.")
+            }
+            if document.tokensRevoked > 0 {
+                StandardOutput.line("Revoked \(Report.count(document.tokensRevoked, "token")) again.")
             }
             if document.keysUnknown > 0 {
                 StandardOutput.line(
@@ -263,6 +272,7 @@ struct ReplayDocument: Encodable {
     var modelsLacking: [String] = []
     var aliases = 0
     var aliasesMoved = 0
+    var tokensRevoked = 0
 
     mutating func add(_ other: ReplayDocument) {
         keys += other.keys

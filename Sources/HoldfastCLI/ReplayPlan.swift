@@ -47,6 +47,8 @@ struct ReplayPlan {
                 case .alias(let move):
                     let reference = ModelReference(name: move.name, version: move.alias)
                     if aliases[reference] == nil { aliases[reference] = move }
+                // See `AccessReplay`.
+                case .token, .role, .rule: break
                 }
             }
         }

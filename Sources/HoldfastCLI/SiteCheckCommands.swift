@@ -182,6 +182,7 @@ struct ObjectionsDocument: Encodable {
     }
 
     var objections: [Item]
+    var bringsBack: ReturningAccess?
     var recoveryPointSeconds: Double?
 
     init(_ objections: [Condition], _ status: SiteStatus) {
@@ -190,18 +191,20 @@ struct ObjectionsDocument: Encodable {
     }
 
     private enum Name: String, CodingKey {
-        case objections, recoveryPointSeconds
+        case objections, recoveryPointSeconds, bringsBack
     }
 
     func encode(to encoder: any Encoder) throws {
         var object = encoder.container(keyedBy: Name.self)
         try object.encode(objections, forKey: .objections)
+        try object.encodeIfPresent(bringsBack, forKey: .bringsBack)
         try object.encode(recoveryPointSeconds, forKey: .recoveryPointSeconds)
     }
 
     /// The same for people.
     var lines: [String] {
-        let bound = recoveryPointSeconds.map { [Report.lossSentence($0)] } ?? []
+        var bound = recoveryPointSeconds.map { [Report.lossSentence($0)] } ?? []
+        if let bringsBack, !bringsBack.isEmpty { bound += bringsBack.lines(isPromoted: false) }
         guard !objections.isEmpty else { return ["Nothing speaks against promoting this site."] + bound }
         return objections.map { "-  \($0.text)" + ($0.command.map { " Next: \($0)" } ?? "") } + bound
     }

@@ -50,7 +50,8 @@ struct SiteCommand: ParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Make this empty cluster the standby of another.",
             discussion: """
-                The standby copies everything from the primary, and then follows every write.
+                The standby copies everything from the primary, and then follows every write. The tokens and roles of \
+                the primary then work at both sites.
 
                 Example:
                   holdfast site follow --primary PRIMARY --token TOKEN --endpoint STANDBY
@@ -108,7 +109,8 @@ struct SiteCommand: ParsableCommand {
                 (try await store.siteStatus(), try await store.status())
             }
             let objections = site.objections(in: cluster)
-            let document = ObjectionsDocument(objections, site)
+            var document = ObjectionsDocument(objections, site)
+            if site.role == .standby { document.bringsBack = try await global.returningAccess() }
             if global.json {
                 StandardOutput.json(document)
             } else {
@@ -156,11 +158,34 @@ struct SiteCommand: ParsableCommand {
         func run() async throws {
             try await global.withStore { store in try await store.rejoinSite() }
             try await global.showSite("This site is now the standby. Writes that only it had are kept as orphans.")
+            guard !global.json else { return }
+            var access = AccessReplay()
+            do {
+                try await global.forEachOrphan { access.add($0) }
+                if !access.lines.isEmpty { Report.print(access.lines) }
+            } catch let error as HoldfastError where [.permissionDenied, .unauthenticated].contains(error.code) {
+                // The rejoin has succeeded, and may have undone the caller's own token.
+                Report.print([
+                    "Revocations may be among them. An administrator sees them with: holdfast site orphans list"
+                ])
+            }
         }
     }
 }
 
 extension GlobalOptions {
+    /// What a forced promotion would bring back; nil if the caller may not promote, and so may not see it.
+    func returningAccess() async throws -> ReturningAccess? {
+        try await withStore { store in
+            do throws(HoldfastError) {
+                return try await store.returningAccess()
+            } catch {
+                guard error.code == .permissionDenied else { throw error }
+                return nil
+            }
+        }
+    }
+
     /// Prints the site after a verb: the document, or one sentence.
     func showSite(_ sentence: String) async throws {
         guard json else { return Report.print([sentence]) }

@@ -3,8 +3,13 @@ internal import Holdfast
 /// The document of `site status --json`.
 struct SiteDocument: Encodable {
     private var status: SiteStatus
+    /// Only after a forced promotion.
+    private var broughtBack: ReturningAccess?
 
-    init(_ status: SiteStatus) { self.status = status }
+    init(_ status: SiteStatus, broughtBack: ReturningAccess? = nil) {
+        self.status = status
+        self.broughtBack = broughtBack
+    }
 
     private struct Window: Encodable {
         var from: String
@@ -22,7 +27,7 @@ struct SiteDocument: Encodable {
         case role, epoch, lineage, link, revision, peerRevision, missingEntries, missingBytes, missingVersions
         case recoveryPointSeconds
         case retentionHeadroomBytes, fencing, lastDrill, peer, frozen, replaced, obstacle, paused, bytesPerSecond,
-            windows, seeding, copying
+            windows, seeding, copying, broughtBack
     }
 
     func encode(to encoder: any Encoder) throws {
@@ -50,6 +55,7 @@ struct SiteDocument: Encodable {
         try object.encode(status.pace.windows.map(Window.init), forKey: .windows)
         try object.encode(status.seeding.map(Seeding.init), forKey: .seeding)
         try object.encode(status.copying, forKey: .copying)
+        try object.encodeIfPresent(broughtBack, forKey: .broughtBack)
     }
 
     /// How far a seed is.

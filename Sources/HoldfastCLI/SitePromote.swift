@@ -13,6 +13,9 @@ extension SiteCommand {
                 A promotion needs both --force and --accept-loss. Without them, the command changes nothing. It says \
                 how much may be lost, and what to type.
 
+                A lost write may be a revocation. The command lists the revoked tokens and withdrawn grants that work \
+                again, as far as this site has heard of them.
+
                 If both sites were promoted, the one that was promoted last goes on. So the command also works at a \
                 primary, which loses nothing.
 
@@ -39,12 +42,16 @@ extension SiteCommand {
 
         func run() async throws {
             guard force, let acceptLoss else { throw await missingOptions() }
-            try await global.withStore { store in
+            let back = try await global.withStore { store in
                 let status = try await store.siteStatus()
                 if !global.json { for line in Self.risks(status) { StandardError.line(line) } }
-                try await store.promoteSite(acceptingLossOf: Double(acceptLoss))
+                return try await store.promoteSite(acceptingLossOf: Double(acceptLoss))
             }
-            try await global.showSite("This site is now the primary.")
+            guard global.json else {
+                return Report.print(["This site is now the primary."] + back.lines(isPromoted: true))
+            }
+            StandardOutput.json(
+                SiteDocument(try await global.withStore { try await $0.siteStatus() }, broughtBack: back))
         }
 
         /// Names both options at once, in a command that fits the state of the site.
@@ -52,7 +59,12 @@ extension SiteCommand {
             let needs = "A promotion needs both --force and --accept-loss."
             do {
                 let status = try await global.withStore { store in try await store.siteStatus() }
-                return .usage(([needs] + Self.risks(status) + [Self.advice(status)]).joined(separator: " "))
+                let back = try await global.returningAccess().flatMap { $0.isEmpty ? nil : $0 }.map {
+                    "It brings back \(Report.count($0.tokens.count, "withdrawn token")) and grants of \(Report.count($0.roles.count, "role"))."
+                }
+                return .usage(
+                    ([needs] + Self.risks(status) + (back.map { [$0] } ?? []) + [Self.advice(status)]).joined(
+                        separator: " "))
             } catch {
                 return .usage("\(needs) \(Failure(reporting: error)?.error.message ?? "\(error)")")
             }

@@ -108,9 +108,11 @@ package enum Limits {
     /// Replaced sites that may still ask whether they were replaced.
     package static let sitesReplacedMax = 8
     /// Certificates of other sites that a node sends in each handshake.
-    package static let siteCertificatesMax = 40
+    package static let siteCertificatesMax = 64
     /// One of them. A certificate with a P-256 key has about 450 bytes.
     package static let siteCertificateBytesMax = 1 << 10
+    /// Revocations that a standby hears of before it applies them: about 4,000 tokens. They fit one command.
+    package static let accessNewsBytesMax = 480 << 10
     /// Entries of one shipment; their bytes end it sooner.
     package static let shipmentEntriesMax = 4_096
     /// Bytes of entries after which a shipment ends, so that it fits an envelope with the largest last entry left out.

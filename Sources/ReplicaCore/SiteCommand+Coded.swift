@@ -21,6 +21,7 @@ extension SiteCommand: Coded {
         static let tick: UInt8 = 16
         static let dropOrphans: UInt8 = 17
         static let vouched: UInt8 = 18
+        static let foresee: UInt8 = 19
         static let pace: UInt8 = 32
         static let drilled: UInt8 = 33
         static let holdForSeed: UInt8 = 48
@@ -84,6 +85,10 @@ extension SiteCommand: Coded {
         case .vouched(let voucher):
             writer.byte(Tag.vouched)
             voucher.encode(into: &writer)
+        case .foresee(let news, let epoch):
+            writer.byte(Tag.foresee)
+            news.encode(into: &writer)
+            writer.varint(epoch)
         case .limit(let caps):
             writer.byte(Tag.limit)
             caps.encode(into: &writer)
@@ -140,6 +145,7 @@ extension SiteCommand: Coded {
             return .rewind(SiteRewind(from: try SitePosition.decode(from: &reader), revision: try reader.varint()))
         case Tag.meet: return .meet(try SitePeer.decode(from: &reader))
         case Tag.vouched: return .vouched(try SiteVoucher.decode(from: &reader))
+        case Tag.foresee: return .foresee(try AccessNews.decode(from: &reader), epoch: try reader.varint())
         case Tag.limit: return .limit(try SiteCaps.decode(from: &reader))
         case Tag.tick: return .tick
         case Tag.dropOrphans: return .dropOrphans(rewind: try reader.varint())

@@ -21,6 +21,7 @@ extension SiteCommand {
         case fence(epoch: UInt64, by: SiteID)
         case meet(SitePeer)
         case vouched(SiteVoucher)
+        case foresee(AccessNews, epoch: UInt64)
         case pace(SitePace)
         case drilled(SiteDrill)
     }
@@ -53,6 +54,7 @@ extension SiteCommand {
         case .fence(let epoch, let site): .record(.fence(epoch: epoch, by: site))
         case .meet(let peer): .record(.meet(peer))
         case .vouched(let voucher): .record(.vouched(voucher))
+        case .foresee(let news, let epoch): .record(.foresee(news, epoch: epoch))
         case .pace(let pace): .record(.pace(pace))
         case .drilled(let drill): .record(.drilled(drill))
         case .stage(let stage): .data(.stage(stage))

@@ -32,6 +32,8 @@ package enum SiteCommand: Sendable, Hashable {
     case meet(SitePeer)
     /// The primary has signed this site's authority.
     case vouched(SiteVoucher)
+    /// The primary of an epoch has withdrawn rights in revisions that this standby may still lack.
+    case foresee(AccessNews, epoch: UInt64)
     /// What the feed may keep for a standby that does not keep up.
     case limit(SiteCaps)
     /// Time has passed: the caps are looked at.

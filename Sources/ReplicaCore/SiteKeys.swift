@@ -12,11 +12,6 @@ package struct SiteKeys: Codable, Sendable, Hashable {
         self.members = members
         self.authority = authority
     }
-
-    /// Whether a node with this key belongs to the site. `isSigned` says whether its certificate is of an authority.
-    package func include(_ key: Digest, isSigned: (Digest) -> Bool) -> Bool {
-        members.contains(key) || authority.map(isSigned) ?? false
-    }
 }
 
 extension SiteKeys: Coded {

@@ -81,8 +81,7 @@ package struct SiteAnswer: Sendable, Hashable {
 /// The rules of the link: what a site's leader proposes when the other site answers it. Every site of a pair polls the
 /// other, whatever its role. The two sites tell each other nothing but polls and answers.
 ///
-/// A site believes only answers, because they come from the known address of the other site. Anybody may send a poll,
-/// so a poll is answered and changes nothing.
+/// A site believes only answers, because a quorum of the other site has confirmed them. A poll changes nothing.
 ///
 /// ```
 ///  primary                                     standby

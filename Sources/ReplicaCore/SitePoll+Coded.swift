@@ -5,11 +5,14 @@ extension SitePoll: Coded {
         report.encode(into: &writer)
         writer.varint(bytesMax)
         writer.texts(endpoints)
+        writer.varint(accessHeard)
     }
 
     package static func decode(from reader: inout ByteReader) throws(DecodeError) -> SitePoll {
-        SitePoll(
+        var poll = SitePoll(
             report: try SiteReport.decode(from: &reader), bytesMax: try reader.varint(), endpoints: try reader.texts())
+        poll.accessHeard = try reader.varint()
+        return poll
     }
 }
 
@@ -23,6 +26,8 @@ extension SitePollAnswer: Coded {
         writer.bool(isPaused)
         writer.bool(answer.otherSite != nil)
         if let other = answer.otherSite { writer.identifier(other) }
+        keys.encode(into: &writer)
+        writer.optional(accessNews)
     }
 
     package static func decode(from reader: inout ByteReader) throws(DecodeError) -> SitePollAnswer {
@@ -30,6 +35,8 @@ extension SitePollAnswer: Coded {
             answer: try SiteAnswer.decode(from: &reader), endpoints: try reader.texts(), heldBytes: try reader.varint(),
             isPaused: try reader.bool())
         if try reader.bool() { whole.answer.otherSite = try reader.identifier() }
+        whole.keys = try SiteKeys.decode(from: &reader)
+        whole.accessNews = try reader.optional(AccessNews.self)
         return whole
     }
 }

@@ -114,6 +114,7 @@ extension SiteRecord: Coded {
         pace.encode(into: &writer)
         writer.optional(lastDrill)
         trust.encode(into: &writer)
+        accessNews.encode(into: &writer)
     }
 
     package static func decode(from reader: inout ByteReader) throws(DecodeError) -> SiteRecord {
@@ -138,6 +139,7 @@ extension SiteRecord: Coded {
         record.pace = try SitePace.decode(from: &reader)
         record.lastDrill = try reader.optional(SiteDrill.self)
         record.trust = try SiteTrust.decode(from: &reader)
+        record.accessNews = try AccessNews.decode(from: &reader)
         guard record.seen >= record.epoch else { throw .invalid(what: codedName) }
         return record
     }

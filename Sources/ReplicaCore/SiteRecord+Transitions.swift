@@ -31,6 +31,7 @@ extension SiteRecord {
         case .fence(let epoch, let site): fence(epoch, site, own)
         case .meet(let peer): try meet(peer)
         case .vouched(let voucher): trust.voucher = voucher
+        case .foresee(let news, let epoch): if role == .standby, epoch == self.epoch { accessNews = news }
         case .pace(let pace): try self.pace(pace)
         case .drilled(let drill): lastDrill = drill
         }
@@ -132,6 +133,7 @@ extension SiteRecord {
         handedOver = switchover?.grant?.epoch == follow.epoch ? switchover?.begun ?? 0 : 0
         switchover = nil
         enrolment = nil
+        accessNews = AccessNews()
         begin(follow.epoch, at: position)
         // The history is the primary's from here on.
         if !follow.branches.isEmpty { branches = Array(follow.branches.suffix(Limits.siteBranchesMax)) }
@@ -221,6 +223,7 @@ extension SiteRecord {
 
     private mutating func beginPrimary(_ epoch: UInt64, at position: SitePosition) throws(Refusal) -> Consequence {
         guard epoch < .max else { throw Refusal(.resourceExhausted, "there is no epoch above \(seen)") }
+        if role == .standby { accessNews = accessNews.above(position.revision) }
         role = .primary
         switchover = nil
         begin(epoch, at: position)

@@ -138,6 +138,8 @@ package struct SiteRecord: Sendable, Hashable {
     /// The last drill here; nil if there never was one.
     package internal(set) var lastDrill: SiteDrill?
     package internal(set) var trust = SiteTrust()
+    /// What this standby has heard ahead of its feed. A forced promotion keeps the part that was never applied.
+    package internal(set) var accessNews = AccessNews()
 
     package init() {}
 

@@ -16,6 +16,20 @@ package struct SiteView: Sendable {
         site = try ModelReader.lineage(rows: rows)
     }
 
+    /// Whether the rows hold no key and no version, not even a deleted one. Tokens and roles do not count.
+    package static func isEmpty<Rows: RowReader & ~Copyable>(_ rows: borrowing Rows) throws(RowError) -> Bool {
+        var isEmpty = true
+        for range in [
+            RowKey.bounds(of: .from([]), in: .user), RowKey.bounds(of: .prefix(ModelName.allKeys), in: .system),
+        ] {
+            try rows.forEach(from: range.from, below: range.below) { _, _ throws(RowError) in
+                isEmpty = false
+                return false
+            }
+        }
+        return isEmpty
+    }
+
     package var position: SitePosition { SitePosition(revision: state.revision, hash: state.feedHash) }
 
     /// What the site says of itself.

@@ -62,6 +62,7 @@ extension SiteCommand {
             return nil
         case .admit(_, let peer), .meet(let peer): return peer.refusal
         case .vouched(let voucher): return voucher.refusal
+        case .foresee(let news, _): return news.refusal
         case .follow(let follow): return follow.primary.refusal
         case .limit(let caps):
             return caps.bytes > 0 && caps.milliseconds > 0

@@ -41,7 +41,7 @@ extension EndToEndTests {
             #expect(try await standby.run("model", "list").error.contains(byPrimary))
             #expect(try await standby.run("model", "list", "--stale").error.contains(byStandby))
             #expect(try await standby.run("key", "watch", "a", "--from", "1", "--count", "1").error.contains(byStandby))
-            let read = try await standby.run("key", "get", "a", "--min-revision", "1")
+            let read = try await standby.run("key", "get", "a", "--min-revision", "2")
             #expect(read.text == "1" && read.error.contains(byStandby))
             #expect(try await !primary.run("key", "get", "a", "--stale").error.contains("Answered"))
             #expect(try await standby.run("key", "get", "b", "--json").failure.text("code") == "notFound")

@@ -21,7 +21,7 @@ extension FaultTests {
                     try await primary.put("before", "1")
                     try await until("the standby knows what may be lost") {
                         let status = try await standby.run("site", "status", "--json").document
-                        return status.number("revision") == 1 && !status.isNull("recoveryPointSeconds")
+                        return status.number("revision") == 2 && !status.isNull("recoveryPointSeconds")
                     }
                     let node = try standby.node(1)
                     node.signal(SIGSTOP)
@@ -35,7 +35,7 @@ extension FaultTests {
                     try faulty.control(1).hidePause(milliseconds: Int(pause))
                     node.signal(SIGCONT)
                     let status = try await standby.run("site", "status", "--json", "--timeout", "30").document
-                    #expect(status.number("revision") == 1)
+                    #expect(status.number("revision") == 2)
                     #expect(status.isNull("recoveryPointSeconds"))
                     let refused = try await standby.run(
                         "site", "promote", "--force", "--accept-loss", "0.9", "--timeout", "30")

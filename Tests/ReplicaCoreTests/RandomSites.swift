@@ -10,6 +10,12 @@ extension SeededRandom {
             keys: SiteKeys(members: some { $0.digest() }, authority: chance(1, in: 2) ? digest() : nil))
     }
 
+    mutating func accessNews() -> AccessNews {
+        AccessNews(
+            through: number(), items: some { .init(revision: $0.number(), key: $0.bytes(3), value: $0.bytes(5)) },
+            isWhole: chance(1, in: 2))
+    }
+
     mutating func voucher() -> SiteVoucher {
         SiteVoucher(subject: digest(), issuer: digest(), certificates: some { Array($0.bytes($0.below(20))) })
     }
@@ -29,7 +35,7 @@ extension SeededRandom {
     }
 
     mutating func siteCommand() -> SiteCommand {
-        switch below(25) {
+        switch below(26) {
         case 0: .enroll(token: digest(), expires: number())
         case 1: .admit(token: digest(), peer())
         case 2:
@@ -68,6 +74,7 @@ extension SeededRandom {
         case 21: .seedEnd(revision: number())
         case 22: .seedClear(from: bytes(below(9)), below: bytes(below(9)))
         case 23: .vouched(voucher())
+        case 24: .foresee(accessNews(), epoch: number())
         default: .dropOrphans(rewind: number())
         }
     }
@@ -92,6 +99,7 @@ extension SeededRandom {
         record.trust = SiteTrust(
             voucher: chance(1, in: 2) ? voucher() : nil, inherited: voucher().certificates,
             replaced: some { $0.peer() }, withdrawnIndex: number())
+        record.accessNews = accessNews()
         return record
     }
 

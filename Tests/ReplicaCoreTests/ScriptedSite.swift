@@ -78,6 +78,7 @@ final class ScriptedSite: SiteServices, @unchecked Sendable {
     var state: ReplicatedState { pair.sites[place].replica.applier.replicated }
     var clocks: ClockReading { ClockReading(uptime: time, timeOfDay: time) }
     var endpoints: [String] { pair.sites[place].peer.endpoints }
+    var keys: SiteKeys { SiteKeys() }
 
     func start(_ work: @escaping @Sendable () async -> Void) -> Task<Void, Never> { executor.start(work) }
 

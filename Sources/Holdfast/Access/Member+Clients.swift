@@ -3,12 +3,13 @@ internal import Transport
 
 // Clients on their way in.
 extension Member {
-    /// Lets in the owner of the socket, and whoever shows a valid token. A certificate gives a client nothing.
+    /// Lets in the owner of the socket, whoever shows a valid token, and the nodes of the other site.
     func admitClient(_ hello: Hello, _ remote: Origin, with welcome: Welcome) -> Admission {
         if remote.isOwner, hello.purpose != .consensus {
             return accept(Sender(.owner, address: remote.address), hello.purpose, with: welcome)
         }
         return .later { [self] in
+            if hello.token.isEmpty, !remote.chain.isEmpty { return await admitSite(hello, remote, with: welcome) }
             do throws(HoldfastError) {
                 let sender = try await service.gate.sender(of: hello.token, at: remote.address)
                 // These sentences name the cluster and the node, so they come after the token.

@@ -12,6 +12,7 @@ extension AuditEvent {
             case .node(let node): "(node \(node))"
             case .owner: "(owner)"
             case .otherSite: "(other site)"
+            case .replacedSite: "(replaced site)"
             case .stranger: "(stranger)"
             case nil: "(unknown)"
             }

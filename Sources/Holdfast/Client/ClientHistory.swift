@@ -21,6 +21,8 @@ final class ClientHistory: Sendable {
         /// Another cluster that answered at this history's addresses, and the first such answer since a node of the
         /// history last answered.
         var stranger: (lineage: Lineage, since: NIODeadline)?
+        /// A node with unknown certificates has answered since then.
+        var hasMetStranger = false
     }
 
     /// Longer than it takes to restart all nodes and elect a leader.
@@ -75,10 +77,13 @@ final class ClientHistory: Sendable {
     }
 
     /// Whether a node of another cluster has answered, and no node of the history has answered since.
-    var isReplaced: Bool { state.withLock { $0.stranger != nil } }
+    var isReplaced: Bool { state.withLock { $0.stranger != nil || $0.hasMetStranger } }
+
+    /// A node has shown certificates of another cluster, so nobody asked it for its lineage.
+    func metStranger() { state.withLock { $0.hasMetStranger = true } }
 
     /// A node of the history has answered.
-    func answered() { state.withLock { $0.stranger = nil } }
+    func answered() { state.withLock { ($0.stranger, $0.hasMetStranger) = (nil, false) } }
 
     /// The history to go on with, if this one is silent and another one answers; nil otherwise. Keeps (3).
     func successor(now: NIODeadline = .now()) -> ClientHistory? {

@@ -32,6 +32,7 @@ extension Member {
         state.update { [facts] in $0.take(facts) }
         chunks.applied(output)
         state.update { $0.take(now) }
+        if now.site.peer != before.site.peer { site.gate.review(state) }
         for (name, entry) in output.modelLog {
             // What a restart repeats from the log is no news.
             let isRepeated = (output.outcomes.last?.index ?? now.applied.index) <= state.now.startIndex
@@ -106,6 +107,7 @@ extension Member {
             // The log that there was at the start is no more: what of it was committed is in the state.
             values.startIndex = min(values.startIndex, snapshot.applied.index)
         }
+        site.gate.review(state)
         // Lets the view of the rows before go, so that they are closed and removed.
         replica.readLane.submit { _, _ in }
         replica.scanLane.submit { _, _ in }

@@ -245,7 +245,8 @@ final class Member: Sendable {
         services = NodeServices(
             directory: stores.directory, keyring: stores.keyring, replica: replica, member: state, commands: commands,
             chunks: chunks,
-            looks: looks, connections: SiteConnections(loops: loops, settings: settings, logger: logger), logger: logger
+            looks: looks, connections: SiteConnections(state: state, loops: loops, settings: settings, logger: logger),
+            logger: logger
         )
         housekeeping = Housekeeping(node: services, peers: peers, watches: watches, configuration: configuration)
         let diskUse = DiskUse(services)

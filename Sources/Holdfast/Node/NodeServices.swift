@@ -88,6 +88,8 @@ struct NodeServices: SiteServices {
         return now.members.everyone.compactMap { now.endpoint(of: $0) }
     }
 
+    var keys: SiteKeys { SiteKeys(of: state, keyring) }
+
     func hear(_ epoch: UInt64) {
         replica.loop.execute { [replica] in replica.heardEpoch = max(replica.heardEpoch, epoch) }
     }

@@ -14,6 +14,12 @@ public struct SiteOrphan: Sendable, Equatable {
         case deleted(name: String, version: String)
         /// An alias was made, moved or deleted.
         case alias(AliasMove)
+        /// A token was made, suspended, resumed or revoked; this is what it was afterwards.
+        case token(TokenInfo)
+        /// A role got these grants; nil if it was deleted.
+        case role(name: String, grants: [AccessRole.Grant]?)
+        /// A policy or a quota was changed, such as `policy/team-a/`.
+        case rule(String)
     }
 
     /// What became of an alias.
@@ -52,6 +58,13 @@ public struct SiteOrphan: Sendable, Equatable {
             case .put(.system, let key, let value, _):
                 if let (name, entry) = try ModelLog.entry(key: key, value: value), let alias = entry.alias {
                     changes.append(.alias(AliasMove(name: name, alias: alias, version: entry.version)))
+                }
+                switch try AccessTable.Change(key: key, value: value) {
+                case .token(_, let token?)?: changes.append(.token(TokenInfo(token, at: orphan.time)))
+                case .role(let name, let role)?:
+                    changes.append(.role(name: name, grants: role.map { AccessRole($0).grants }))
+                case nil, .token?: break
+                default: changes.append(.rule(String(decoding: key, as: UTF8.self)))
                 }
                 guard let found = ReplicaCore.ModelName.decode(key) else { continue }
                 let record = try ModelRecord(decoding: value)

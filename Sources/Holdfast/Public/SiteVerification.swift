@@ -37,9 +37,13 @@ public struct SiteVerification: Sendable, Equatable {
     /// What the standby lacks of what the primary had when the verification began, as a sentence. Empty if it lacks
     /// nothing, or if that is unknown.
     public var lack = ""
+    /// The site has no key and no version. Its revisions made tokens, as every enrolment does.
+    var isEmpty = false
 
-    /// Whether there was neither a revision nor a chunk to check. That proves nothing about the site.
-    public var hasCheckedNothing: Bool { revisionsChecked == 0 && chunksChecked == 0 && wrongRevision == nil }
+    /// Whether there was neither a write of a key nor a chunk to check. That proves nothing about the site.
+    public var hasCheckedNothing: Bool {
+        (isEmpty || revisionsChecked == 0) && chunksChecked == 0 && wrongRevision == nil
+    }
 
     /// Something was checked, and nothing speaks against the site.
     public var isSound: Bool {
@@ -66,7 +70,7 @@ extension Store {
             agreement: stand.otherHash == .zero && stand.revision > 0
                 ? .unknown : stand.otherHash == stand.hash ? .equal : .different,
             silence: stand.silence, firstRevision: first, revisionsChecked: 0, wrongReason: "", chunks: stand.chunks,
-            chunksChecked: 0, badChunks: [], lack: stand.lack)
+            chunksChecked: 0, badChunks: [], lack: stand.lack, isEmpty: stand.isEmpty)
         let wanted = min(sample ?? stand.chunks, stand.chunks)
         let work = Double(stand.revision >= first ? stand.revision - first : 0) / 100 + Double(wanted)
         func tell() {

@@ -9,6 +9,8 @@ extension Store {
     }
 
     /// A token with which one other cluster may follow this one, once, within an hour.
+    ///
+    /// The first call makes one revision, so that the first administrator's token reaches the standby.
     public func enrollSite() async throws(HoldfastError) -> String {
         try await carryOut(SiteRequests.enroll, TokenLife(milliseconds: 3_600_000)).token
     }
@@ -18,7 +20,8 @@ extension Store {
     /// - Parameters:
     ///   - endpoints: nodes of the primary, `HOST:PORT`; one that answers is enough.
     ///   - token: of `enrollSite` there.
-    /// - Throws: `permissionDenied` for a token that was used or has expired; `preconditionFailed` for a cluster that has a history.
+    /// - Throws: `unauthenticated` for a wrong or expired token, `permissionDenied` for a used one;
+    ///   `preconditionFailed` for a cluster that has a history.
     public func followSite(at endpoints: [String], token: String) async throws(HoldfastError) {
         try await carryOut(SiteRequests.follow, PrimaryPlace(endpoints: endpoints, token: token))
     }
@@ -34,11 +37,18 @@ extension Store {
     /// A primary loses nothing. It goes on even if the other site was promoted by force before.
     ///
     /// - Parameter seconds: the loss that is accepted, in time; nil accepts one that nobody knows.
+    /// - Returns: the revoked tokens and withdrawn grants that work again, as far as this site has heard of them.
     /// - Throws: `preconditionFailed` where more than that may be lost.
-    public func promoteSite(acceptingLossOf seconds: Double?) async throws(HoldfastError) {
+    @discardableResult
+    public func promoteSite(acceptingLossOf seconds: Double?) async throws(HoldfastError) -> ReturningAccess {
         let loss = AcceptedLoss(
             milliseconds: UInt64(saturating: (seconds ?? 0) * 1_000), acceptsUnknownLoss: seconds == nil)
-        try await carryOut(SiteRequests.promote, loss)
+        return try await carryOut(SiteRequests.promote, loss)
+    }
+
+    /// What a forced promotion of this standby would bring back. After one: what nobody has withdrawn again.
+    public func returningAccess() async throws(HoldfastError) -> ReturningAccess {
+        try await router.call(SiteRequests.comeback, Nothing(), deadline: deadline)
     }
 
     /// Lets this site follow the other one again: what only this one has is kept as orphans, and undone. Returns when it follows.

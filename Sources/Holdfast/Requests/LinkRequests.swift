@@ -1,24 +1,28 @@
 internal import NIOCore
 internal import ReplicaCore
 
-/// What one site asks the other. The sender may be anybody, so no handler believes what it says about itself without a token.
+/// What one site asks the other. A replaced site may still poll and compare hashes: it must learn that it was
+/// replaced, and find the writes that only it has.
 enum LinkRequests {
     /// A cluster that has a token asks to become the standby.
     static let admit = Request(
         "site.admit", SiteApplicant.self, answers: SiteWelcome.self, for: .enrolling, at: .leader)
+    /// Sign my authority, so that your tokens recognise my nodes.
+    static let vouch = Request(
+        "site.vouch", AuthorityKey.self, answers: SignedAuthority.self, for: .otherSite, at: .leader)
     /// Which published versions may lack chunks at your site? The members look at their disks first.
     static let missingVersions = Request(
         "site.missingVersions", Nothing.self, answers: VersionNames.self, for: .otherSite, at: .leader)
     /// A client has seen this epoch at the other site. The node answers once its own site has heard of the epoch.
     static let epoch = Request("site.epoch", SiteWord.self, answers: Nothing.self, for: .clients)
     /// Your chain hashes after these revisions.
-    static let hashes = Request("site.hashes", RevisionList.self, answers: HashList.self, for: .otherSite)
+    static let hashes = Request("site.hashes", RevisionList.self, answers: HashList.self, for: .anySite)
     /// What is being pushed at your site?
     static let uploads = Request("site.uploads", Nothing.self, answers: SiteUploads.self, for: .otherSite)
 
     // These carry the feed, rows, or thousands of chunk IDs.
     /// Where does your site stand, and what are the next revisions of its feed?
-    static let poll = BinaryRequest<SitePoll, SitePollAnswer>(kind: .sitePoll, name: "site.poll", access: .otherSite)
+    static let poll = BinaryRequest<SitePoll, SitePollAnswer>(kind: .sitePoll, name: "site.poll", access: .anySite)
     /// The next chunk IDs of an upload; none at the end.
     static let chunks = BinaryRequest<SiteChunksRequest, [ChunkID]>(
         kind: .siteChunks, name: "site.chunks", access: .otherSite)
@@ -31,8 +35,9 @@ enum LinkRequests {
     static var handlers: [Handler] {
         [
             .siteLeader(admit) { (asked, site, _) async throws(HoldfastError) in
-                try await site.admit(asked.token, SitePeer(site: asked.site, endpoints: asked.endpoints))
+                try await site.admit(SitePeer(site: asked.site, endpoints: asked.endpoints, keys: asked.keys))
             },
+            .siteLeader(vouch) { (asked, site, _) async throws(HoldfastError) in try site.vouch(for: asked.key.bytes) },
             .siteLeader(missingVersions) { (_, site, deadline) async throws(HoldfastError) in
                 VersionNames(versions: try await site.missingVersions(afterLooking: deadline))
             },
@@ -52,7 +57,10 @@ enum LinkRequests {
                 try await call.askSite { (source, _) throws(Refusal) in try await source.uploads() }
             },
             answer(poll) { (asked, source, patience) async throws(Refusal) in
-                try await source.answer(to: asked, patience: patience)
+                guard Sender.ofCall?.who == .otherSite else {
+                    return try await source.answer(toReplaced: asked, patience: patience)
+                }
+                return try await source.answer(to: asked, patience: patience)
             },
             answer(chunks) { (asked, source, _) async throws(Refusal) in
                 try await source.chunks(of: asked.upload, number: asked.number, from: asked.first)
@@ -91,11 +99,22 @@ extension Call {
     }
 }
 
-/// A cluster that wants to follow: its token, its name, and where its nodes are.
+/// A cluster that wants to follow: its name, where its nodes are, and their keys.
 struct SiteApplicant: Codable, Sendable {
-    var token: String
     var site: SiteID
     var endpoints: [String]
+    var keys: SiteKeys
+}
+
+/// The public key of a site's authority, as DER.
+struct AuthorityKey: Codable, Sendable {
+    var key: Base64
+}
+
+/// See `SiteVoucher`.
+struct SignedAuthority: Codable, Sendable {
+    var issuer: Digest
+    var certificates: [Base64]
 }
 
 /// What a new standby must know about its primary.
@@ -109,6 +128,7 @@ struct SiteWelcome: Codable, Sendable {
 
     var site: SiteID
     var endpoints: [String]
+    var keys: SiteKeys
     var lineage: Lineage
     var epoch: UInt64
     var branches: [Branch]

@@ -12,7 +12,9 @@ enum SiteRequests {
     /// Hands the role of the primary to the standby.
     static let switchOver = verb("site.switchover", Nothing.self)
     /// Makes this site the primary by force.
-    static let promote = verb("site.promote", AcceptedLoss.self)
+    static let promote = verb("site.promote", AcceptedLoss.self, answers: ReturningAccess.self)
+    /// Which revoked tokens and withdrawn grants does a forced promotion bring back?
+    static let comeback = question("site.comeback", Nothing.self, answers: ReturningAccess.self)
     /// Undoes what only this site has, and follows the other one again.
     static let rejoin = verb("site.rejoin", Nothing.self)
     /// The next revisions that a rejoin has undone.
@@ -52,7 +54,9 @@ enum SiteRequests {
             carryOut(switchOver) { (_, site, deadline) async throws(HoldfastError) in
                 try await site.switchOver(deadline: deadline)
             },
-            carryOut(promote) { (asked, site, deadline) async throws(HoldfastError) in
+            .siteLeader(comeback) { (_, site, _) async throws(HoldfastError) in try ReturningAccess(at: site.node.state)
+            },
+            .siteLeader(promote) { (asked, site, deadline) async throws(HoldfastError) in
                 try await site.promote(asked.acceptsUnknownLoss ? nil : asked.milliseconds, deadline: deadline)
             },
             carryOut(rejoin) { (_, site, deadline) async throws(HoldfastError) in

@@ -27,7 +27,8 @@ extension SiteCommand {
                 .notice,
                 "An operator limited what is kept for the standby to \(caps.bytes) bytes and \(caps.milliseconds / 1_000) s."
             )
-        case .pace, .stage, .apply, .acknowledge, .tick, .drilled, .holdForSeed, .seed, .seedStep, .seedEnd, .seedClear:
+        case .pace, .foresee, .stage, .apply, .acknowledge, .tick, .drilled, .holdForSeed, .seed, .seedStep, .seedEnd,
+            .seedClear:
             nil
         }
     }

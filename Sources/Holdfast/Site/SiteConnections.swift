@@ -1,46 +1,76 @@
+internal import Certificates
 internal import Logging
 internal import NIOCore
 internal import ReplicaCore
 internal import Synchronization
 internal import Transport
 
-/// The connections of a node to the nodes of the other site: it asks them as a client does.
+/// The connections of a node to the nodes of the other site. It asks them as a client does, but shows its certificate
+/// in place of a token.
 final class SiteConnections: Sendable {
     private struct Line {
-        var endpoints: [String]
-        var site: SiteID
+        var peer: SitePeer
         var router: Router
     }
 
+    /// What a node is told whose certificates this site does not know.
+    static let unknownNode =
+        "This cluster does not know the caller as a node of its other site. To introduce two sites, begin at the "
+        + "primary with: holdfast site enroll"
+
+    private let state: MemberState
     private let loops: ClientLoops
     private let settings: TransportSettings
     private let logger: Logger
     private let line = Mutex<Line?>(nil)
     private let patience = Mutex(ChunkPatience())
 
-    init(loops: ClientLoops, settings: TransportSettings, logger: Logger) {
+    init(state: MemberState, loops: ClientLoops, settings: TransportSettings, logger: Logger) {
+        self.state = state
         self.loops = loops
         self.settings = settings
         self.logger = logger
     }
 
-    /// A router to the nodes of the other site. It ignores other clusters that answer at their addresses.
-    /// The one before is used as long as the nodes are the same, and closed otherwise.
-    func router(to peer: SitePeer) throws(HoldfastError) -> Router {
-        if let known = line.withLock({ $0 }), known.endpoints == peer.endpoints, known.site == peer.site {
-            return known.router
+    /// A router to the nodes of the other site. It says nothing to others who answer at their addresses.
+    /// The one before is used as long as addresses and keys are the same, and closed otherwise.
+    func router(to asked: SitePeer) throws(HoldfastError) -> Router {
+        var old: Router?
+        defer { old?.close() }
+        return try line.withLock { line throws(HoldfastError) in
+            // Long work remembers the peer of its start, which may have lost a member since.
+            guard let peer = state.now.site.peer, peer.site == asked.site else {
+                throw HoldfastError(.unavailable, "The other site has just changed. Try again.")
+            }
+            if let line, line.peer == peer { return line.router }
+            let history = ClientHistory(of: peer.site)
+            let router = try newRouter(to: peer.endpoints, in: history) { chain, endpoint in
+                if let chain, peer.keys.include(chain) { return nil }
+                history.metStranger()
+                return .untrusted("The node at \(endpoint) has no certificate of the other site.")
+            }
+            old = line?.router
+            line = Line(peer: peer, router: router)
+            return router
         }
-        let router = try newRouter(to: peer.endpoints, of: peer.site)
-        let old = line.withLock { line in
-            defer { line = Line(endpoints: peer.endpoints, site: peer.site, router: router) }
-            return line
-        }
-        old?.router.close()
-        return router
     }
 
-    /// A router over these nodes, of whatever cluster they are if no site is named. The caller closes it.
-    func newRouter(to endpoints: [String], of site: SiteID? = nil) throws(HoldfastError) -> Router {
+    /// A router that shows an enrolment token, and only to the cluster that made it. The caller closes it.
+    ///
+    /// - Parameter site: the cluster that must answer; nil for any.
+    func newRouter(to endpoints: [String], of site: SiteID?, with token: Token) throws(HoldfastError) -> Router {
+        try newRouter(to: endpoints, in: ClientHistory(of: site), token: token.text) { chain, endpoint in
+            if chain?.node != nil, chain?.path(to: token.authority) != nil { return nil }
+            return .refused(
+                .unauthenticated,
+                "The cluster at \(endpoint) did not make this token, so it was not sent. Check --primary.")
+        }
+    }
+
+    private func newRouter(
+        to endpoints: [String], in history: ClientHistory, token: String = "",
+        refusal: @escaping @Sendable (CertificateChain?, Endpoint) -> TransportError?
+    ) throws(HoldfastError) -> Router {
         var targets: [Endpoint] = []
         for text in endpoints {
             guard let endpoint = Endpoint(text), endpoint.port > 0 else {
@@ -53,10 +83,13 @@ final class SiteConnections: Sendable {
         }
         let make: Router.MakeTarget = { [loops, settings] endpoint, history in
             RemoteNode(
-                endpoint, loops: loops, settings: settings, check: { site == nil ? nil : history.refusal(of: $0) }
-            ) { Hello(purpose: $0, identity: PeerIdentity(role: .client, featureVersion: FeatureVersion.known)) }
+                endpoint, loops: loops, settings: settings, check: { history.refusal(of: $0) },
+                greeting: { purpose, chain in
+                    if let refusal = refusal(CertificateChain(chain), endpoint) { return .failure(refusal) }
+                    let identity = PeerIdentity(role: .client, featureVersion: FeatureVersion.known)
+                    return .success(Hello(purpose: purpose, identity: identity, token: token))
+                })
         }
-        let history = ClientHistory(of: site)
         return Router(
             targets.map { make($0, history) }, learns: false, logger: logger, history: history, makeTarget: make)
     }
@@ -75,7 +108,7 @@ final class SiteConnections: Sendable {
 
     /// Whether another cluster has answered at the addresses of the other site.
     func isReplaced(_ peer: SitePeer) -> Bool {
-        line.withLock { line in line?.site == peer.site ? line?.router : nil }?.history.isReplaced ?? false
+        line.withLock { line in line?.peer.site == peer.site ? line?.router : nil }?.history.isReplaced ?? false
     }
 
     /// Closes the connections.

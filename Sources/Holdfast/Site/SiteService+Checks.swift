@@ -103,7 +103,7 @@ extension SiteService {
             result.failure =
                 "The primary does not answer, so nobody knows what this site lacks: \(error.message)"
         }
-        if result.failure.isEmpty, node.state.applied.revision == 0 {
+        if result.failure.isEmpty, try await verifier.standing().isEmpty {
             result.failure = "There is nothing to check here yet. Write a key or push a model at the primary first."
         }
         if result.failure.isEmpty {

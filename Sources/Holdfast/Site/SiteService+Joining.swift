@@ -1,3 +1,4 @@
+internal import Certificates
 internal import NIOCore
 internal import ReplicaCore
 internal import Storage
@@ -8,14 +9,28 @@ extension SiteService {
     private static var enrolmentMillisecondsMax: UInt64 { 24 * 3_600_000 }
 
     func enroll(_ milliseconds: UInt64) async throws(HoldfastError) -> String {
-        let token = Identifier(UInt64.random(in: 0...(.max)), UInt64.random(in: 1...(.max))).hex
-        let expires = WallClock.milliseconds + min(milliseconds, Self.enrolmentMillisecondsMax)
-        try await propose(.enroll(token: Self.digest(token), expires: expires))
-        return token
+        let token = Token(.enrolment, authority: node.keyring.authority.fingerprint)
+        guard let id = TokenID(token.id) else { preconditionFailure("a new token has the ID \(token.id)") }
+        // Nobody gives out a token that lasts longer than their own.
+        let expires = min(
+            WallClock.milliseconds + min(milliseconds, Self.enrolmentMillisecondsMax),
+            Sender.ofCall?.token.flatMap { node.state.access[$0]?.expires } ?? .max)
+        try await propose(.enroll(token: token.secretHash, expires: expires))
+        try await change(.shareFirst)
+        try await change(
+            .create(
+                TokenRecord(id: id, kind: .enrolment, name: "standby", secretHash: token.secretHash, expires: expires)))
+        return token.text
     }
 
-    func admit(_ token: String, _ peer: SitePeer) async throws(HoldfastError) -> SiteWelcome {
-        try await propose(.admit(token: Self.digest(token), peer))
+    /// Makes the caller's cluster the standby. The caller has shown an enrolment token in its hello.
+    func admit(_ peer: SitePeer) async throws(HoldfastError) -> SiteWelcome {
+        guard let token = Sender.ofCall?.token.flatMap({ node.state.access[$0] }) else {
+            throw HoldfastError(.unknownToken)
+        }
+        // This command decides who has used the token. The next one shows that in the list of tokens.
+        try await propose(.admit(token: token.secretHash, peer))
+        try await change(.use(token.id, .enrolment, by: SHA256.digest(of: peer.site.bytes)))
         let (view, relation) = try await node.answering { () throws(Refusal) in
             try await node.barrier(patience: .seconds(5))
             return try await node.look(at: .start)
@@ -31,7 +46,7 @@ extension SiteService {
                     + "--endpoint PRIMARY")
         }
         return SiteWelcome(
-            site: report.site, endpoints: node.endpoints, lineage: report.lineage, epoch: report.epoch,
+            site: report.site, endpoints: node.endpoints, keys: node.keys, lineage: report.lineage, epoch: report.epoch,
             branches: view.record.branches.map {
                 .init(epoch: $0.epoch, revision: $0.position.revision, hash: $0.position.hash)
             })
@@ -48,24 +63,21 @@ extension SiteService {
         guard let own = view.site else {
             throw HoldfastError(.unavailable, "The cluster is still starting. Try again.")
         }
-        if let peer = view.record.peer {
-            // The two are a pair. Their nodes have other addresses than before, and an operator introduces them anew.
-            _ = try await poll(SitePeer(site: peer.site, endpoints: endpoints), as: view)
-        } else {
-            guard view.record.role == .alone, view.position == .start else {
-                throw HoldfastError(
-                    .preconditionFailed,
-                    "This cluster has been used already (revision \(view.state.revision)), and only a new "
-                        + "cluster can become a standby. Start one with empty directories.")
-            }
+        // Two sites that are a pair may have lost each other's addresses or keys. An operator introduces them anew.
+        guard view.record.peer != nil || (view.record.role == .alone && view.position == .start) else {
+            throw HoldfastError(
+                .preconditionFailed,
+                "This cluster has been used already (revision \(view.state.revision)), and only a new "
+                    + "cluster can become a standby. Start one with empty directories.")
         }
         let welcome: SiteWelcome
         do throws(HoldfastError) {
-            let router = try node.connections.newRouter(to: endpoints)
+            let router = try node.connections.newRouter(
+                to: endpoints, of: view.record.peer?.site, with: Self.enrolmentToken(token))
             defer { router.close() }
             try await Self.refuseWrongAddresses(of: router)
             welcome = try await router.call(
-                LinkRequests.admit, SiteApplicant(token: token, site: own, endpoints: node.endpoints),
+                LinkRequests.admit, SiteApplicant(site: own, endpoints: node.endpoints, keys: node.keys),
                 deadline: deadline)
         } catch {
             // With `unavailable`, the caller would ask again until its time is over, and never hear the reason.
@@ -74,7 +86,7 @@ extension SiteService {
                 .preconditionFailed, "This cluster cannot reach the primary, so check --primary: \(error.message)")
         }
         // The commands below are refused if the welcome names too many addresses.
-        let primary = SitePeer(site: welcome.site, endpoints: welcome.endpoints)
+        let primary = SitePeer(site: welcome.site, endpoints: welcome.endpoints, keys: welcome.keys)
         if view.record.peer != nil {
             try await propose(.meet(primary))
             return
@@ -87,6 +99,9 @@ extension SiteService {
                 SiteFollow(
                     primary: primary, lineage: welcome.lineage, epoch: welcome.epoch, position: .start,
                     branches: branches)))
+        // The operator's next command may come with a token of the primary. If this takes long, it goes on by itself.
+        let end = min(deadline, .now() + Self.levelTime)
+        while !isVouched, node.leads, .now() < end, !Task.isCancelled { await pause() }
     }
 
     /// Fails at once if every address refuses the connection. A primary that is only slow gets the whole timeout.
@@ -104,9 +119,18 @@ extension SiteService {
         if let refusal { throw refusal }
     }
 
-    private static func digest(_ token: String) -> Digest {
-        var hash = SHA256()
-        Array(token.utf8).withUnsafeBytes { hash.update($0) }
-        return hash.finish()
+    private static func enrolmentToken(_ text: String) throws(HoldfastError) -> Token {
+        guard text.contains(Token.Kind.enrolment.rawValue) else {
+            throw HoldfastError(
+                .unauthenticated, "This is no token for a standby. Make one: holdfast site enroll --endpoint PRIMARY")
+        }
+        return try Token(text)
+    }
+
+    private func change(_ command: AccessCommand) async throws(HoldfastError) {
+        let outcome = try await node.answering { () throws(Refusal) in
+            try await node.propose(.access(command), patience: .seconds(10))
+        }
+        if case .refused(let refusal) = outcome { throw HoldfastError(refusal) }
     }
 }

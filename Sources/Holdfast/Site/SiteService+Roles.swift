@@ -98,7 +98,7 @@ extension SiteService {
         }
     }
 
-    func promote(_ accepted: UInt64?, deadline: NIODeadline) async throws(HoldfastError) {
+    func promote(_ accepted: UInt64?, deadline: NIODeadline) async throws(HoldfastError) -> ReturningAccess {
         let view = try await view()
         // A primary loses nothing. The operator only decides that this site goes on, and not the other one.
         if let accepted, view.record.role != .primary {
@@ -125,5 +125,14 @@ extension SiteService {
             }
         }
         try await propose(.force(seen: view.record.seen))
+        let back = try ReturningAccess(at: node.state)
+        if !back.isEmpty {
+            logger.warning(
+                "The promotion brought back tokens or grants that the old primary had withdrawn.",
+                metadata: [
+                    "tokens": "\(Self.list(back.tokens.map(\.id)))", "roles": "\(Self.list(back.roles.map(\.name)))",
+                ])
+        }
+        return back
     }
 }

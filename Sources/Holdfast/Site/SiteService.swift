@@ -14,6 +14,7 @@ final class SiteService: Sendable {
     let witness: TrailWitness<NodeServices>
     let fork: SiteFork
     let looks: DiskLooks
+    let gate = SiteGate()
     let isDrilling = Mutex(false)
     let settings = SiteSettings()
     let logger: Logger
@@ -50,7 +51,9 @@ final class SiteService: Sendable {
         }
         async let repaired: Void = repair.run()
         async let witnessed: Void = witness.run()
+        async let vouched: Void = keepVouched()
         await leader.run()
+        await vouched
         await witnessed
         await repaired
     }

@@ -24,6 +24,8 @@ struct SiteVerifier: Sendable {
         var chunks: UInt64 = 0
         /// What the standby lacks of what the primary has. Empty if it lacks nothing, or if that is unknown.
         var lack = ""
+        /// The site has no key and no version.
+        var isEmpty = false
     }
 
     /// The answer to `site.verifyChunks`.
@@ -54,7 +56,7 @@ struct SiteVerifier: Sendable {
             let models = try ModelReader.list(at: ReadPoint(state), rows: rows).filter { !$0.record.isDeleted }
             return Comparison(
                 revision: state.revision, hash: state.feedHash, feedFloor: state.feedFloor,
-                chunks: models.reduce(0) { $0 + $1.record.chunks })
+                chunks: models.reduce(0) { $0 + $1.record.chunks }, isEmpty: try SiteView.isEmpty(rows))
         }
     }
 

@@ -6,6 +6,8 @@ package enum Access: Sendable, Hashable {
     case clients
     case members
     case otherSite
+    /// The other site, or one that it has replaced.
+    case anySite
     /// A join token.
     case joining
     /// An enrolment token.

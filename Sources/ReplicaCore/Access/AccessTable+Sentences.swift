@@ -30,7 +30,7 @@ extension AccessTable {
 
     /// The refusal of something that the rights do not allow.
     func explain(_ access: Access, to who: Sender.Who, with rights: Rights, at time: UInt64) -> Refusal {
-        var subject = who == .otherSite ? "The other site" : "The owner"
+        var subject = who == .otherSite || who == .replacedSite ? "The other site" : "The owner"
         if who == .stranger { return .unknownToken }
         if case .token(let id) = who {
             guard let token = self[id] else { return .unknownToken }
@@ -52,7 +52,7 @@ extension AccessTable {
         }
         switch access {
         case .members: return "Only members of the cluster may send this request."
-        case .otherSite: return "Only the other site may send this request."
+        case .otherSite, .anySite: return "Only the other site may send this request."
         case .joining: return "A node needs a join token. Make one with: holdfast access token create --join"
         case .enrolling: return "A standby needs an enrolment token. Make one at the primary with: holdfast site enroll"
         case .clients: return "\(subject) may not send this request. Use a token that has a role."

@@ -59,6 +59,7 @@ package struct AccessTable: Sendable, Equatable {
         case .node: return .member
         case .owner: return .administrator
         case .otherSite: return .otherSite
+        case .replacedSite: return .replacedSite
         case .stranger: return .nothing
         case .token(let id):
             guard let entry = entries[id], case .active = entry.record.state, !entry.record.hasExpired(at: time)

@@ -7,11 +7,12 @@ package struct Rights: Sendable, Hashable {
         var pattern: NamePattern
     }
 
-    private enum Holder { case nobody, client, member, otherSite, joining, enrolling }
+    private enum Holder { case nobody, client, member, otherSite, replacedSite, joining, enrolling }
 
     package static let nothing = Rights(holder: .nobody)
     package static let member = Rights(holder: .member)
     package static let otherSite = Rights(holder: .otherSite)
+    package static let replacedSite = Rights(holder: .replacedSite)
     package static let administrator = Rights(.administrator)
 
     private let holder: Holder
@@ -61,6 +62,7 @@ package struct Rights: Sendable, Hashable {
         case .clients: return holder == .client
         case .members: return false
         case .otherSite: return holder == .otherSite
+        case .anySite: return holder == .otherSite || holder == .replacedSite
         case .joining: return holder == .joining
         case .enrolling: return holder == .enrolling
         case .cluster, .keys, .models, .somewhere: return rule(allowing: access) != nil
@@ -77,7 +79,7 @@ package struct Rights: Sendable, Hashable {
         case .somewhere(let verb): pattern(of: verb) { _ in true }
         case .keys(let verb, let keys): pattern(of: verb) { $0.covers(keys) }
         case .models(let verb, let names): pattern(of: verb) { $0.covers(names) }
-        case .clients, .members, .otherSite, .joining, .enrolling, .everything, .all, .either: nil
+        case .clients, .members, .otherSite, .anySite, .joining, .enrolling, .everything, .all, .either: nil
         }
     }
 

@@ -8,6 +8,8 @@ package struct Sender: Sendable, Hashable {
         /// The owner of a node's directory, or the process that embeds a node: an administrator.
         case owner
         case otherSite
+        /// A node of a site that was the other site, until an operator enrolled another one.
+        case replacedSite
         /// Has proved nothing, and may do nothing.
         case stranger
     }
@@ -86,6 +88,7 @@ extension Sender.Who: Coded {
         case .owner: writer.byte(3)
         case .otherSite: writer.byte(4)
         case .stranger: writer.byte(5)
+        case .replacedSite: writer.byte(6)
         }
     }
 
@@ -96,6 +99,7 @@ extension Sender.Who: Coded {
         case 3: return .owner
         case 4: return .otherSite
         case 5: return .stranger
+        case 6: return .replacedSite
         case let tag: throw .unknownTag(what: codedName, tag)
         }
     }

@@ -137,7 +137,8 @@ package final class SiteLeader<Node: SiteServices>: Sendable {
             return last != error.message
         }
         node.log(
-            isNew && error.code == .incompatible ? .warning : .debug, "A request to the other site failed.",
+            isNew && [.incompatible, .unauthenticated].contains(error.code) ? .warning : .debug,
+            "A request to the other site failed.",
             ["error": error.message])
     }
 
@@ -206,9 +207,9 @@ package final class SiteLeader<Node: SiteServices>: Sendable {
         let report = answer.answer.report
         hear(report, as: view.record)
         note(answer, as: view, in: term, sent: sent)
-        if answer.endpoints != peer.endpoints, !answer.endpoints.isEmpty {
-            try await node.propose(.meet(SitePeer(site: peer.site, endpoints: answer.endpoints)))
-        }
+        let stated = SitePeer(site: peer.site, endpoints: answer.endpoints, keys: answer.keys)
+        if stated != peer, !answer.endpoints.isEmpty { try await node.propose(.meet(stated)) }
+        if let news = answer.accessNews { try await node.propose(.foresee(news, epoch: report.epoch)) }
         // The standby's position is compared with the present feed.
         let (now, relation) =
             view.record.role == .primary ? try await node.look(at: report.position) : (view, .diverged)

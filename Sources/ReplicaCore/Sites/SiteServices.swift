@@ -2,6 +2,8 @@
 package protocol SiteServices: Services {
     /// Where the nodes of this cluster are, `HOST:PORT`.
     var endpoints: [String] { get }
+    /// How the other site recognises them.
+    var keys: SiteKeys { get }
     /// Another site has begun a higher epoch. From now on, this node acknowledges no write of a lower one.
     func hear(_ epoch: UInt64)
 
@@ -37,6 +39,8 @@ package struct SitePoll: Sendable {
     package var bytesMax: UInt64
     /// Where the sender's nodes are.
     package var endpoints: [String]
+    /// `AccessNews.through` of the list that the sender has.
+    package var accessHeard: UInt64 = 0
 
     package init(report: SiteReport, bytesMax: UInt64, endpoints: [String]) {
         self.report = report
@@ -53,6 +57,9 @@ package struct SitePollAnswer: Sendable {
     package var heldBytes: UInt64
     /// An operator has paused the link at the site that answers.
     package var isPaused: Bool
+    package var keys = SiteKeys()
+    /// For the standby, if it lacks changes of tokens or roles and has not heard of the last one.
+    package var accessNews: AccessNews?
 
     package init(answer: SiteAnswer, endpoints: [String], heldBytes: UInt64, isPaused: Bool = false) {
         self.answer = answer
@@ -87,14 +94,15 @@ extension SiteServices {
     }
 
     /// Asks the other site where it stands, and for as much of its feed as `bytesMax` allows. What this answers is all
-    /// that a site believes of the other one: whoever else speaks of it may be anybody.
+    /// that a site believes of the other one.
     ///
     /// - Throws: `incompatible` if another cluster answers, or if the answer names an impossible epoch.
     package func poll(
         _ peer: SitePeer, as view: SiteView, bytesMax: UInt64 = 0
     ) async throws(Refusal) -> SitePollAnswer {
         guard let own = view.report else { throw Refusal(.unavailable, "The cluster is still starting. Try again.") }
-        let poll = SitePoll(report: own, bytesMax: bytesMax, endpoints: endpoints)
+        var poll = SitePoll(report: own, bytesMax: bytesMax, endpoints: endpoints)
+        poll.accessHeard = view.record.accessNews.through
         let answer = try await self.answer(to: poll, from: peer)
         let other = answer.answer.report
         guard other.site == peer.site else { throw .anotherCluster }

@@ -3,7 +3,7 @@
 /// Invariants:
 /// 1. The position in an answer is one that includes everything which was acknowledged before the poll came: the answer waits for a
 ///    read round. A node that lags, or a leader that was cut off, gives none.
-/// 2. Nothing here is believed of whoever asks: it may be anybody. What this site is to know of the other one its leader asks itself.
+/// 2. A question changes nothing that this site knows of the other one. Its leader asks the other site itself.
 package struct SiteSource<Node: SiteServices>: Sendable {
     let node: Node
     let settings: SiteSettings
@@ -25,9 +25,22 @@ package struct SiteSource<Node: SiteServices>: Sendable {
             try SiteAnswer(
                 to: poll.report, bytesMax: poll.bytesMax, as: view, own: own, relation: relation, rows: rows)
         }
-        return SitePollAnswer(
+        var whole = SitePollAnswer(
             answer: answer, endpoints: node.endpoints, heldBytes: view.progress.heldBytes,
             isPaused: view.record.pace.isPaused)
+        whole.keys = node.keys
+        let (changed, has) = (node.state.access.lastRevision, poll.report.position.revision)
+        if SiteLink.follows(poll.report, view.record, own), changed > has, changed != poll.accessHeard {
+            whole.accessNews = try await node.read { rows in try AccessNews(after: has, through: changed, rows: rows) }
+        }
+        return whole
+    }
+
+    /// Answers a node that has the key of a replaced site. It gets no data, whatever name and role it claims.
+    package func answer(toReplaced poll: SitePoll, patience: Duration) async throws(Refusal) -> SitePollAnswer {
+        var poll = poll
+        poll.report.site = .zero
+        return try await answer(to: poll, patience: patience)
     }
 
     /// A site has only one other. If another cluster was enrolled in place of a standby, the standby gets an error. A

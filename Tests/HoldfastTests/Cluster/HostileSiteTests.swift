@@ -6,7 +6,7 @@ import Testing
 @testable import Holdfast
 
 extension ClusterTests.SiteTests {
-    /// Requests that a stranger may send: any request about sites, with any numbers.
+    /// Any request about sites, with any numbers.
     private func send<Input, Answer>(
         _ request: Request<Input, Answer>, _ input: Input, to store: Store, seconds: Int64 = 5
     ) async throws {
@@ -14,24 +14,27 @@ extension ClusterTests.SiteTests {
     }
 
     @Test func `a stranger's word of an epoch stops no write at either site`() async throws {
-        try await withSites { _, _, here, there in
+        try await withSites { primary, standby, here, there in
             try await here.put("a", "1")
             try await caughtUp(here, there)
             let lineage = try #require(Lineage(hex: try await here.siteStatus().lineage))
-            let other = try #require(SiteID(hex: try await there.status().lineage))
+            let site = try #require(SiteID(hex: try await there.status().lineage))
             let position = SitePosition(revision: 1, hash: .zero)
-            for store in [here, there] {
+            for (store, own, other) in [(here, primary, standby), (there, standby, primary)] {
+                let link = try visitor(of: own, as: other.keys(1))
+                defer { link.close() }
                 for epoch in [UInt64(2), 65_535, .max] {
-                    let word = SiteWord(epoch: epoch, lineage: lineage, site: other)
+                    let word = SiteWord(epoch: epoch, lineage: lineage, site: site)
                     let refused = await refusal {
                         try await send(LinkRequests.epoch, word, to: store, seconds: 1)
                     }
                     #expect(refused?.code == .unavailable)
                     for role in [SiteRecord.Role.primary, .standby, .fenced] {
                         let report = SiteReport(
-                            site: other, role: role, epoch: epoch, seen: epoch, lineage: lineage, position: position)
+                            site: site, role: role, epoch: epoch, seen: epoch, lineage: lineage, position: position)
                         let poll = SitePoll(report: report, bytesMax: .max, endpoints: ["203.0.113.1:1"])
-                        _ = try? await store.router.call(LinkRequests.poll, poll, deadline: .now() + .seconds(5))
+                        _ = try? await link.call(
+                            .sitePoll, .written { poll.encode(into: &$0) }, deadline: .now() + .seconds(5))
                     }
                 }
             }
@@ -62,12 +65,14 @@ extension ClusterTests.SiteTests {
     }
 
     @Test func `no request about sites ends a node, whatever its numbers`() async throws {
-        try await withSites { _, _, here, there in
+        try await withSites { primary, standby, here, there in
             let scratch = try Scratch()
             _ = try await here.push(try scratch.model("model", seed: 4), as: "m")
             try await caughtUp(here, there)
             let numbers: [UInt64] = [0, 1, 1 << 32, 1 << 63, .max - 1, .max]
-            for store in [here, there] {
+            for (store, own, other) in [(here, primary, standby), (there, standby, primary)] {
+                let link = try visitor(of: own, as: other.keys(1))
+                defer { link.close() }
                 for first in numbers {
                     for second in numbers {
                         let place = SiteVerifier.ChunkPlace(name: "m", version: "1", ordinal: first)
@@ -75,9 +80,11 @@ extension ClusterTests.SiteTests {
                         try? await send(SiteRequests.verifyChunks, ChunkSample(from: place, stride: second), to: store)
                         try? await send(SiteRequests.orphans, OrphanPlace(rewind: first, revision: second), to: store)
                         let chunks = SiteChunksRequest(upload: UploadID(1, 1), number: first, first: second)
-                        _ = try? await store.router.call(LinkRequests.chunks, chunks, deadline: .now() + .seconds(5))
+                        _ = try? await link.call(
+                            .siteChunks, .written { chunks.encode(into: &$0) }, deadline: .now() + .seconds(5))
                     }
-                    try? await send(LinkRequests.hashes, RevisionList(revisions: [first]), to: store)
+                    _ = try await link.call(
+                        LinkRequests.hashes, RevisionList(revisions: [first]), deadline: store.deadline)
                     try? await send(SiteRequests.dropOrphans, RewindNumber(rewind: first), to: store)
                     try? await send(SiteRequests.enroll, TokenLife(milliseconds: first), to: store)
                     try? await send(SiteRequests.pace, LinkPace(bytesPerSecond: first), to: store)
@@ -89,11 +96,11 @@ extension ClusterTests.SiteTests {
     }
 
     @Test func `a site refuses lists that are too long, and times that no day has`() async throws {
-        try await withSites { _, _, _, there in
+        try await withSites { _, standby, _, there in
             let most = [UInt64](repeating: .max, count: Limits.siteHashesMax)
-            try await send(LinkRequests.hashes, RevisionList(revisions: most), to: there)
+            try await send(LinkRequests.hashes, RevisionList(revisions: most), to: standby.store(1))
             let hashes = await refusal {
-                try await send(LinkRequests.hashes, RevisionList(revisions: most + [1]), to: there)
+                try await send(LinkRequests.hashes, RevisionList(revisions: most + [1]), to: standby.store(1))
             }
             #expect(hashes?.code == .invalidArgument)
             let endpoints = (0...Limits.membersMax).map { "127.0.0.1:\($0 + 1)" }

@@ -125,11 +125,11 @@ extension ClusterTests.SiteTests {
             try await there.pauseSite(true)
             for number in 0..<3 { try await here.put("a", "\(number)") }
             let behind = try await there.withTimeout(milliseconds: 60_000).drillSite()
-            #expect(!behind.hasPassed && behind.failure.contains("revision 1; the primary was at revision 4"))
+            #expect(!behind.hasPassed && behind.failure.contains("revision 2; the primary was at revision 5"))
             #expect(try await there.siteStatus().lastDrill == behind)
             for store in [here, there] {
                 let found = try await store.withTimeout(milliseconds: 60_000).verifySite()
-                #expect(!found.isSound && found.agreement == .equal && found.lack.contains("revision 1;"))
+                #expect(!found.isSound && found.agreement == .equal && found.lack.contains("revision 2;"))
             }
             try await there.pauseSite(false)
             try await caughtUp(here, there)

@@ -17,10 +17,13 @@ extension ClusterTests {
             do {
                 try await primary.start()
                 try await standby.start()
+                try standby.extraTokens.withLock { $0 = try primary.tokens }
                 let here = try await primary.client()
                 let there = try await standby.client()
                 let token = try await here.enrollSite()
                 try await there.followSite(at: primary.members.values.sorted(), token: token)
+                // The first revision brings the token of the primary's administrator.
+                try await caughtUp(here, there)
                 try await body(primary, standby, here, there)
             } catch {
                 await primary.stop()
@@ -57,7 +60,7 @@ extension ClusterTests {
                 #expect(read?.code == .fenced, "what is read here may be old")
                 // A client of the standby follows to the primary, with a session of its own there.
                 let client = try await standby.client()
-                #expect(try await client.put("followed", "1").revision == 101)
+                #expect(try await client.put("followed", "1").revision == 102)
                 #expect(try await client.text("followed") == "1")
                 let hashes = try await primary.statuses().map(\.feedHash)
                 try await caughtUp(here, there)
@@ -148,7 +151,7 @@ extension ClusterTests {
                 let orphans = try await old.siteOrphans()
                 #expect(orphans.map(\.changes) == [[.put("orphan", Array("1".utf8))]])
                 let last = try #require(orphans.last)
-                #expect(last.epoch == 1 && last.revision == 2)
+                #expect(last.epoch == 1 && last.revision == 3)
                 #expect(try await old.siteOrphans(after: last).isEmpty)
                 try await old.dropSiteOrphans(through: last.rewind)
                 #expect(try await old.siteOrphans().isEmpty)

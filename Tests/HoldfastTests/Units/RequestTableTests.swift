@@ -137,7 +137,10 @@ import Testing
             try same(SiteRequests.enroll, #"{"milliseconds":9}"#, #"{"token":"t"}"#),
             try same(SiteRequests.follow, #"{"endpoints":["h:1"],"token":"t"}"#, "{}"),
             try same(SiteRequests.switchOver, "{}", "{}"),
-            try same(SiteRequests.promote, #"{"acceptsUnknownLoss":false,"milliseconds":9}"#, "{}"),
+            try same(
+                SiteRequests.promote, #"{"acceptsUnknownLoss":false,"milliseconds":9}"#,
+                #"{"isCutOff":false,"roles":[],"tokens":[]}"#),
+            try same(SiteRequests.comeback, "{}", #"{"isCutOff":true,"roles":[],"tokens":[]}"#),
             try same(SiteRequests.rejoin, "{}", "{}"),
             try same(
                 SiteRequests.orphans, #"{"revision":2,"rewind":1}"#, #"{"orphans":[{"orphan":"/w==","rewind":1}]}"#),
@@ -167,7 +170,7 @@ import Testing
                 #"{"begunMilliseconds":1,"chunksChecked":4,"failure":"","node":2,"revision":3,"seconds":1.5}"#),
             try same(
                 SiteRequests.compare, "{}",
-                #"{"chunks":2,"feedFloor":0,"hash":"\#(zero)","lack":"","otherHash":"\#(zero)","revision":1,"silence":""}"#
+                #"{"chunks":2,"feedFloor":0,"hash":"\#(zero)","isEmpty":false,"lack":"","otherHash":"\#(zero)","revision":1,"silence":""}"#
             ),
             try same(
                 SiteRequests.verifyRows, #"{"first":1,"through":2}"#, #"{"checked":1,"next":2,"reason":"r","wrong":2}"#),
@@ -175,9 +178,10 @@ import Testing
                 SiteRequests.verifyChunks, #"{"from":{"name":"m","ordinal":2,"version":"1"},"stride":1}"#,
                 #"{"bad":["\#(zero)"],"checked":1,"next":{"name":"m","ordinal":2,"version":"1"}}"#),
             try same(
-                LinkRequests.admit, #"{"endpoints":["h:1"],"site":"\#(id)","token":"t"}"#,
-                #"{"branches":[{"epoch":1,"hash":"\#(zero)","revision":0}],"endpoints":["h:2"],"epoch":1,"lineage":"\#(id)","site":"\#(id)"}"#
+                LinkRequests.admit, #"{"endpoints":["h:1"],"keys":{"members":[]},"site":"\#(id)"}"#,
+                #"{"branches":[{"epoch":1,"hash":"\#(zero)","revision":0}],"endpoints":["h:2"],"epoch":1,"keys":{"authority":"\#(zero)","members":["\#(zero)"]},"lineage":"\#(id)","site":"\#(id)"}"#
             ),
+            try same(LinkRequests.vouch, #"{"key":"/w=="}"#, #"{"certificates":["/w=="],"issuer":"\#(zero)"}"#),
             try same(LinkRequests.missingVersions, "{}", #"{"versions":["m@1"]}"#),
             try same(LinkRequests.epoch, #"{"epoch":1,"lineage":"\#(id)","site":"\#(id)"}"#, "{}"),
             try same(LinkRequests.hashes, #"{"revisions":[1]}"#, #"{"hashes":["\#(zero)"]}"#),

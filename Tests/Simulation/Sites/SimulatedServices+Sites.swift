@@ -17,6 +17,9 @@ extension SimulatedServices: SiteServices {
 
     var endpoints: [String] { ended == nil ? sites.endpoints[own.place] : [] }
 
+    /// The simulated link has no certificates.
+    var keys: SiteKeys { SiteKeys() }
+
     func hear(_ epoch: UInt64) {
         guard ended == nil else { return }
         sites.checks.acknowledgements.learns(own, process.life, epoch)

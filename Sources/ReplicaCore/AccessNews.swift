@@ -1,0 +1,122 @@
+/// The primary's changes of tokens and roles that the standby has not applied yet, as far as they can take a right away.
+///
+/// Revisions cross in order, so a revocation may wait for hours behind a model or a paused link. This list overtakes
+/// them with every poll. It changes nobody's rights: it only tells an operator what a forced promotion brings back.
+package struct AccessNews: Sendable, Hashable {
+    /// The newest value of one system key.
+    struct Item: Sendable, Hashable {
+        var revision: UInt64
+        var key: Bytes
+        var value: Bytes
+
+        var bytes: Int { key.count + value.count + 16 }
+    }
+
+    /// The primary's `AccessTable.lastRevision` when it made the list.
+    package internal(set) var through: UInt64 = 0
+    var items: [Item] = []
+    /// False if there were more than `Limits.accessNewsBytesMax`.
+    package internal(set) var isWhole = true
+
+    /// What is left of the list at a site that has applied this revision.
+    func above(_ revision: UInt64) -> AccessNews {
+        AccessNews(
+            through: through, items: items.filter { $0.revision > revision }, isWhole: isWhole || through <= revision)
+    }
+
+    /// Why no primary makes this list, if so.
+    var refusal: Refusal? {
+        guard items.reduce(0, { $0 + $1.bytes }) > Limits.accessNewsBytesMax else { return nil }
+        return Refusal(.invalidArgument, "The primary's list of revoked tokens is too long.")
+    }
+}
+
+extension AccessNews {
+    /// Reads the list for a standby at a revision. Tokens come first.
+    init<Rows: RowReader & ~Copyable>(
+        after revision: UInt64, through: UInt64, bytesMax: Int = Limits.accessNewsBytesMax, rows: borrowing Rows
+    ) throws {
+        self.init(through: through)
+        let point = ReadPoint(try AppliedState(loading: rows))
+        var bytes = 0
+        for prefix in [TokenRecord.allKeys, RoleRecord.allKeys] {
+            let found = try History.read(
+                RangeQuery(.prefix(prefix), space: .system), at: point, bytesMax: .max, rows: rows)
+            for kv in found.kvs where kv.modRevision > revision {
+                let change = try AccessTable.Change(key: kv.key, value: kv.value)
+                if case .token(_, let token)? = change, token?.state == .active { continue }
+                let item = Item(revision: kv.modRevision, key: kv.key, value: kv.value)
+                bytes += item.bytes
+                if bytes <= bytesMax { items.append(item) } else { isWhole = false }
+            }
+        }
+    }
+}
+
+/// What a site allows although its primary had withdrawn it.
+package struct AccessComeback: Sendable, Hashable {
+    /// Tokens that have not ended here, each with the state that it had at the primary.
+    package var tokens: [TokenRecord] = []
+    /// Roles, each with only the grants that the primary had taken from it.
+    package var roles: [RoleRecord] = []
+    package var isWhole: Bool
+
+    /// At a standby: what a forced promotion would bring back. After one: what nobody has withdrawn again.
+    package init(at state: ReplicatedState, time: UInt64) throws(DecodeError) {
+        let news = state.site.accessNews.above(state.site.role == .standby ? state.applied.revision : 0)
+        isWhole = news.isWhole
+        for item in news.items {
+            switch try AccessTable.Change(key: item.key, value: item.value) {
+            case .token(let id, let theirs)?:
+                // The primary forgets only tokens that have ended.
+                let wanted = theirs?.state ?? .revoked
+                guard var token = state.access[id], !token.hasEnded(at: time), token.state != wanted else { continue }
+                token.state = wanted
+                tokens.append(token)
+            case .role(let name, let theirs)?:
+                let kept = theirs.map { Rights($0) } ?? .nothing
+                let lost = (state.access.role(name)?.grants ?? []).flatMap { $0.parts(beyond: kept) }
+                if !lost.isEmpty { roles.append(RoleRecord(name: name, grants: lost)) }
+            default: continue
+            }
+        }
+    }
+}
+
+extension GrantRecord {
+    /// The parts of this grant that the rights do not wholly include, with at most one pattern each.
+    fileprivate func parts(beyond rights: Rights) -> [GrantRecord] {
+        func lost(_ subject: Verb.Subject, _ pattern: NamePattern) -> [Verb] {
+            verbs.filter { $0.subject == subject && !rights.patterns(of: $0).contains { $0.covers(pattern) } }
+        }
+        let ofModels = models.map { GrantRecord(lost(.models, $0), models: [$0]) }
+        let ofKeys = keys.map { GrantRecord(lost(.keys, $0), keys: [$0]) }
+        return (ofModels + ofKeys + [GrantRecord(lost(.cluster, .all))]).filter { !$0.verbs.isEmpty }
+    }
+}
+
+extension AccessNews: Coded {
+    package static var codedName: String { "news of tokens and roles" }
+
+    package func encode(into writer: inout ByteWriter) {
+        writer.varint(through)
+        writer.bool(isWhole)
+        writer.varint(items.count)
+        for item in items {
+            writer.varint(item.revision)
+            writer.string(item.key)
+            writer.string(item.value)
+        }
+    }
+
+    package static func decode(from reader: inout ByteReader) throws(DecodeError) -> AccessNews {
+        var news = AccessNews(through: try reader.varint(), isWhole: try reader.bool())
+        for _ in 0..<(try reader.count(itemBytes: 3)) {
+            let item = Item(revision: try reader.varint(), key: try reader.string(), value: try reader.string())
+            // A list that cannot be read must not enter the log: it would be found only at a promotion.
+            _ = try AccessTable.Change(key: item.key, value: item.value)
+            news.items.append(item)
+        }
+        return news
+    }
+}
