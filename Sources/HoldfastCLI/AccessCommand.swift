@@ -13,7 +13,9 @@ struct AccessCommand: ParsableCommand {
               holdfast access token create ci --role publisher --models 'team-a/*'
               holdfast access check ci push team-a/llama
             """,
-        subcommands: [TokenCommand.self, RoleCommand.self, Check.self, Whoami.self, CertificateVerb.self])
+        subcommands: [
+            TokenCommand.self, RoleCommand.self, Check.self, Whoami.self, CertificateVerb.self, QuotaCommand.self,
+        ])
 
     /// `access check TOKEN VERB [NAME]`.
     struct Check: AsyncParsableCommand {

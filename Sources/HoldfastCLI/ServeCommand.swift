@@ -37,6 +37,8 @@ struct ServeCommand: AsyncParsableCommand {
     var listen: String?
     @Flag(help: "Keep the directory encrypted. It must be empty at first.")
     var encrypt = false
+    @Flag(help: "Suspend tokens that act as if they were stolen.")
+    var autoSuspend = false
     @Option(help: DiskKey.help, completion: .file())
     var keyFile: String?
     @Option(help: ArgumentHelp("A YAML file with settings.", valueName: "file"), completion: .file())
@@ -123,6 +125,7 @@ struct ServeCommand: AsyncParsableCommand {
     func settings(_ environment: [String: String]) throws(Failure) -> ServeSettings {
         var flags: [ServeSettings.Name: String] = [:]
         flags[.data] = data
+        flags[.autoSuspend] = autoSuspend ? "true" : nil
         flags[.encrypt] = encrypt ? "true" : nil
         flags[.keyFile] = keyFile
         flags[.listen] = listen

@@ -13,7 +13,7 @@ struct ServeSettings {
         case logBytesMax, logEntriesMax, absenceMilliseconds, snapshotBytesPerSecond
         case encrypt, keyFile
         case joinToken, certificateMilliseconds
-        case scrubMilliseconds, scrubBytesPerSecond
+        case scrubMilliseconds, scrubBytesPerSecond, autoSuspend
         case featureVersionMax, logLevel
 
         /// The name of the environment's variable.
@@ -71,6 +71,7 @@ struct ServeSettings {
         try set(.heartbeatMilliseconds, &configuration.heartbeatMilliseconds)
         try set(.electionMilliseconds, &configuration.electionMilliseconds)
         try set(.timeoutMilliseconds, &configuration.timeoutMilliseconds)
+        configuration.autoSuspend = try truth(.autoSuspend) ?? false
         try set(.rowCacheBytes, &configuration.rowCacheBytes)
         try set(.uploadIdleMilliseconds, &configuration.uploadIdleMilliseconds)
         try set(.sweepMilliseconds, &configuration.sweepMilliseconds)

@@ -16,6 +16,15 @@ enum Units {
         return "\(decimal(value, value < 10 ? 2 : 1)) \(unit)"
     }
 
+    /// Reads a size: `512`, `4.2MB`, `64 GiB`. Nil for anything else.
+    static func bytes(in text: String) -> UInt64? {
+        guard let match = text.lowercased().wholeMatch(of: /([0-9]+(?:\.[0-9]+)?) ?(?:([kmgtp])(i)?)?b?/),
+            let number = Double(match.1)
+        else { return nil }
+        let power = ["", "k", "m", "g", "t", "p"].firstIndex(of: match.2 ?? "") ?? 0
+        return UInt64(exactly: (number * pow(match.3 == nil ? 1_000 : 1_024, Double(power))).rounded())
+    }
+
     /// The size of some files: `4.2 MB in 3 files`.
     static func files(_ count: Int, bytes: UInt64) -> String {
         "\(self.bytes(bytes)) in \(count) \(count == 1 ? "file" : "files")"

@@ -21,6 +21,13 @@ extension Applier {
             }
         }
         guard !changing.isEmpty else { return outcome }
+        if hides {
+            group.noteDeletion(versions: UInt64(changing.count))
+        } else {
+            var bytes: UInt64 = 0
+            for model in changing { bytes = bytes.plus(try model.record.countedBytes(rows: group.overlay)) }
+            if let refusal = try refusal(ofAdding: bytes, to: name, &group) { return .refused(refusal) }
+        }
         begin(&group)
         if hides { try dropAliases(of: name, naming: Set(deletion.versions), &group) }
         for var model in changing {

@@ -36,6 +36,19 @@ extension Applier {
             close(place, as: version, &group)
             return .model(existing)
         }
+        var counted = upload
+        (counted.statedBytes, counted.storedBytes) = (wanted.bytes, wanted.storedBytes)
+        if let refusal = try refusal(
+            ofAdding: counted.info.countedBytes, to: wanted.name, replacing: upload.info.push, &group)
+        {
+            return .refused(refusal)
+        }
+        // The version takes the place of the reservation that earlier tries of this push have shared.
+        for other in uploads.indices where uploads[other].info.push == upload.info.push && upload.statedBytes > 0 {
+            uploads[other].statedBytes = 0
+            write(uploads[other], &group)
+        }
+        uploads[place] = counted
         let record = ModelRecord(
             root: wanted.root, bytes: wanted.bytes, chunks: wanted.chunks, files: wanted.files, upload: upload.id,
             uploadNumber: upload.number, time: group.time, notes: wanted.notes, marks: wanted.marks)
@@ -58,6 +71,7 @@ extension Applier {
         from upload: UploadRecord,
         _ group: inout ApplyGroup
     ) throws(RowError) -> Refusal? {
+        guard wanted.uploadNumber ?? upload.number == upload.number else { return .notOpen(upload.id) }
         guard upload.name == wanted.name,
             upload.version == nil || wanted.version == nil || upload.version == wanted.version
         else { return Refusal(.preconditionFailed, "Upload \(upload.id) was begun for \(upload.label)") }

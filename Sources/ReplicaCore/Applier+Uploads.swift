@@ -1,5 +1,24 @@
 // Uploads: which chunks a node may take and must keep before they belong to a model. Uploads make no revision.
 extension Applier {
+    /// Why the sender may not use the upload that a command names, if so. The answer does not name its model.
+    func refusal(ofUploadIn command: Command, _ group: inout ApplyGroup) throws(RowError) -> Refusal? {
+        let id: UploadID
+        switch command {
+        case .uploadBegin(let named, _, _), .uploadAdd(let named, _, _), .uploadReserve(let named, _),
+            .uploadAbort(let named):
+            id = named
+        case .publish(let publication): id = publication.upload
+        default: return nil
+        }
+        guard group.sender.token != nil, let upload = try record(of: id, &group) else { return nil }
+        // A published upload can only repeat its answer, and the other site does not know its owner.
+        let isAllowed =
+            upload.isPublished
+            ? refusal(of: .model(.push, upload.name), group) == nil
+            : ChunkRights(of: group.sender, in: access, at: group.time).mayUse(upload.info)
+        return isAllowed ? nil : .foreignUpload(id)
+    }
+
     mutating func beginUpload(
         _ id: UploadID,
         name: String,
@@ -17,13 +36,23 @@ extension Applier {
         if let published = try record(of: id, &group) {
             return .refused(Refusal(.alreadyExists, "Upload \(id) was published as \(published.label)"))
         }
+        let owner = group.sender.token
+        if let owner, uploads.count(where: { $0.owner == owner }) >= AccessLimits.uploadsMax,
+            refusal(of: .everything, group) != nil, !makeRoom(of: owner, &group)
+        {
+            return .refused(
+                Refusal(
+                    .resourceExhausted,
+                    "This token has \(AccessLimits.uploadsMax) unfinished pushes, which is the limit. Find some to "
+                        + "abort with: holdfast model uploads list"))
+        }
         guard uploads.count < Limits.openUploadsMax || makeRoom(&group) else {
             return .refused(
                 Refusal(.resourceExhausted, "\(uploads.count) uploads are open; publish or abort one of them first"))
         }
         let record = UploadRecord(
             id: id, number: state.commands, name: name, version: version, isPublished: false, begun: group.time,
-            lastActive: group.time, ranges: [])
+            lastActive: group.time, ranges: [], owner: owner)
         uploads.insert(record, at: uploads.firstIndex { $0.id > id } ?? uploads.count)
         write(record, &group)
         group.output.uploads.append(.begun(record.info))
@@ -32,8 +61,10 @@ extension Applier {
 
     /// Closes the oldest upload that has no chunks yet, if all places are taken. Its owner loses nothing and can begin
     /// the upload again. Returns false if every upload has chunks.
-    private mutating func makeRoom(_ group: inout ApplyGroup) -> Bool {
-        let empty = uploads.indices.filter { uploads[$0].ranges.isEmpty }
+    private mutating func makeRoom(of owner: TokenID? = nil, _ group: inout ApplyGroup) -> Bool {
+        let empty = uploads.indices.filter {
+            uploads[$0].ranges.isEmpty && (owner == nil || uploads[$0].owner == owner)
+        }
         guard
             let oldest = empty.min(by: {
                 (uploads[$0].lastActive, uploads[$0].number) < (uploads[$1].lastActive, uploads[$1].number)
@@ -61,8 +92,11 @@ extension Applier {
                 Refusal(.resourceExhausted, "upload \(id) has too many gaps; add the chunks in order of their ordinals")
             )
         }
+        var grown = uploads[place]
+        grown.ranges = ranges
+        if let refusal = try refusal(ofGrowing: grown, &group) { return .refused(refusal) }
         let number = uploads[place].number
-        let owner = id.bytes[...]
+        let owner = ChunkRow(upload: id).bytes[...]
         for gap in gaps {
             let added = ids[Int(gap.lowerBound - first)..<Int(gap.upperBound - first)]
             group.overlay.put(RowKey.chunkList(id, number, from: gap.lowerBound), ChunkList.encode(added))
@@ -106,11 +140,11 @@ extension Applier {
         if let published = try record(of: id, &group) {
             return Refusal(.preconditionFailed, "Upload \(id) was published as \(published.label)")
         }
-        return Refusal(.notFound, "Upload \(id) is not open. It was aborted, has expired or was never begun.")
+        return .notOpen(id)
     }
 
     /// Leaders' clocks may step back; an upload's last use does not.
-    private mutating func touch(_ place: Int, _ group: inout ApplyGroup) {
+    mutating func touch(_ place: Int, _ group: inout ApplyGroup) {
         uploads[place].lastActive = max(uploads[place].lastActive, group.time)
         write(uploads[place], &group)
     }
@@ -174,6 +208,12 @@ extension Applier {
             return true
         }
         return conflict
+    }
+}
+
+extension Refusal {
+    static func notOpen(_ id: UploadID) -> Refusal {
+        Refusal(.notFound, "Upload \(id) is not open. It was aborted, has expired or was never begun.")
     }
 }
 

@@ -277,6 +277,7 @@ package struct Applier: Sendable {
     /// Does what a command says, or refuses it whole: keeps (4).
     private mutating func perform(_ command: Command, _ group: inout ApplyGroup) throws(RowError) -> Outcome {
         if let refusal = command.refusal ?? refusal(of: command.access, group) { return .refused(refusal) }
+        if let refusal = try refusal(ofUploadIn: command, &group) { return .refused(refusal) }
         switch renumbering == nil ? command : try renumber(command, &group) {
         case .put(let key, let value, let lease):
             begin(&group)
@@ -290,6 +291,10 @@ package struct Applier: Sendable {
         case .uploadBegin(let id, let name, let version):
             return try beginUpload(id, name: name, version: version, &group)
         case .uploadAdd(let id, let first, let ids): return try addToUpload(id, first: first, ids: ids, &group)
+        case .uploadReserve(let id, let bytes): return try reserve(bytes, for: id, &group)
+        case .uploadReceived(let id, let chunk, let bytes, let token):
+            return try receive(chunk, bytes: bytes, in: id, from: token, &group)
+        case .quota(let quota): return try set(quota, &group)
         case .uploadAbort(let id): return try abortUpload(id, &group)
         case .uploadExpire(let before):
             // What a standby stages waits for the primary's feed, however long.

@@ -24,8 +24,15 @@ struct ApplyGroup: ~Copyable {
         self.digest = digest
     }
 
+    /// Tells the node what the token of the command at hand has deleted.
+    mutating func noteDeletion(versions: UInt64 = 0, keys: UInt64 = 0) {
+        guard versions > 0 || keys > 0, let token = sender.token else { return }
+        output.deletions.append((index, token, versions, keys))
+    }
+
     /// Answers the command at hand.
     mutating func answer(_ outcome: Outcome, isRepeated: Bool = false) {
+        if !isRepeated { noteDeletion(keys: outcome.deletedKeys) }
         output.outcomes.append(
             CommandOutcome(
                 index: index, ordinal: ordinal, session: session, sequence: sequence, isRepeated: isRepeated,

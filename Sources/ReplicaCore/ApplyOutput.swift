@@ -51,6 +51,8 @@ package struct ApplyOutput: Sendable {
     package var models: [ModelVersion] = []
     /// The chunks of some freed versions may go.
     package var hasFreed = false
+    /// What tokens have deleted, for `AbuseTally`.
+    package var deletions: [(index: UInt64, token: TokenID, versions: UInt64, keys: UInt64)] = []
     /// What was added to the histories of models, for the node's log.
     package var modelLog: [(name: String, entry: ModelLogEntry)] = []
     /// One for each configuration entry, in log order.
@@ -68,6 +70,7 @@ package struct ApplyOutput: Sendable {
         chain.removeAll(keepingCapacity: true)
         uploads.removeAll()
         models.removeAll()
+        deletions.removeAll()
         modelLog.removeAll()
         configurations.removeAll()
         compacted = nil

@@ -21,6 +21,9 @@ extension Command: Coded {
         static let free: UInt8 = 21
         static let access: UInt8 = 33
         static let policy: UInt8 = 56
+        static let uploadReserve: UInt8 = 22
+        static let uploadReceived: UInt8 = 23
+        static let quota: UInt8 = 24
         static let raiseFeatures: UInt8 = 38
         static let trust: UInt8 = 39
         static let site: UInt8 = 40
@@ -61,6 +64,19 @@ extension Command: Coded {
             writer.identifier(id)
             writer.varint(first)
             ids.encode(into: &writer)
+        case .uploadReserve(let id, let bytes):
+            writer.byte(Tag.uploadReserve)
+            writer.identifier(id)
+            writer.varint(bytes)
+        case .uploadReceived(let id, let chunk, let bytes, let token):
+            writer.byte(Tag.uploadReceived)
+            writer.identifier(id)
+            writer.digest(chunk)
+            writer.varint(bytes)
+            token.encode(into: &writer)
+        case .quota(let quota):
+            writer.byte(Tag.quota)
+            quota.encode(into: &writer)
         case .uploadAbort(let id):
             writer.byte(Tag.uploadAbort)
             writer.identifier(id)
@@ -122,6 +138,12 @@ extension Command: Coded {
             let id = try reader.identifier()
             let first = try reader.varint()
             return .uploadAdd(id, first: first, ids: try .decode(from: &reader))
+        case Tag.uploadReserve: return .uploadReserve(try reader.identifier(), bytes: try reader.varint())
+        case Tag.uploadReceived:
+            return .uploadReceived(
+                try reader.identifier(), try reader.digest(), bytes: try reader.varint(),
+                from: try .decode(from: &reader))
+        case Tag.quota: return .quota(try .decode(from: &reader))
         case Tag.uploadAbort: return .uploadAbort(try reader.identifier())
         case Tag.uploadExpire: return .uploadExpire(before: try reader.varint())
         case Tag.publish: return .publish(try Publication.decode(from: &reader))
@@ -158,6 +180,9 @@ extension Publication: Coded {
         marks.encode(into: &writer)
         signed.encode(into: &writer)
         writer.bool(reusesLatest)
+        writer.bool(uploadNumber != nil)
+        if let uploadNumber { writer.varint(uploadNumber) }
+        writer.varint(storedBytes)
     }
 
     package static func decode(from reader: inout ByteReader) throws(DecodeError) -> Publication {
@@ -175,6 +200,8 @@ extension Publication: Coded {
         publication.marks = try .decode(from: &reader)
         publication.signed = try .decode(from: &reader)
         publication.reusesLatest = try reader.bool()
+        publication.uploadNumber = try reader.bool() ? try reader.varint() : nil
+        publication.storedBytes = try reader.varint()
         return publication
     }
 }

@@ -45,6 +45,11 @@ package enum Command: Sendable, Hashable {
     case uploadBegin(UploadID, name: String, version: String?)
     /// Names the chunks at ordinals `first`…
     case uploadAdd(UploadID, first: UInt64, ids: [ChunkID])
+    /// States the size of the files. Quotas hold so many bytes for the upload until it ends.
+    case uploadReserve(UploadID, bytes: UInt64)
+    /// A member's word that this token has sent the bytes of a chunk.
+    case uploadReceived(UploadID, ChunkID, bytes: UInt64, from: TokenID)
+    case quota(QuotaRecord)
     case uploadAbort(UploadID)
     /// Aborts the uploads that nothing was added to since `before` (milliseconds since 1970).
     case uploadExpire(before: UInt64)
@@ -88,6 +93,7 @@ extension Command {
         case .policy(.endorse): .leader
         case .policy: nil
         case .access: nil
+        case .uploadReserve, .uploadReceived, .quota: nil
         case .complete(let node, let incarnation, _, _): .member(node, incarnation)
         // A member that does not lead sends `holdForSeed` when a standby asks it for history, and `drilled` when it led
         // at the beginning of a drill.
@@ -184,6 +190,10 @@ package struct Publication: Sendable, Hashable {
     /// What the leader found in the bytes.
     package var marks = FileMarks()
     package var signed = Endorsement()
+    /// The number of the upload that the leader has checked. Its owner may have begun another one under the same ID since.
+    package var uploadNumber: UInt64?
+    /// The bytes of all chunk files, as a receipt says. Unlike `bytes`, this is not the client's word.
+    package var storedBytes: UInt64 = 0
 
     package init(
         upload: UploadID,

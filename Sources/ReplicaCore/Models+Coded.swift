@@ -102,10 +102,14 @@ extension UploadInfo: Coded {
         writer.varint(lastActive)
         writer.varint(count)
         writer.varint(prefix)
+        writer.bool(owner != nil)
+        owner?.encode(into: &writer)
+        writer.varint(statedBytes)
+        writer.varint(storedBytes)
     }
 
     package static func decode(from reader: inout ByteReader) throws(DecodeError) -> UploadInfo {
-        UploadInfo(
+        var info = UploadInfo(
             id: try reader.identifier(),
             number: try reader.varint(),
             name: try reader.text(),
@@ -114,6 +118,9 @@ extension UploadInfo: Coded {
             lastActive: try reader.varint(),
             count: try reader.varint(),
             prefix: try reader.varint())
+        info.owner = try reader.bool() ? try TokenID.decode(from: &reader) : nil
+        (info.statedBytes, info.storedBytes) = (try reader.varint(), try reader.varint())
+        return info
     }
 }
 

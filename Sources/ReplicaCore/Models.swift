@@ -100,6 +100,12 @@ package struct UploadInfo: Sendable, Hashable {
     package var count: UInt64
     /// Ordinals 0..<prefix are all named; `count` equals it when there is no gap.
     package var prefix: UInt64
+    /// The token that began it; nil for an owner or a member.
+    package var owner: TokenID?
+    /// The size of the files, as the client says.
+    package var statedBytes: UInt64 = 0
+    /// The bytes of the chunks that the token has sent; after the publish, those of all chunks.
+    package var storedBytes: UInt64 = 0
 
     package init(
         id: UploadID,

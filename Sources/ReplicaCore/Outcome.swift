@@ -15,6 +15,16 @@ package enum Outcome: Sendable, Hashable {
     /// What became of an alias. If it names the same version as before, no revision was made.
     case alias(ModelLogEntry)
     case refused(Refusal)
+
+    /// How many keys the command has deleted.
+    var deletedKeys: UInt64 {
+        switch self {
+        case .deleted(_, let count): count
+        case .transaction(let done):
+            done.results.reduce(0) { sum, result in if case .deleted(let count) = result { sum + count } else { sum } }
+        default: 0
+        }
+    }
 }
 
 /// What a transaction came to.

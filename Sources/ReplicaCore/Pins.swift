@@ -64,15 +64,20 @@ package enum Pins {
     /// Those of the chunks that would go if the uploads with these numbers went.
     ///
     /// - Parameter isNow: whether other deleted versions still keep their chunks.
+    /// - Parameter rights: what the asker may not see shares nothing.
     package static func unshared<Rows: RowReader & ~Copyable>(
-        _ chunks: [ChunkID], of numbers: Set<UInt64>, isNow: Bool, rows: borrowing Rows
+        _ chunks: [ChunkID], of numbers: Set<UInt64>, isNow: Bool, for rights: ChunkRights? = nil, rows: borrowing Rows
     ) throws(RowError) -> [ChunkID] {
         try ErasedRows.with(rows) { rows throws(RowError) in
             let point = ReadPoint(try AppliedState(loading: rows))
             var verdicts: [UInt64: Bool] = [:]
             func keeps(_ id: UploadID, _ number: UInt64) throws(RowError) -> Bool {
                 guard try isLive(id, number, at: point, rows: rows) else { return false }
-                guard let upload = try rows.value(UploadRecord.self, at: RowKey.upload(id)), upload.isPublished,
+                let upload = try rows.value(UploadRecord.self, at: RowKey.upload(id))
+                if let rights, !rights.seesEveryChunk, upload?.number != number || upload.map(rights.sees) != true {
+                    return false
+                }
+                guard let upload, upload.isPublished,
                     let model = try ModelReader.version(
                         upload.name, upload.version ?? "", at: point.revision, rows: rows)
                 else { return true }
@@ -133,7 +138,9 @@ package enum Pins {
         _ row: UnsafeRawBufferPointer,
         _ value: UnsafeRawBufferPointer
     ) throws(RowError) -> (UploadID, UInt64) {
-        guard let found = RowKey.decodeChunk(row), let id = UploadID(value) else { throw .corrupted("a chunk's row") }
+        guard let found = RowKey.decodeChunk(row), let id = ChunkRow(value)?.upload else {
+            throw .corrupted("a chunk's row")
+        }
         return (id, found.number)
     }
 }

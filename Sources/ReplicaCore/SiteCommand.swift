@@ -175,6 +175,7 @@ extension Command {
         switch self {
         case .policy: true
         case .access(let command): command.isWrite
+        case .uploadReserve, .uploadReceived, .quota: true
         case .put, .delete, .transaction, .compact, .uploadBegin, .uploadAdd, .uploadAbort, .publish, .deletion, .free,
             .alias:
             true

@@ -14,6 +14,12 @@ struct UploadRecord: Sendable, Hashable {
     var lastActive: UInt64
     /// Ordinals named, ascending, with a gap between any two.
     var ranges: [Range<UInt64>]
+    /// The token that began it; nil for an owner or a member.
+    var owner: TokenID?
+    /// The size of the files, as the client says.
+    var statedBytes: UInt64 = 0
+    /// The bytes of the chunks that the token has sent; after the publish, those of all chunks.
+    var storedBytes: UInt64 = 0
 
     /// Chunk IDs named.
     var count: UInt64 { ranges.reduce(0) { $0 + ($1.upperBound - $1.lowerBound) } }
@@ -25,9 +31,11 @@ struct UploadRecord: Sendable, Hashable {
     }
 
     var info: UploadInfo {
-        UploadInfo(
+        var info = UploadInfo(
             id: id, number: number, name: name, version: version, begun: begun, lastActive: lastActive, count: count,
             prefix: prefix)
+        (info.owner, info.statedBytes, info.storedBytes) = (owner, statedBytes, storedBytes)
+        return info
     }
 
     /// The parts of `wanted` that are not named yet, ascending.
@@ -75,6 +83,10 @@ extension UploadRecord: Coded {
             writer.varint(range.lowerBound)
             writer.varint(range.upperBound - range.lowerBound)
         }
+        writer.bool(owner != nil)
+        owner?.encode(into: &writer)
+        writer.varint(statedBytes)
+        writer.varint(storedBytes)
     }
 
     static func decode(from reader: inout ByteReader) throws(DecodeError) -> UploadRecord {
@@ -90,6 +102,8 @@ extension UploadRecord: Coded {
             else { throw .invalid(what: "ranges of an upload") }
             record.ranges.append(first..<(first + count))
         }
+        record.owner = try reader.bool() ? try TokenID.decode(from: &reader) : nil
+        (record.statedBytes, record.storedBytes) = (try reader.varint(), try reader.varint())
         return record
     }
 }

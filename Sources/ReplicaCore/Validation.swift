@@ -19,6 +19,8 @@ extension Command {
                 return Refusal(.resourceExhausted, "an upload has at most \(Limits.uploadChunksMax) chunks")
             }
             return nil
+        case .uploadReserve, .uploadReceived: return nil
+        case .quota(let quota): return quota.refusal
         case .publish(let publication):
             if publication.durableOn.count > Limits.membersMax {
                 return Refusal(.invalidArgument, "\(publication.durableOn.count) receipts; a cluster is smaller")

@@ -199,6 +199,7 @@ MESSAGES = [
     named("model.list", name="hostile"),
     named("model.find", name="hostile", version="1"),
     named("model.log", name="hostile", after={"revision": 1, "subject": "1"}, isNewestFirst=False, resolving="prod"),
+    named("access.quotas"),
     named("model.newChunks", upload=UPLOAD.hex(), first=0),
     named("model.uploads"),
     named("access.whoami"),

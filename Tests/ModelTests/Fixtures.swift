@@ -156,7 +156,9 @@ final class MemoryPlane: UploadPlane, ChunkSource {
         self.onRead = onRead
     }
 
-    func begin(_ upload: UploadID, name: String, version: String?) async throws(HoldfastError) -> UploadOpening {
+    func begin(_ upload: UploadID, name: String, version: String?, bytes: UInt64) async throws(HoldfastError)
+        -> UploadOpening
+    {
         state.withLock { state in
             state.begun.append(upload)
             if state.closed[upload] != nil { return .published }

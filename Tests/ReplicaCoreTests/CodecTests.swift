@@ -162,7 +162,7 @@ import Testing
             durableOn: [.init(node: 1, incarnation: id)])
         #expect(
             form(Command.publish(publication)) == "010c" + idHex + "016d010131" + chunkHex + "0102030101" + idHex
-                + "00000000")
+                + "00000000000000" + "0000")
         #expect(form(Command.deletion(Deletion("m", ["1"], to: .freed))) == "010d016d0101310300")
         #expect(form(Command.free(name: "m", version: "1", deletedAt: 7)) == "0115016d013107")
         #expect(form(Command.complete(node: 2, incarnation: id, through: 9)) == "010e02" + idHex + "0900")

@@ -24,13 +24,13 @@ extension Member {
     /// Serves the connection of a sender who has proved who it is.
     func accept(_ sender: Sender, _ purpose: Purpose, with welcome: Welcome) -> Admission {
         let holder: ConnectionHolder = if case .node(let node) = sender.who { .member(node) } else { .client }
-        return .accept(welcome, for: holder) { [service, chunks, shelf, state] connection in
+        return .accept(welcome, for: holder) { [service] connection in
             service.gate.admit(connection, of: sender)
             guard purpose == .bulk else {
                 return ServerConnection(service: service, sender: sender, account: connection.account)
             }
             return BulkConnection(
-                chunks: chunks, snapshots: shelf, table: service.table, state: state, sender: sender,
+                service: service, sender: sender,
                 account: connection.account)
         }
     }

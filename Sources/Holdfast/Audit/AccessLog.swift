@@ -43,6 +43,7 @@ final class AccessLog: Sendable {
     let keptMilliseconds: UInt64
     private let table: @Sendable () -> AccessTable
     private let isDiskFull: @Sendable () -> Bool
+    private let onRefusal: @Sendable (Sender) -> Void
     private let lost: Counter
     private let logger: Logger
     private let thread = ChunkThreads(count: 1)
@@ -52,7 +53,8 @@ final class AccessLog: Sendable {
     /// `stop` must be called.
     init(
         directory: String, node: UInt64, keptMilliseconds: Int, lost: Counter, logger: Logger,
-        table: @escaping @Sendable () -> AccessTable, isDiskFull: @escaping @Sendable () -> Bool
+        table: @escaping @Sendable () -> AccessTable, isDiskFull: @escaping @Sendable () -> Bool,
+        onRefusal: @escaping @Sendable (Sender) -> Void = { _ in }
     ) {
         self.directory = directory
         self.node = node
@@ -61,6 +63,7 @@ final class AccessLog: Sendable {
         self.logger = logger
         self.table = table
         self.isDiskFull = isDiskFull
+        self.onRefusal = onRefusal
     }
 
     // MARK: Logging, from any thread
@@ -81,6 +84,7 @@ final class AccessLog: Sendable {
 
     /// A sender that has proved who it is was refused.
     func refused(_ action: String, _ subject: String, by sender: Sender, reason: String = "") {
+        onRefusal(sender)
         add(AuditAction(action, subject, reason), by: sender, to: sender.who == .stranger ? .strangers : .refusals)
     }
 

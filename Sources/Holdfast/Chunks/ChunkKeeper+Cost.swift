@@ -7,7 +7,7 @@ extension ChunkKeeper {
     ///
     /// - Parameter isNow: whether other deleted versions still keep their chunks.
     func ownBytes(
-        of name: String, _ versions: [String], isNow: Bool, deadline: NIODeadline
+        of name: String, _ versions: [String], isNow: Bool, for rights: ChunkRights? = nil, deadline: NIODeadline
     ) async throws(HoldfastError) -> UInt64? {
         let records = try await readers.run { () throws(HoldfastError) in
             try self.rows { rows in
@@ -27,7 +27,9 @@ extension ChunkKeeper {
                 let own = try await readers.run { () throws(HoldfastError) in
                     let page = try self.chunks(
                         of: record.upload, number: record.uploadNumber, from: first, limit: ChunkLimits.surveyPage)
-                    return try self.rows { try Pins.unshared(page.map(\.id), of: numbers, isNow: isNow, rows: $0) }
+                    return try self.rows {
+                        try Pins.unshared(page.map(\.id), of: numbers, isNow: isNow, for: rights, rows: $0)
+                    }
                 }
                 for size in try await sizes(of: own.filter { counted.insert($0).inserted }) {
                     bytes += size.map { UInt64($0) } ?? average

@@ -23,8 +23,9 @@ extension ChunkKeeper {
     func receipt(of upload: UploadID) async throws(HoldfastError) -> UploadReceipt {
         guard !commands.isQuarantined else { throw ChunkFault.quarantined(commands.node) }
         let number = try await readers.run { () throws(HoldfastError) in try self.number(ofOpen: upload) }
-        let (named, missing, _) = try await count(ChunkSurvey.Version(upload: upload, number: number))
-        return UploadReceipt(node: commands.node, incarnation: commands.incarnation, named: named, missing: missing)
+        let (named, missing, bytes) = try await count(ChunkSurvey.Version(upload: upload, number: number))
+        return UploadReceipt(
+            node: commands.node, incarnation: commands.incarnation, named: named, missing: missing, bytes: bytes)
     }
 
     /// A page of the chunk list of an upload, open or published. Blocks.

@@ -65,7 +65,8 @@ final class ChunkKeeper: Sendable {
     /// - Throws: `notFound` (no such open upload, or no such ordinal yet), `invalidArgument` (another chunk stands at that ordinal, or
     ///   the bytes are not those of the name), `resourceExhausted` (disk full), `overloaded`, `unavailable`.
     func accept(
-        _ upload: UploadID, ordinal: UInt64, id: ChunkID, bytes: ByteBuffer, deadline: NIODeadline
+        _ upload: UploadID, ordinal: UInt64, id: ChunkID, bytes: ByteBuffer, isVerified: Bool = false,
+        deadline: NIODeadline
     ) async throws(HoldfastError) {
         guard bytes.readableBytes <= ChunkLimits.chunkBytesMax else {
             throw HoldfastError(
@@ -76,7 +77,9 @@ final class ChunkKeeper: Sendable {
         let deadline = min(deadline, .now() + ChunkLimits.appliedWait)
         while true {
             let applied = commands.appliedIndex
-            if case .stored = try await keep(upload, ordinal: ordinal, id: id, bytes: bytes) { return }
+            if case .stored = try await keep(upload, ordinal: ordinal, id: id, bytes: bytes, isVerified: isVerified) {
+                return
+            }
             // The upload was added to on the leader; its rows reach us in a moment.
             do {
                 try await commands.waitApplied(applied + 1, deadline: deadline)
@@ -92,13 +95,13 @@ final class ChunkKeeper: Sendable {
     /// Writes a chunk if the upload names it. The chunk takes room in the budget only while this function runs.
     /// Otherwise, chunks of uploads that were never begun would keep all others waiting.
     private func keep(
-        _ upload: UploadID, ordinal: UInt64, id: ChunkID, bytes: ByteBuffer
+        _ upload: UploadID, ordinal: UInt64, id: ChunkID, bytes: ByteBuffer, isVerified: Bool
     ) async throws(HoldfastError) -> Gate {
         try await takeBudget(bytes.readableBytes)
         defer { budget.give(bytes.readableBytes) }
         return try await writers.run { () throws(HoldfastError) in
             guard try self.names(upload, ordinal: ordinal, id: id) else { return Gate.notNamed }
-            if try self.write(id, bytes) {
+            if try self.write(id, bytes, isVerified: isVerified) {
                 self.counters.count {
                     $0.acceptedChunks += 1
                     $0.acceptedBytes += UInt64(bytes.readableBytes)
@@ -106,6 +109,14 @@ final class ChunkKeeper: Sendable {
             }
             return .stored
         }
+    }
+
+    /// Throws `invalidArgument` if the bytes are not those of the name.
+    func check(_ bytes: ByteBuffer, against id: ChunkID) async throws(HoldfastError) {
+        let found = try await writers.run { () throws(HoldfastError) in SHA256.digest(of: bytes) }
+        guard found != id else { return }
+        counters.count { $0.refusedHash += 1 }
+        throw HoldfastError(.invalidArgument, "Chunk \(id) arrived damaged. Send it again.")
     }
 
     /// Writes a chunk that a peer sent. Throws `invalidArgument` if the bytes are not those of the name.
@@ -148,7 +159,7 @@ final class ChunkKeeper: Sendable {
     }
 
     /// Checks, writes and fsyncs; true if the chunk was not here. Blocks. Keeps (2): the mark outlasts the write.
-    private func write(_ id: ChunkID, _ bytes: ByteBuffer) throws(HoldfastError) -> Bool {
+    private func write(_ id: ChunkID, _ bytes: ByteBuffer, isVerified: Bool = false) throws(HoldfastError) -> Bool {
         let stripe = stripe(of: id)
         stripe.writing.withLock { $0[id, default: 0] += 1 }
         defer {
@@ -163,7 +174,9 @@ final class ChunkKeeper: Sendable {
                 counters.count { $0.refusedFull += 1 }
                 throw refusal
             }
-            let isNew = try bytes.withUnsafeReadableBytes { buffer in try store.write(id, buffer) }
+            let isNew = try bytes.withUnsafeReadableBytes { buffer in
+                try store.write(id, buffer, isVerified: isVerified)
+            }
             let taken = NIODeadline.now() - begun
             counters.count { $0.writeNanoseconds += UInt64(max(0, taken.nanoseconds)) }
             return isNew

@@ -121,6 +121,7 @@ extension ChunkAnswer: Coded {
             writer.identifier(receipt.incarnation)
             writer.varint(receipt.named)
             writer.varint(receipt.missing)
+            writer.varint(receipt.bytes)
         case .refused(let code, let message, let details):
             writer.byte(Tag.refused.rawValue)
             writer.byte(code.tag)
@@ -147,7 +148,7 @@ extension ChunkAnswer: Coded {
             return .receipt(
                 UploadReceipt(
                     node: try reader.varint(), incarnation: try reader.identifier(), named: try reader.varint(),
-                    missing: try reader.varint()))
+                    missing: try reader.varint(), bytes: try reader.varint()))
         case .refused:
             let tag = try reader.byte()
             guard let code = ErrorCode(tag: tag) else { throw .unknownTag(what: "error code", tag) }

@@ -41,13 +41,19 @@ package struct UploadReceipt: Sendable, Hashable {
     package var named: UInt64
     /// How many of them it lacks.
     package var missing: UInt64
+    /// The bytes of the others.
+    package var bytes: UInt64
 
-    package init(node: NodeID, incarnation: Incarnation, named: UInt64, missing: UInt64) {
+    package init(node: NodeID, incarnation: Incarnation, named: UInt64, missing: UInt64, bytes: UInt64) {
         self.node = node
         self.incarnation = incarnation
         self.named = named
         self.missing = missing
+        self.bytes = bytes
     }
+
+    /// What the log keeps of it.
+    var logged: Publication.Receipt { Publication.Receipt(node: node, incarnation: incarnation) }
 
     /// It holds `count` chunks, and these are all that it knows the upload to name.
     package func covers(_ count: UInt64) -> Bool { missing == 0 && named == count && count > 0 }

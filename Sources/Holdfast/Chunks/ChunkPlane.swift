@@ -12,18 +12,23 @@ package protocol ChunkSource: Sendable {
     /// Says that the bytes just read do not match the name, and waits until whoever sent them has looked at its copy: a bad one
     /// goes to the quarantine and is fetched again. The next read tells whether that helped.
     func doubt(_ id: ChunkID) async
+    /// The source for the chunks of one version. A node gives a client only those of a version that it may pull.
+    func source(for model: ModelVersion) -> any ChunkSource
 }
 
 extension ChunkSource {
     /// A source without copies of its own has nothing to look at.
     package func doubt(_ id: ChunkID) async {}
+
+    package func source(for model: ModelVersion) -> any ChunkSource { self }
 }
 
 /// What a push needs of a cluster, in the order in which it calls it (design: models).
 package protocol UploadPlane: Sendable {
-    /// Opens the upload; opening it again with the same name is no error.
+    /// Opens the upload, and reserves `bytes` of its quotas; opening it again with the same name is no error.
     @discardableResult
-    func begin(_ upload: UploadID, name: String, version: String?) async throws(HoldfastError) -> UploadOpening
+    func begin(_ upload: UploadID, name: String, version: String?, bytes: UInt64) async throws(HoldfastError)
+        -> UploadOpening
     /// Ends the upload without publishing it. It is no error if the upload is not open.
     func abort(_ upload: UploadID) async throws(HoldfastError)
     /// Names chunks by ordinal, at most `Limits.uploadAddChunksMax` a call; repeating a call is no error.

@@ -63,6 +63,6 @@ extension NodeChunks {
     func receipts(
         for upload: UploadID, count: UInt64, deadline: NIODeadline
     ) async throws(HoldfastError) -> [Publication.Receipt] {
-        try await publisher.collector.collect(upload, count: count, deadline: deadline)
+        try await publisher.collector.collect(upload, count: count, deadline: deadline).map(\.logged)
     }
 }

@@ -101,7 +101,7 @@ package final class NodeChunks: Sendable {
     /// - Throws: `notFound` (no such open upload, or nothing named at that ordinal), `invalidArgument` (not the chunk named, or bytes
     ///   that are not those of the name), `resourceExhausted` (disk full), `overloaded`, `unavailable`.
     package func accept(
-        upload: UploadID, ordinal: UInt64, id: ChunkID, bytes: ByteBuffer,
+        upload: UploadID, ordinal: UInt64, id: ChunkID, bytes: ByteBuffer, isVerified: Bool = false,
         deadline: NIODeadline = .now() + ChunkLimits.fetchWait
     ) async throws(HoldfastError) {
         guard ordinal < ReplicaCore.Limits.uploadChunksMax else {
@@ -110,7 +110,8 @@ package final class NodeChunks: Sendable {
         announcer.begin()
         do throws(HoldfastError) {
             try await sweeper.withRoom(for: bytes.readableBytes) { () throws(HoldfastError) in
-                try await keeper.accept(upload, ordinal: ordinal, id: id, bytes: bytes, deadline: deadline)
+                try await keeper.accept(
+                    upload, ordinal: ordinal, id: id, bytes: bytes, isVerified: isVerified, deadline: deadline)
             }
         } catch {
             announcer.end(upload, ordinal: nil)
@@ -178,12 +179,13 @@ package final class NodeChunks: Sendable {
 
     /// Publishes, on the leader: see `Publisher`.
     package func publish(
-        _ upload: UploadID, name: String, version: String?, root: ChunkID, totals: UploadTotals,
+        _ upload: UploadID, number: UInt64? = nil, name: String, version: String?, root: ChunkID, totals: UploadTotals,
         notes: VersionNotes = VersionNotes(), deadline: NIODeadline,
         inspect: (inout Publication) async throws(HoldfastError) -> Void = { (_) in }
     ) async throws(HoldfastError) -> ReplicaCore.ModelVersion {
         try await publisher.publish(
-            upload, name: name, version: version, root: root, totals: totals, notes: notes, deadline: deadline,
+            upload, number: number, name: name, version: version, root: root, totals: totals, notes: notes,
+            deadline: deadline,
             inspect: inspect)
     }
 

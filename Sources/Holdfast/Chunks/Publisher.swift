@@ -16,22 +16,25 @@ struct Publisher: Sendable {
 
     /// Returns the version once it is visible.
     ///
+    /// - Parameter number: of the upload that the caller has checked. No other upload with this ID is published.
     /// - Throws: `notLeader`; `unavailable` (naming the members that lack something), `notFound` (no such upload),
     ///   `preconditionFailed` (the upload names other chunks than stated), `alreadyExists`, `outcomeUnknown`.
     func publish(
-        _ upload: UploadID, name: String, version: String?, root: ChunkID, totals: UploadTotals, notes: VersionNotes,
+        _ upload: UploadID, number: UInt64?, name: String, version: String?, root: ChunkID, totals: UploadTotals,
+        notes: VersionNotes,
         deadline: NIODeadline, inspect: (inout Publication) async throws(HoldfastError) -> Void
     ) async throws(HoldfastError) -> ReplicaCore.ModelVersion {
         if let refusal = notes.refusal { throw HoldfastError(refusal) }
         var pause = RetryPause()
         while true {
             try collector.requireLeader()
-            let receipts = try await receipts(upload, totals, deadline: deadline)
+            let receipts = try await receipts(upload, number: number, totals, deadline: deadline)
             // A quorum of members that are about to change says little; applying would look again and refuse.
             try await commands.waitForMembers(deadline: deadline)
             var publication = Publication(
                 upload: upload, name: name, version: version, root: root, bytes: totals.bytes,
-                chunks: UInt64(totals.chunks), files: UInt64(totals.files), durableOn: receipts)
+                chunks: UInt64(totals.chunks), files: UInt64(totals.files), durableOn: receipts.map(\.logged))
+            (publication.uploadNumber, publication.storedBytes) = (number, receipts.map(\.bytes).max() ?? 0)
             (publication.notes, publication.reusesLatest) = (notes, true)
             try await inspect(&publication)
             do throws(HoldfastError) {
@@ -54,19 +57,23 @@ struct Publisher: Sendable {
 
     /// Receipts of a quorum for every chunk; none for an upload that is not open, since the proposal then tells what became of it.
     private func receipts(
-        _ upload: UploadID, _ totals: UploadTotals, deadline: NIODeadline
-    ) async throws(HoldfastError) -> [Publication.Receipt] {
+        _ upload: UploadID, number: UInt64?, _ totals: UploadTotals, deadline: NIODeadline
+    ) async throws(HoldfastError) -> [UploadReceipt] {
         let info = try await keeper.readers.run { () throws(HoldfastError) in
             try self.keeper.rows { rows in try ModelReader.upload(upload, rows: rows) }
         }
-        guard let info else { return [] }
-        guard info.count == UInt64(totals.chunks), info.prefix == info.count else {
-            throw HoldfastError(
-                .preconditionFailed,
-                "Upload \(upload) names \(info.count) chunks (the first \(info.prefix) without a gap), but "
-                    + "the version has \(totals.chunks). Push again without --upload.",
-                details: ["upload": upload.hex])
-        }
+        guard let info, info.number == number ?? info.number else { return [] }
+        try Self.check(info, has: UInt64(totals.chunks))
         return try await collector.collect(upload, count: info.count, deadline: deadline)
+    }
+
+    /// Throws unless the upload lists exactly so many chunks, without a gap.
+    static func check(_ info: UploadInfo, has chunks: UInt64) throws(HoldfastError) {
+        guard info.count != chunks || info.prefix != chunks else { return }
+        throw HoldfastError(
+            .preconditionFailed,
+            "Upload \(info.id) names \(info.count) chunks (the first \(info.prefix) without a gap), but "
+                + "the version has \(chunks). Push again without --upload.",
+            details: ["upload": info.id.hex])
     }
 }

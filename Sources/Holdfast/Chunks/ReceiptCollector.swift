@@ -33,7 +33,7 @@ struct ReceiptCollector: Sendable {
     /// - Throws: `notLeader`; `unavailable` at the deadline, naming the members and what they lack.
     func collect(
         _ upload: UploadID, count: UInt64, deadline: NIODeadline
-    ) async throws(HoldfastError) -> [Publication.Receipt] {
+    ) async throws(HoldfastError) -> [UploadReceipt] {
         let (news, entry) = AsyncStream<News>.makeStream()
         let holders = Holders()
         let index = commands.appliedIndex
@@ -51,13 +51,13 @@ struct ReceiptCollector: Sendable {
             })
         defer { for task in tasks { task.cancel() } }
 
-        var receipts: [NodeID: Publication.Receipt] = [:]
+        var receipts: [NodeID: UploadReceipt] = [:]
         var lacking: [NodeID: String] = [:]
         for await one in news {
             try requireLeader()
             switch one {
             case .complete(let receipt):
-                receipts[receipt.node] = Publication.Receipt(node: receipt.node, incarnation: receipt.incarnation)
+                receipts[receipt.node] = receipt
                 lacking[receipt.node] = nil
                 let nodes = receipts.keys.sorted()
                 if commands.members.isQuorum(nodes) { return nodes.compactMap { receipts[$0] } }

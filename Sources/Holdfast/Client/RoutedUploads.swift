@@ -22,16 +22,28 @@ struct RoutedUploads: UploadPlane {
     private var patience: TimeAmount { .seconds(30) }
 
     @discardableResult
-    func begin(_ upload: UploadID, name: String, version: String?) async throws(HoldfastError) -> UploadOpening {
+    func begin(_ upload: UploadID, name: String, version: String?, bytes: UInt64 = 0) async throws(HoldfastError)
+        -> UploadOpening
+    {
         do throws(HoldfastError) {
             let outcome = try await repeated(.uploadBegin(upload, name: name, version: version))
             guard case .upload(let info) = outcome else { throw Store.unexpected(outcome) }
+            if info.statedBytes != bytes { try await reserve(bytes, for: info) }
             return .open(number: info.number)
         } catch {
             // The upload was published, or it is open for another version.
             guard error.code == .alreadyExists, try await !store.uploads().contains(where: { $0.upload == upload.hex })
             else { throw error }
             return .published
+        }
+    }
+
+    private func reserve(_ bytes: UInt64, for upload: UploadInfo) async throws(HoldfastError) {
+        do throws(HoldfastError) {
+            _ = try await repeated(.uploadReserve(upload.id, bytes: bytes))
+        } catch {
+            if error.code == .resourceExhausted, upload.count == 0 { try await abort(upload.id) }
+            throw error
         }
     }
 
@@ -132,10 +144,15 @@ struct RoutedChunks: ChunkSource {
     let timeout: TimeAmount
     /// The data directory, if it is on this machine. Another process may have it open.
     let directory: DataLayout?
+    /// The version whose chunks are read.
+    var model: ModelReference?
+
+    func source(for model: ModelVersion) -> any ChunkSource {
+        RoutedChunks(router: router, timeout: timeout, directory: directory, model: model.reference)
+    }
 
     func readChunk(_ id: ChunkID) async throws(HoldfastError) -> ByteBuffer {
-        var body = ByteBuffer()
-        body.writeBytes(id.bytes)
+        let body = ChunkGet(id: id, model: model).encoded
         return try await router.send(.getChunk, body, to: .any, deadline: .now() + timeout, attempt: .seconds(30))
     }
 

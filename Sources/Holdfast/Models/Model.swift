@@ -18,7 +18,7 @@ public struct Model: Sendable {
     /// Reads what is in a published version.
     package static func load(_ version: ModelVersion, from source: any ChunkSource) async throws(HoldfastError) -> Model
     {
-        let chunks = VerifiedChunks(source)
+        let chunks = VerifiedChunks(source.source(for: version))
         do throws(HoldfastError) {
             return try Model(version, try await chunks.manifest(of: version), chunks)
         } catch {

@@ -19,7 +19,7 @@ package struct Puller: Sendable {
         _ model: ModelVersion, from source: any ChunkSource, into directory: String, files paths: [String] = [],
         force: Bool = false, progress: (@Sendable (TransferProgress) -> Void)? = nil
     ) async throws(HoldfastError) -> PullResult {
-        let chunks = VerifiedChunks(source)
+        let chunks = VerifiedChunks(source.source(for: model))
         do {
             let manifest = try await chunks.manifest(of: model)
             let files = paths.isEmpty ? manifest.files : manifest.files.filter { paths.contains($0.path) }
@@ -52,7 +52,7 @@ package struct Puller: Sendable {
         _ model: ModelVersion, from source: any ChunkSource,
         progress: (@Sendable (TransferProgress) -> Void)? = nil
     ) async throws(HoldfastError) -> PullResult {
-        let chunks = VerifiedChunks(source)
+        let chunks = VerifiedChunks(source.source(for: model))
         do {
             let manifest = try await chunks.manifest(of: model)
             let meter = TransferMeter(totalBytes: manifest.totalBytes, progress: progress)

@@ -30,7 +30,8 @@ package final class PushLedger: Sendable {
     }
 
     private let state = Mutex(State())
-    private let totalBytes: UInt64
+    /// The bytes of all files.
+    let totalBytes: UInt64
     private let progress: (@Sendable (TransferProgress) -> Void)?
 
     package init(totalBytes: UInt64, progress: (@Sendable (TransferProgress) -> Void)?) {

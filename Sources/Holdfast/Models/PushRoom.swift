@@ -58,7 +58,13 @@ extension Store {
 
     /// At most so many bytes come back if a full disk takes all deleted versions; nil if that is not known.
     private func deletedBytes() async throws(HoldfastError) -> UInt64? {
-        let deleted = try await models(includingDeleted: true).filter(\.isDeleted)
+        let deleted: [ModelVersion]
+        do throws(HoldfastError) {
+            deleted = try await models(includingDeleted: true).filter(\.isDeleted)
+        } catch {
+            guard error.code == .permissionDenied else { throw error }
+            return nil
+        }
         var sum: UInt64 = 0
         for (name, models) in Dictionary(grouping: deleted, by: \.name) {
             guard let bytes = try await cost(of: name, models.map(\.version), isNow: false).bytes.first else {

@@ -48,7 +48,7 @@ final class PushUpload<Plane: UploadPlane>: Sendable {
 
     /// Opens the upload, or goes on with one that is open.
     func begin() async throws(HoldfastError) {
-        let opening = try await plane.begin(id, name: name, version: version)
+        let opening = try await plane.begin(id, name: name, version: version, bytes: ledger.totalBytes)
         state.withLock { state in
             state.opening = opening
             state.lives = 1
@@ -149,7 +149,7 @@ final class PushUpload<Plane: UploadPlane>: Sendable {
     /// Begins the upload at the cluster, also after the cluster has closed it, and names all of its chunks again.
     private func open() async throws(HoldfastError) {
         let before = state.withLock { $0 }
-        let opening = try await plane.begin(id, name: name, version: version)
+        let opening = try await plane.begin(id, name: name, version: version, bytes: ledger.totalBytes)
         if case .open(let number) = opening, case .open(let old) = before.opening {
             // The upload was open all the time. The node that said otherwise belongs to the other site.
             if number == old { return }

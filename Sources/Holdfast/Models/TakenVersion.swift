@@ -7,7 +7,7 @@ private struct TakenVersion: UploadPlane {
 
     var refusal: HoldfastError { HoldfastError(Refusal.hasOtherContent(model.name, model.version)) }
 
-    func begin(_ upload: UploadID, name: String, version: String?) -> UploadOpening { .published }
+    func begin(_ upload: UploadID, name: String, version: String?, bytes: UInt64) -> UploadOpening { .published }
     func abort(_ upload: UploadID) {}
     func add(_ upload: UploadID, firstOrdinal: Int, ids: [ChunkID]) {}
     func have(_ upload: UploadID, firstOrdinal: Int, count: Int) -> [Bool] { Array(repeating: true, count: count) }
@@ -30,9 +30,15 @@ extension Store {
         let isAlias = HoldfastError(Refusal.isAlias(name, version))
         guard version != AliasTable.latest else { throw isAlias }
         let question = ModelLogQuestion(name: name, isNewestFirst: false, resolving: version)
-        guard let model = try await router.call(ModelLogRequests.log, question, deadline: deadline).resolved else {
+        let found: ModelVersion?
+        do throws(HoldfastError) {
+            found = try await router.call(ModelLogRequests.log, question, deadline: deadline).resolved
+        } catch {
+            // A token may be allowed to push, and not to pull.
+            guard error.code == .permissionDenied else { throw error }
             return
         }
+        guard let model = found else { return }
         guard model.version == version else { throw isAlias }
         guard !model.isDeleted else { throw HoldfastError(Refusal.wasDeleted(name, version)) }
         let taken = TakenVersion(model: model)

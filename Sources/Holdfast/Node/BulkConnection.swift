@@ -1,5 +1,6 @@
 internal import NIOCore
 internal import ReplicaCore
+internal import Synchronization
 internal import Transport
 
 /// One accepted bulk connection, on the bulk loop: chunks in and out, several at a time.
@@ -15,11 +16,13 @@ final class BulkConnection: ConnectionHandler, @unchecked Sendable {
     /// The most memory that an answer takes.
     private static let answerBytesMax = TransportLimits.bulkPayloadBytesMax
 
-    private let chunks: NodeChunks
-    private let snapshots: SnapshotShelf
+    /// The versions that one connection remembers.
+    private static let pulledMax = 1_024
+
+    private let gate: ChunkGate
     private let table: RequestTable
-    private let state: MemberState
-    private let sender: Sender
+    /// The upload numbers of the versions that were read here. Such a pull may finish if its version is deleted.
+    private let pulled = Mutex<Set<UInt64>>([])
     private let account: ConnectionAccount?
     private var connection: Connection?
     private var underWay = 0
@@ -34,15 +37,9 @@ final class BulkConnection: ConnectionHandler, @unchecked Sendable {
     }
 
     /// Handles a connection that has this account.
-    init(
-        chunks: NodeChunks, snapshots: SnapshotShelf, table: RequestTable, state: MemberState, sender: Sender,
-        account: ConnectionAccount?
-    ) {
-        self.chunks = chunks
-        self.snapshots = snapshots
-        self.table = table
-        self.state = state
-        self.sender = sender
+    init(service: RequestService, sender: Sender, account: ConnectionAccount?) {
+        gate = ChunkGate(parts: service.parts, sender: sender)
+        table = service.table
         self.account = account
     }
 
@@ -60,12 +57,11 @@ final class BulkConnection: ConnectionHandler, @unchecked Sendable {
             isReadHeld = true
             connection.pauseReading()
         }
-        Task { [chunks, snapshots, account] in
+        Task { [account] in
             let answer: BulkAnswer
             do throws(HoldfastError) {
                 try check(header)
-                answer = try await Self.carryOut(
-                    header, payload, chunks, snapshots, isMember: sender.isMember)
+                answer = try await carryOut(header, payload)
             } catch {
                 answer = .failure(error)
             }
@@ -114,25 +110,31 @@ final class BulkConnection: ConnectionHandler, @unchecked Sendable {
         guard let entry = FrameKind(rawValue: header.kind).flatMap({ table[$0] }), case .bulk = entry.handler.place
         else { throw HoldfastError(.incompatible, "this request is unknown on a bulk connection") }
         entry.count.increment()
-        try state.require(entry.handler.access, of: sender)
+        try gate.parts.state.require(entry.handler.access, of: gate.sender)
     }
 
-    private static func carryOut(
-        _ header: FrameHeader, _ payload: ByteBuffer, _ chunks: NodeChunks, _ snapshots: SnapshotShelf, isMember: Bool
-    ) async throws(HoldfastError) -> BulkAnswer {
+    private func carryOut(_ header: FrameHeader, _ payload: ByteBuffer) async throws(HoldfastError) -> BulkAnswer {
         var body = payload
         let deadline = try RequestHead.decode(&body)
         let kind = FrameKind(rawValue: header.kind)
-        if kind == .getChunk, let id = chunkID(in: body) {
-            do throws(HoldfastError) {
-                return .file(try await chunks.chunk(id))
-            } catch {
-                // A member is told that it is not here, or deleted: if each fetched for the other, two that both lack a
-                // chunk would wait for each other. For a client the chunk is fetched.
-                if isMember || error.code != .notFound { throw error }
-            }
+        guard kind == .getChunk else { return .payload(try await Self.answer(kind, body, deadline: deadline, gate)) }
+        let get = try ChunkGet.decode(body)
+        let model = try await gate.allow(get, running: pulled.withLock { $0 }, deadline: deadline)
+        pulled.withLock { pulled in
+            guard let number = model?.record.uploadNumber, !pulled.contains(number) else { return }
+            if pulled.count >= Self.pulledMax { pulled.removeFirst() }
+            pulled.insert(number)
         }
-        return .payload(try await answer(kind, body, deadline: deadline, chunks, snapshots))
+        do throws(HoldfastError) {
+            let chunk = try await gate.parts.chunks.chunk(get.id)
+            try gate.serve(chunk.byteCount, of: model)
+            return .file(chunk)
+        } catch {
+            // A member is told that it is not here, or deleted: if each fetched for the other, two that both lack a
+            // chunk would wait for each other. For a client the chunk is fetched.
+            if gate.sender.isMember || error.code != .notFound { throw error }
+        }
+        return .payload(try await gate.bytes(of: get.id, in: model, deadline: deadline))
     }
 
     private static func chunkID(in body: ByteBuffer) -> ChunkID? {
@@ -142,21 +144,19 @@ final class BulkConnection: ConnectionHandler, @unchecked Sendable {
 
     /// Carries out one request for bytes.
     static func answer(
-        _ kind: FrameKind?, _ payload: ByteBuffer, deadline: NIODeadline, _ chunks: NodeChunks,
-        _ snapshots: SnapshotShelf
+        _ kind: FrameKind?, _ payload: ByteBuffer, deadline: NIODeadline, _ gate: ChunkGate
     ) async throws(HoldfastError) -> ByteBuffer {
+        let (chunks, snapshots) = (gate.parts.chunks, gate.parts.snapshots)
         switch kind {
         case .putChunk:
             var body = payload
             let put = try ChunkPut.decode(&body)
-            try await chunks.accept(
-                upload: put.upload, ordinal: put.ordinal, id: put.id, bytes: body, deadline: deadline)
+            try await gate.accept(put, body, deadline: deadline)
             return ByteBuffer()
         case .getChunk:
-            guard let id = chunkID(in: payload) else {
-                throw HoldfastError(.invalidArgument, "malformed request: it names no chunk")
-            }
-            return try await chunks.read(id, deadline: deadline)
+            let get = try ChunkGet.decode(payload)
+            let model = try await gate.allow(get, running: [], deadline: deadline)
+            return try await gate.bytes(of: get.id, in: model, deadline: deadline)
         case .siteChunk:
             guard let id = chunkID(in: payload) else {
                 throw HoldfastError(.invalidArgument, "malformed request: it names no chunk")

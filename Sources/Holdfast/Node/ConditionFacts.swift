@@ -19,6 +19,9 @@ struct ConditionFacts: Sendable {
         case oldDisk = "old-disk"
         case renewalFailed = "renewal-failed"
         case incomplete
+        case manyRefusals = "many-refusals"
+        case massDeletion = "mass-deletion"
+        case massDownload = "mass-download"
         case upgradeUnfinished = "upgrade-unfinished"
         case siteFenced = "site-fenced"
         case sitesDiverged = "sites-diverged"
@@ -43,6 +46,7 @@ struct ConditionFacts: Sendable {
             case .trailsDiffer: .warning
             case .noVote, .nodeSilent, .siteDrillFailed, .siteSilent, .siteIncomplete, .noStandby, .lossUnknown:
                 .warning
+            case .manyRefusals, .massDeletion, .massDownload: .warning
             case .changingMembers, .joining, .waitsForPartner, .incomplete, .upgradeUnfinished, .siteSeeding,
                 .sitePaused, .standbyBehind:
                 .info
@@ -54,7 +58,7 @@ struct ConditionFacts: Sendable {
 
         /// Whether an operator must know this before a forced promotion. A silent primary is the reason for one.
         var standsAgainstPromotion: Bool {
-            ![.siteSilent, .upgradeUnfinished, .joining, .waitsForPartner].contains(self)
+            ![.manyRefusals, .massDownload, .siteSilent, .upgradeUnfinished, .joining, .waitsForPartner].contains(self)
         }
     }
 
@@ -71,6 +75,8 @@ struct ConditionFacts: Sendable {
     var trailComplaint: String?
     var claims = Claims()
     var failedRenewal: (reason: String, daysLeft: Int)?
+    /// What `AbuseWatch` has found.
+    var abuse: [Condition] = []
     /// This node's address, if the node gets no vote until another one joins.
     var waitsForPartnerAt: String?
     /// What only the leader knows; nil at the other nodes, so that nobody says it twice.
@@ -119,7 +125,7 @@ struct ConditionFacts: Sendable {
                 .renewalFailed, node: node,
                 "Node \(node) cannot renew its certificate, which has \(left) left. \(reason)")
         }
-        found += conditionsOfPlace
+        found += conditionsOfPlace + abuse
         guard let cluster else { return found }
         if let trailComplaint { add(.trailsDiffer, node: nil, trailComplaint, "holdfast audit --verify") }
         for new in cluster.joining {

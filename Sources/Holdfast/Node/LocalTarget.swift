@@ -75,7 +75,8 @@ final class LocalTarget: RequestTarget {
         do throws(HoldfastError) {
             var body = body
             if kind == .putChunk { _ = try RequestHead.decode(&body) }
-            return try await BulkConnection.answer(kind, body, deadline: deadline, member.chunks, member.shelf)
+            return try await BulkConnection.answer(
+                kind, body, deadline: deadline, ChunkGate(parts: member.service.parts, sender: Sender(.owner)))
         } catch {
             throw CallFailure(error: error, mayHaveHappened: false, isAnswer: true)
         }

@@ -31,6 +31,8 @@ extension Member {
         facts.applied = before.applied
         state.update { [facts] in $0.take(facts) }
         chunks.applied(output)
+        service.parts.abuse.applied(output)
+        service.parts.abuse.changed(from: before.access, to: now.access)
         state.update { $0.take(now) }
         if now.site.peer != before.site.peer { site.gate.review(state) }
         for (name, entry) in output.modelLog {

@@ -148,6 +148,7 @@ final class Member: Sendable {
                 identity: identity,
                 startIndex: stores.start.lastIndex))
         self.state = state
+        let abuse = AbuseWatch(node: identity.node, state: state, suspends: configuration.autoSuspend)
         self.endpoint = "\(endpoint)"
 
         // Who may connect, and the links to the others.
@@ -172,7 +173,7 @@ final class Member: Sendable {
         accessLog = AccessLog(
             directory: stores.directory.layout.audit, node: identity.node,
             keptMilliseconds: configuration.auditMilliseconds, lost: figures.auditEventsLost, logger: logger,
-            table: { state.access }, isDiskFull: { [space] in space.report.isFull })
+            table: { state.access }, isDiskFull: { [space] in space.report.isFull }, onRefusal: abuse.refused)
         let snapshots = SnapshotCounters()
         shelf = SnapshotShelf(
             directory: stores.directory.layout.snapshots, cluster: identity.cluster, rows: stores.rows,
@@ -264,7 +265,7 @@ final class Member: Sendable {
         parts = NodeParts(
             identity: identity, endpoint: "\(endpoint)", replica: replica, state: state, peers: peers, chunks: chunks,
             integrity: integrity, orphans: orphans, snapshots: shelf, seal: seal, versions: versions, space: space,
-            diskUse: diskUse, services: services, site: site, accessLog: accessLog,
+            diskUse: diskUse, abuse: abuse, services: services, site: site, accessLog: accessLog,
             metricsText: {
                 sampler.sample($0)
                 return registry.text()
@@ -356,6 +357,7 @@ final class Member: Sendable {
                 $0.check = Task { [startCheck] in await startCheck.run() }
                 $0.site = Task { [site] in await site.run() }
                 $0.space = [
+                    Task { [abuse = parts.abuse, services] in await abuse.run(at: services) },
                     Task { [housekeeping] in await housekeeping.run() },
                     Task { [accessLog] in await accessLog.run() },
                     Task { [use = parts.diskUse] in await use.run() },

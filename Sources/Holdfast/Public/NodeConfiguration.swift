@@ -45,6 +45,8 @@ public struct NodeConfiguration: Sendable {
     public var certificateMilliseconds = 30 * 24 * 3_600_000
     /// RocksDB's block cache.
     public var rowCacheBytes = 32 << 20
+    /// Whether the node suspends a token that is refused very often, deletes very much, or pulls all that it may read.
+    public var autoSuspend = false
     /// How long an upload may be idle before it expires.
     public var uploadIdleMilliseconds = 24 * 3_600_000
     /// How often a node looks for chunks that nothing names.

@@ -17,14 +17,15 @@ extension Store {
         let notes = VersionNotes(
             message: message ?? "Copy of \(model.reference)", labels: model.labels.merging(labels) { $1 })
         if let refusal = notes.refusal { throw HoldfastError(refusal) }
-        let (manifest, root, parts) = try await VerifiedChunks(chunkSource).manifestAndChunks(of: model)
+        let (manifest, root, parts) = try await VerifiedChunks(chunkSource.source(for: model)).manifestAndChunks(
+            of: model)
         var seen: Set<ChunkID> = []
         let ids = (manifest.chunks.map(\.id) + parts + [root]).filter { seen.insert($0).inserted }
 
         // The copy has an upload of its own. So it keeps its chunks itself, and is visible only if a quorum has them.
         let plane = RoutedUploads(store: self, notes: notes)
         let upload = UploadID(.random(in: 1 ... .max), .random(in: 0 ... .max))
-        try await plane.begin(upload, name: target.name, version: target.version)
+        try await plane.begin(upload, name: target.name, version: target.version, bytes: model.bytes)
         do throws(HoldfastError) {
             for first in stride(from: 0, to: ids.count, by: Limits.uploadAddMax) {
                 try await plane.add(upload, firstOrdinal: first, ids: Array(ids[first...].prefix(Limits.uploadAddMax)))

@@ -128,6 +128,9 @@ struct Call: Sendable {
     /// What the handlers of this node use.
     var parts: NodeParts { service.parts }
 
+    /// The chunks as the caller may see them.
+    var gate: ChunkGate { ChunkGate(parts: parts, sender: sender) }
+
     var isMember: Bool { sender.isMember }
 
     /// What the caller may do now.

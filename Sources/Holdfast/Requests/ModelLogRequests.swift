@@ -17,11 +17,12 @@ enum ModelLogRequests {
                 if let version = asked.resolving { try ModelName.check(version: version) }
                 return try RequestService.rows { () throws(RowError) in try page(asked, view) }
             },
-            .read(newChunks) { (asked, view) throws(HoldfastError) in
+            .read(newChunks) { (asked, view, call) throws(HoldfastError) in
                 if view.isShared { return nil }
+                var rights = call.gate.rights
                 return try RequestService.rows { () throws(RowError) in
                     Ordinals(
-                        ordinals: try ModelReader.newChunks(
+                        ordinals: try rights.newChunks(
                             of: asked.upload, from: asked.first, limit: RequestLimits.newChunksPage, at: view.point,
                             rows: view.rows))
                 }

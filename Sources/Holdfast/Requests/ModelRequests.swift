@@ -38,8 +38,9 @@ enum ModelRequests {
                 }
                 return try view.judged(found, by: call.parts.state.access.policies)
             },
-            .read(uploads) { (_, view) throws(HoldfastError) in
-                let uploads = try RequestService.rows { () throws(RowError) in try ModelReader.uploads(rows: view.rows)
+            .read(uploads) { (_, view, call) throws(HoldfastError) in
+                let uploads = try RequestService.rows { () throws(RowError) in
+                    try ModelReader.uploads(rows: view.rows).filter(call.gate.rights.mayUse)
                 }
                 if view.isShared, uploads.count > sharedItemsMax { return nil }
                 return UploadList(uploads: uploads.map(UploadStatus.init))
@@ -49,11 +50,15 @@ enum ModelRequests {
                 return PushRoom(await call.parts.clusterStatus().nodes, isQuorum: call.parts.state.now.members.isQuorum)
             },
             .task(publish) { (asked, call) async throws(HoldfastError) in
-                ModelVersion(
+                let totals = try asked.totals
+                let model = try await call.gate.publish(asked, deadline: call.deadline) {
+                    (number) async throws(HoldfastError) in
                     try await call.parts.chunks.publish(
-                        asked.upload, name: asked.name, version: asked.version, root: asked.root,
-                        totals: try asked.totals, notes: asked.notes ?? VersionNotes(), deadline: call.deadline,
-                        inspect: call.inspect))
+                        asked.upload, number: number, name: asked.name, version: asked.version, root: asked.root,
+                        totals: totals, notes: asked.notes ?? VersionNotes(), deadline: call.deadline,
+                        inspect: call.inspect)
+                }
+                return ModelVersion(model)
             },
             .frame(.chunkMessage, "chunk.message", for: .clients) { (payload, call) async throws(HoldfastError) in
                 try await answer(payload, call)
@@ -101,7 +106,7 @@ enum ModelRequests {
             // A client cannot say which index its upload has: this node reads on from what the leader has committed now.
             try await call.parts.replica.barrier(deadline: call.deadline)
         }
-        let answer = await call.parts.chunks.answer(request, deadline: call.deadline)
+        let answer = await call.gate.answer(request, deadline: call.deadline)
         return ByteBuffer(bytes: answer.encoded())
     }
 }

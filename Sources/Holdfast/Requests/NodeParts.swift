@@ -19,6 +19,7 @@ final class NodeParts: Sendable {
     let versions: PeerVersions
     let space: SpaceWatch
     let diskUse: DiskUse
+    let abuse: AbuseWatch
     let services: NodeServices
     let site: SiteService
     let accessLog: AccessLog
@@ -32,7 +33,8 @@ final class NodeParts: Sendable {
     init(
         identity: NodeIdentity, endpoint: String, replica: Replica, state: MemberState, peers: Peers,
         chunks: NodeChunks, integrity: IntegrityService, orphans: NodeOrphans, snapshots: SnapshotShelf,
-        seal: FeatureSeal, versions: PeerVersions, space: SpaceWatch, diskUse: DiskUse, services: NodeServices,
+        seal: FeatureSeal, versions: PeerVersions, space: SpaceWatch, diskUse: DiskUse, abuse: AbuseWatch,
+        services: NodeServices,
         site: SiteService, accessLog: AccessLog,
         metricsText: @escaping @Sendable ([Condition]) -> String
     ) {
@@ -49,6 +51,7 @@ final class NodeParts: Sendable {
         self.versions = versions
         self.space = space
         self.diskUse = diskUse
+        self.abuse = abuse
         self.services = services
         self.site = site
         self.accessLog = accessLog
@@ -89,6 +92,7 @@ final class NodeParts: Sendable {
         (facts.isDiskFull, facts.freeBytes) = space.report
         facts.missingBytes = chunks.completeness.missingBytes
         facts.trailComplaint = site.witness.complaint
+        facts.abuse = abuse.conditions
         facts.isVoteWithheld = now.hasNoVote
         facts.failedRenewal = keyring.failure.map { ($0, Int(keyring.daysLeft)) }
         let growth = Growth(now.members, now.roster)

@@ -49,7 +49,8 @@ extension Call {
         let upload = try await keeper.readers.run { () throws(HoldfastError) in
             try keeper.rows { rows in try ModelReader.upload(id, rows: rows) }
         }
-        guard let upload, upload.name == name, !publication.durableOn.isEmpty else {
+        guard let upload, upload.number == publication.uploadNumber, upload.name == name, !publication.durableOn.isEmpty
+        else {
             // Without receipts, the command publishes nothing, and only tells what became of the upload.
             return publication.durableOn = []
         }

@@ -7,6 +7,10 @@ enum SpaceRequests {
     static let cost = Request(
         "model.cost", CostQuestion.self, answers: CostAnswer.self, for: .somewhere(.pull),
         on: { .all($0.groups.map { .model(.pull, $0.name) }) }, isOfPrimary: true)
+    /// The quotas that concern the caller.
+    static let quotas = Request(
+        "access.quotas", Nothing.self, answers: QuotaAnswer.self, for: .either([.cluster(.quota), .somewhere(.push)]),
+        isOfPrimary: true)
     /// The leader is about to remove what is old. What time is it, and what do your watches need?
     static let needs = Request("node.needs", Nothing.self, answers: NodeNeeds.self, for: .members)
 
@@ -26,14 +30,38 @@ enum SpaceRequests {
                 var answer = CostAnswer(bytes: [], hasSecondSite: call.parts.state.now.site.peer != nil)
                 for group in asked.groups {
                     let bytes = try await call.parts.chunks.keeper.ownBytes(
-                        of: group.name, group.versions, isNow: asked.isNow, deadline: deadline)
+                        of: group.name, group.versions, isNow: asked.isNow, for: call.gate.rights, deadline: deadline)
                     guard let bytes else { break }
                     answer.bytes.append(bytes)
                 }
                 return answer
             },
+            .read(quotas) { (_, view, call) throws(HoldfastError) in
+                if view.isShared { return nil }
+                return try RequestService.rows { () throws(RowError) in
+                    try QuotaAnswer(call.parts.state.access.quotas, for: call.rights, view)
+                }
+            },
             .task(needs) { (_, call) async throws(HoldfastError) in await NodeNeeds(call.service.watches) },
         ]
+    }
+}
+
+struct QuotaAnswer: Codable, Sendable {
+    var quotas: [Quota] = []
+
+    init(_ records: [QuotaRecord], for rights: Rights, _ view: borrowing ReadView) throws(RowError) {
+        let (seesAll, own) = (rights.allows(.cluster(.quota)), rights.patterns(of: .push))
+        let open = try ModelReader.uploads(rows: view.rows)
+        for record in records {
+            guard let bytes = record.bytes,
+                seesAll || own.contains(where: { $0.covers(record.models) || record.models.covers($0) })
+            else { continue }
+            let seesUse = seesAll || rights.allows(.models(.pull, record.models))
+            let use = seesUse ? try record.use(with: open, at: view.point, rows: view.rows) : nil
+            quotas.append(
+                Quota(models: "\(record.models)", bytes: bytes, usedBytes: use?.versions, reservedBytes: use?.uploads))
+        }
     }
 }
 

@@ -54,7 +54,9 @@ extension Command {
         case .openSession, .closeSession: .clients
         case .uploadBegin(_, let name, _): .model(.push, name)
         // Apply looks the upload up, and checks its model.
-        case .uploadAdd, .uploadAbort: .somewhere(.push)
+        case .uploadAdd, .uploadReserve, .uploadAbort: .somewhere(.push)
+        case .uploadReceived: .members
+        case .quota: .cluster(.quota)
         case .publish(let publication): .model(.push, publication.name)
         case .deletion(let asked):
             .all(

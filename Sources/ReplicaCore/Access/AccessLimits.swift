@@ -3,6 +3,9 @@ package enum AccessLimits {
     /// With this many tokens, a new one replaces the oldest that is revoked or has expired.
     package static let tokensMax = 10_000
     package static let rolesMax = 1_000
+    package static let quotasMax = 1_000
+    /// Open uploads of one token, unless it is an administrator's: an eighth of all places.
+    package static let uploadsMax = Limits.openUploadsMax / 8
     /// Patterns of one role, and of one token; also the grants of one role.
     package static let patternsMax = 32
     package static let patternBytesMax = 256

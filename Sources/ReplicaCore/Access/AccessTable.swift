@@ -22,6 +22,8 @@ package struct AccessTable: Sendable, Equatable {
     private var entries: [TokenID: Entry] = [:]
     private(set) var localTokens: [TokenID: TokenRecord] = [:]
     private(set) var ownRoles: [String: RoleRecord] = [:]
+    /// Sorted by pattern.
+    package private(set) var quotas: [QuotaRecord] = []
     /// The token of this site's first administrator; nil until the log has named it.
     package private(set) var first: TokenID?
     package private(set) var policies = PolicyTable()
@@ -119,6 +121,7 @@ package struct AccessTable: Sendable, Equatable {
     package enum Change: Sendable, Hashable {
         case policy(String, ModelPolicy?)
         case token(TokenID, TokenRecord?)
+        case quota(QuotaRecord)
         case role(String, RoleRecord?)
 
         /// Nil for other system keys.
@@ -134,6 +137,10 @@ package struct AccessTable: Sendable, Equatable {
                 let policy = value.isEmpty ? nil : try ModelPolicy(decoding: value)
                 guard policy?.models ?? models == models else { throw .invalid(what: ModelPolicy.codedName) }
                 self = .policy(models, policy)
+            } else if key.starts(with: QuotaRecord.allKeys) {
+                let quota = try QuotaRecord(decoding: value)
+                guard quota.key == key, quota.refusal == nil else { throw .invalid(what: QuotaRecord.codedName) }
+                self = .quota(quota)
             } else if key.starts(with: RoleRecord.allKeys) {
                 let name = String(decoding: key.dropFirst(RoleRecord.allKeys.count), as: UTF8.self)
                 let role = value.isEmpty ? nil : try RoleRecord(decoding: value)
@@ -152,6 +159,10 @@ package struct AccessTable: Sendable, Equatable {
         switch change {
         case .policy(let models, let policy): policies[models] = policy
         case .token(let id, let token): entries[id] = (token ?? localTokens[id]).map { Entry($0, role: role($0.role)) }
+        case .quota(let quota):
+            quotas.removeAll { $0.models == quota.models }
+            let place = quotas.lastIndex { $0.models.description < quota.models.description }.map { $0 + 1 } ?? 0
+            if quota.bytes != nil { quotas.insert(quota, at: place) }
         case .role(let name, let role):
             ownRoles[name] = role
             entries = entries.mapValues { $0.record.role == name ? Entry($0.record, role: role) : $0 }
@@ -184,7 +195,7 @@ package struct AccessTable: Sendable, Equatable {
     /// Reads the table as of a revision. Rows that a seed has staged above it do not count.
     package init<Rows: RowReader & ~Copyable>(at point: ReadPoint, rows: borrowing Rows) throws(RowError) {
         self.init()
-        for prefix in [ModelPolicy.allKeys, RoleRecord.allKeys, TokenRecord.allKeys] {
+        for prefix in [QuotaRecord.allKeys, ModelPolicy.allKeys, RoleRecord.allKeys, TokenRecord.allKeys] {
             let found = try History.read(
                 RangeQuery(.prefix(prefix), space: .system), at: point, bytesMax: .max, rows: rows)
             for kv in found.kvs { try take(key: kv.key, value: kv.value, revision: kv.modRevision) }

@@ -23,7 +23,7 @@ import Testing
         bits[12] = true
         return [
             .done, .bitmap(bits), .bitmap(ChunkBitmap(count: 0)),
-            .receipt(UploadReceipt(node: 2, incarnation: Incarnation(1, 2), named: 256, missing: 3)),
+            .receipt(UploadReceipt(node: 2, incarnation: Incarnation(1, 2), named: 256, missing: 3, bytes: 9)),
             .refused(code: .notFound, message: "no such upload", details: ["upload": "00", "a": "b"]),
         ]
     }

@@ -83,7 +83,8 @@ import Testing
         let receipt = try await cluster.chunks(1).answer(.receipt(material.upload, appliedAtLeast: 0))
         #expect(
             receipt
-                == .receipt(UploadReceipt(node: 1, incarnation: Incarnation(1, 77), named: 6, missing: 3)))
+                == .receipt(
+                    UploadReceipt(node: 1, incarnation: Incarnation(1, 77), named: 6, missing: 3, bytes: 60_000)))
         await cluster.stop()
     }
 

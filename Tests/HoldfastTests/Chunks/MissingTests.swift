@@ -51,7 +51,7 @@ extension Material {
         guard case .bitmap(let have) = before else { throw HoldfastError(.incompatible, "\(before)") }
         #expect(have.bools == [true, true, true, true])
         #expect(try cluster.replica(1).store.remove(material.ids[2]))
-        let receipt = UploadReceipt(node: 1, incarnation: Incarnation(1, 77), named: 4, missing: 1)
+        let receipt = UploadReceipt(node: 1, incarnation: Incarnation(1, 77), named: 4, missing: 1, bytes: 60_000)
         #expect(try await cluster.chunks(1).answer(.receipt(material.upload, appliedAtLeast: 0)) == .receipt(receipt))
         let after = try await cluster.chunks(1).answer(.have(material.upload, first: 0, count: 4, appliedAtLeast: 0))
         guard case .bitmap(let left) = after else { throw HoldfastError(.incompatible, "\(after)") }

@@ -176,7 +176,7 @@ private final class Answered: Sendable {
         for node in cluster.nodes { #expect(try await cluster.chunks(node).sweeper.sweep().chunks == 3) }
         let answer = try await cluster.chunks(2).answer(.receipt(active.upload, appliedAtLeast: 0))
         #expect(
-            answer == .receipt(UploadReceipt(node: 2, incarnation: Incarnation(2, 77), named: 1, missing: 1)))
+            answer == .receipt(UploadReceipt(node: 2, incarnation: Incarnation(2, 77), named: 1, missing: 1, bytes: 0)))
         await cluster.stop()
     }
 
@@ -265,7 +265,7 @@ private final class Answered: Sendable {
             try await cluster.send(again, lacking, to: 1)
             for _ in 0..<Int.random(in: 0...3, using: &random) { await Task.yield() }
             let receipt = await chunks.answer(.receipt(again.upload, appliedAtLeast: 0))
-            let whole = UploadReceipt(node: 1, incarnation: Incarnation(1, 77), named: 8, missing: 0)
+            let whole = UploadReceipt(node: 1, incarnation: Incarnation(1, 77), named: 8, missing: 0, bytes: 8 * 512)
             #expect(receipt == .receipt(whole), "seed \(seed) round \(round)")
             #expect(try cluster.count(again, at: 1) == 8, "seed \(seed) round \(round)")
             try await cluster.propose(.uploadAbort(again.upload))

@@ -71,6 +71,8 @@ import Testing
                 ModelLogRequests.newChunks, #"{"first":0,"upload":"\#(UploadID(1, 2).hex)"}"#, #"{"ordinals":[1]}"#),
             try same(PolicyRequests.list, #"{"after":"a*","model":"m"}"#, #"{"policies":["AQ=="]}"#),
             try same(PolicyRequests.check, #"{"name":"m","version":"2"}"#, model),
+            try same(
+                SpaceRequests.quotas, "{}", #"{"quotas":[{"bytes":9,"models":"m*","reservedBytes":1,"usedBytes":2}]}"#),
             try same(ModelRequests.room, "{}", #"{"bytes":9,"node":2}"#),
             try same(ModelRequests.find, #"{"name":"m","version":"2"}"#, model),
             try same(

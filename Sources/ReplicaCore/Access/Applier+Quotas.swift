@@ -1,0 +1,99 @@
+// Quotas, and the bytes that uploads state and send.
+extension Applier {
+    mutating func set(_ quota: QuotaRecord, _ group: inout ApplyGroup) throws(RowError) -> Outcome {
+        let old = access.quotas.first { $0.models == quota.models }
+        if old == nil, quota.bytes == nil {
+            return .refused(
+                Refusal(
+                    .notFound,
+                    "There is no quota for '\(quota.models)'. List the quotas with: holdfast access quota list"
+                ))
+        }
+        guard old != nil || access.quotas.count < AccessLimits.quotasMax else {
+            return .refused(
+                Refusal(
+                    .resourceExhausted,
+                    "The cluster has \(AccessLimits.quotasMax) quotas, which is the limit. Delete one that nobody needs."
+                ))
+        }
+        begin(&group)
+        if quota != old { try put(quota.key, quota.encoded()[...], lease: 0, in: .system, &group) }
+        return .done(revision: commit(&group))
+    }
+
+    mutating func reserve(_ bytes: UInt64, for id: UploadID, _ group: inout ApplyGroup) throws(RowError) -> Outcome {
+        guard let place = openPlace(of: id) else { return .refused(try refusal(ofNotOpen: id, &group)) }
+        var upload = uploads[place]
+        upload.statedBytes = bytes
+        if let refusal = try refusal(ofGrowing: upload, &group) { return .refused(refusal) }
+        uploads[place] = upload
+        touch(place, &group)
+        return .upload(upload.info)
+    }
+
+    /// Notes that a token has sent the bytes of a chunk. The node stores them only after this.
+    mutating func receive(
+        _ chunk: ChunkID, bytes: UInt64, in id: UploadID, from token: TokenID, _ group: inout ApplyGroup
+    ) throws(RowError) -> Outcome {
+        guard let place = openPlace(of: id) else { return .refused(.notOpen(id)) }
+        var upload = uploads[place]
+        guard ChunkRights(of: Sender(.token(token)), in: access, at: group.time).mayUse(upload.info) else {
+            return .refused(.foreignUpload(id))
+        }
+        group.overlay.settle()
+        let (key, sent) = (RowKey.chunk(chunk, number: upload.number), ChunkRow(upload: id, wasSent: true).bytes)
+        guard let row = try group.overlay.get(key) else {
+            return .refused(
+                Refusal(.notFound, "Upload \(id) does not list this chunk. Add the chunk before you send it."))
+        }
+        guard row != sent else { return .done(revision: state.revision) }
+        upload.storedBytes = upload.storedBytes.plus(bytes)
+        if let refusal = try refusal(ofGrowing: upload, &group) { return .refused(refusal) }
+        group.overlay.put(key, sent)
+        uploads[place] = upload
+        touch(place, &group)
+        return .done(revision: state.revision)
+    }
+
+    /// Why an open upload may not become like this, if so. Within what it has reserved, no rows are read.
+    func refusal(ofGrowing upload: UploadRecord, _ group: inout ApplyGroup) throws(RowError) -> Refusal? {
+        // A standby takes what the primary has allowed.
+        guard site.role != .standby, access.quotas.contains(where: { $0.covers(upload.name) }) else { return nil }
+        let before = uploads.filter { $0.name == upload.name }.map(\.info)
+        let after = before.filter { $0.id != upload.id } + [upload.info]
+        let (old, new) = (UploadInfo.countedBytes(of: before), UploadInfo.countedBytes(of: after))
+        return new > old ? try refusal(ofAdding: new - old, to: upload.name, &group) : nil
+    }
+
+    /// Why a model may not get so many more bytes, if so.
+    ///
+    /// - Parameter push: uploads whose place these bytes take.
+    func refusal(
+        ofAdding bytes: UInt64, to name: String, replacing push: UploadInfo.Push? = nil, _ group: inout ApplyGroup
+    ) throws(RowError) -> Refusal? {
+        for quota in access.quotas where quota.covers(name) {
+            group.overlay.settle()
+            let open = uploads.map(\.info).filter { $0.push != push }
+            let use = try quota.use(with: open, at: readPoint, rows: group.overlay)
+            guard let limit = quota.bytes, use.versions.plus(use.uploads).plus(bytes) > limit else { continue }
+            let advice =
+                use.versions.plus(bytes) > limit
+                ? "Delete versions, or ask for more. See the quotas with: holdfast access quota list"
+                : "Unfinished pushes hold the rest. See yours with: holdfast model uploads list"
+            return Refusal(
+                .resourceExhausted,
+                "The quota of \(Self.words(limit)) for '\(quota.models)' has no room for \(Self.words(bytes)) more. "
+                    + advice)
+        }
+        return nil
+    }
+
+    /// A size such as `4.2 MB`.
+    private static func words(_ bytes: UInt64) -> String {
+        guard bytes >= 1_000 else { return "\(bytes) B" }
+        let units = ["kB", "MB", "GB", "TB", "PB", "EB"]
+        var (tenths, unit) = (bytes / 100, 0)
+        while tenths >= 10_000 { (tenths, unit) = (tenths / 1_000, unit + 1) }
+        return "\(tenths / 10)\(tenths % 10 == 0 ? "" : ".\(tenths % 10)") \(units[unit])"
+    }
+}
