@@ -28,7 +28,7 @@ import Testing
         Link(
             to: endpoint, purpose: .consensus, on: loops.client, settings: loops.settings,
             backoff: Backoff(minimum: pause, maximum: pause * 4, seed: 3)
-        ) { Loops.hello(.consensus) }
+        ) { _ in .success(Loops.hello(.consensus)) }
     }
 
     @Test("a link comes back after the listener restarts, and tells each change") func reconnects() async throws {

@@ -53,16 +53,6 @@ final class RemoteNode: RequestTarget {
 
     var name: String { "\(endpoint)" }
 
-    convenience init(
-        _ endpoint: Endpoint, loops: ClientLoops, settings: TransportSettings,
-        check: @escaping @Sendable (PeerIdentity) -> TransportError?,
-        hello: @escaping @Sendable (Purpose) -> Hello
-    ) {
-        self.init(
-            endpoint, loops: loops, settings: settings, check: check,
-            greeting: { purpose, _ in .success(hello(purpose)) })
-    }
-
     init(
         _ endpoint: Endpoint, loops: ClientLoops, settings: TransportSettings,
         check: @escaping @Sendable (PeerIdentity) -> TransportError?,

@@ -74,11 +74,11 @@ extension ClusterTests.SiteTests {
             let scratch = try Scratch()
             let directory = try scratch.model("model", seed: 42)
             let loop = MultiThreadedEventLoopGroup.singleton.next()
+            let tokens = ClientTokens(try primary.tokens)
             let make: Router.MakeTarget = { endpoint, history in
-                RemoteNode(
+                tokens.remote(
                     endpoint, loops: ClientLoops(request: loop, bulk: loop), settings: TransportSettings(logger: quiet),
-                    check: { history.refusal(of: $0) }
-                ) { Hello(purpose: $0, identity: PeerIdentity(role: .client)) }
+                    history: history)
             }
             let history = ClientHistory()
             let endpoint = try #require(primary.members[1].flatMap { Endpoint($0) })

@@ -17,8 +17,8 @@ import Transport
         let loop = MultiThreadedEventLoopGroup.singleton.next()
         let node = RemoteNode(
             Endpoint(host: "127.0.0.1", port: port), loops: ClientLoops(request: loop, bulk: loop),
-            settings: TransportSettings(logger: quiet), check: { _ in nil }
-        ) { Hello(purpose: $0, identity: PeerIdentity(role: .client)) }
+            settings: TransportSettings(logger: quiet), check: { _ in nil },
+            greeting: { purpose, _ in .success(Hello(purpose: purpose, identity: PeerIdentity(role: .client))) })
         let failures = Shared<[HoldfastError.Code]>([])
         let asked = Shared(0)
         for kind in [FrameKind.call, .call, .getChunk] {
