@@ -370,6 +370,7 @@ package final class Connection: @unchecked Sendable {
 
     private func admits() -> Bool {
         eventLoop.preconditionInEventLoop()
+        if account?.isOverBudget == true { close(.overBudget) }
         guard reason == nil, wire != nil else { return false }
         guard pendingBytes >= outboundBytesMax else { return true }
         meter.addOverloaded()

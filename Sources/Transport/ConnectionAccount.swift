@@ -20,6 +20,7 @@ package final class ConnectionAccount: Sendable {
     private let isReadHeld = Atomic<Bool>(false)
     private let isSending = Atomic<Bool>(false)
     private let isInUse = Atomic<Bool>(false)
+    private let isGivenUp = Atomic<Bool>(false)
     private let isOver = Atomic<Bool>(false)
 
     init(_ budget: ClientBudget, turns: LoopTurns? = nil, relieve: @escaping @Sendable () -> Void) {
@@ -89,10 +90,16 @@ package final class ConnectionAccount: Sendable {
         unsent.store(memory, ordering: .relaxed)
     }
 
+    /// Whether the listener is closing the connection, because it needs its memory.
+    var isOverBudget: Bool { isGivenUp.load(ordering: .relaxed) }
+
     /// Says that the connection has ended: what waited for the other end is gone.
     func end() { isOver.store(true, ordering: .relaxed) }
 
     // MARK: For the listener
+
+    /// Makes the connection queue nothing more. This holds at once, while the closing has to pass through other loops.
+    func giveUp() { isGivenUp.store(true, ordering: .relaxed) }
 
     /// Bytes that are given back when the connection ends.
     var heldBytes: Int { held.load(ordering: .relaxed) }

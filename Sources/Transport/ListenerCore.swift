@@ -74,6 +74,7 @@ final class ListenerCore: @unchecked Sendable {
         slots.ended(id)
         guard entries[id]?.isClosing == false else { return }
         entries[id]?.isClosing = true
+        if reason == .overBudget { entries[id]?.account.giveUp() }
         settings.meter.addGivenUp()
         settings.logger.debug("This node closes a connection.", metadata: ["reason": "\(reason)"])
         entries[id]?.channel.pipeline.fireErrorCaught(reason)

@@ -177,9 +177,9 @@ import Testing
                         if connection.isOpen { connection.send(16, id: 1, payload: payload) }
                         connection.flush()
                     }.get()
-                    // A connection that must go is closed in a later task.
-                    try await connection.eventLoop.submit {}.get()
                     most = max(most, settings.clientBudget.bytes)
+                    // A connection that must go gives its memory back when the client loop has closed its socket.
+                    while settings.clientBudget.bytes > 8 << 20 { try await Task.sleep(for: .milliseconds(1)) }
                 }
             }
             #expect(loops.meter.counters.givenUp > 0)

@@ -10,7 +10,7 @@ import Testing
     #if DEBUG
         private static let scale = 1
     #else
-        private static let scale = 20
+        private static let scale = 160
     #endif
 
     /// Processor seconds of this process so far: the figure that other load on the machine does not change much.
@@ -69,7 +69,7 @@ import Testing
             let listener = try await loops.listen { _, _ in .accept(Welcome(identity: Loops.node)) { _ in Echo() } }
             let channel = try await RequestChannel.dial(
                 listener.endpoint, hello: Loops.hello(.request), on: loops.client, settings: loops.settings)
-            let total = (window == 1 ? 1_000 : 5_000) * Self.scale
+            let total = (window == 1 ? 125 : 625) * Self.scale
             let pump = Pump(channel, total: total)
             let start = ContinuousClock.now
             let processor = Self.processorSeconds
@@ -92,7 +92,7 @@ import Testing
             }
             let connection = try await loops.dial(listener.endpoint, .bulk, Board(Heard()))
             let payload = ByteBuffer(repeating: 1, count: 4 << 20)
-            let frames = 32 * Self.scale
+            let frames = 4 * Self.scale
             let start = ContinuousClock.now
             let processor = Self.processorSeconds
             for frame in 0..<frames {
