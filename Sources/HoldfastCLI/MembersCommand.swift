@@ -161,7 +161,7 @@ struct ReplaceVerb: AsyncParsableCommand {
 
             The new node must be formatted and running. A node with an empty directory can do all this by \
             itself:
-              holdfast serve --data DIR --join HOST --replace ID
+              holdfast serve --data DIR --join HOST --replace ID --join-token TOKEN
 
             Example:
               holdfast cluster replace 2 4=127.0.0.1:7004 --timeout 3600

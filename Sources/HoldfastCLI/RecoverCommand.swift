@@ -83,8 +83,9 @@ struct RecoverVerb: AsyncParsableCommand {
         Report.print([
             "Node \(survivor.node) is now a cluster of its own (ID \(made.lineage)).",
             "Start it:", "  " + Invitation.serve(data),
-            "Then start each other node with a new, empty directory:",
-            "  holdfast serve --data DIR --join \(place)",
+            "Then start each other node with a new token and an empty directory:",
+            "  holdfast access token create --join --endpoint \(place)",
+            "  holdfast serve --data DIR --join \(place) --join-token TOKEN",
         ])
     }
 

@@ -25,7 +25,7 @@ struct ServeCommand: AsyncParsableCommand {
     var data: String?
     @Option(help: ArgumentHelp("If the directory is empty, join the cluster of these nodes.", valueName: "host,…"))
     var join: String?
-    @Option(help: ArgumentHelp("With --join: the token that lets this node in.", valueName: "token"))
+    @Option(help: ArgumentHelp("With --join: a token from 'access token create --join'.", valueName: "token"))
     var joinToken: String?
     @Option(help: ArgumentHelp("With --join: take the place of this lost node.", valueName: "id"))
     var replace: String?

@@ -63,7 +63,9 @@ struct ServeSettings {
             do {
                 configuration.joinToken = try Token(token.text)
             } catch {
-                throw .usage("\(token.origin): \(error.message)")
+                throw .usage(
+                    "\(token.origin) is no whole token. Copy it again, or make one: holdfast access token create --join"
+                )
             }
         }
         try set(.certificateMilliseconds, &configuration.certificateMilliseconds)

@@ -94,7 +94,7 @@ import Testing
             nodes.first?.keys.sorted() == [
                 "applied", "commit", "complete", "completeRevision", "endpoint", "featureVersion", "feedHash",
                 "freeBytes", "full", "id", "missingBytes", "protocolVersion", "quarantined", "revision", "role",
-                "usedBytes", "voteWithheld",
+                "usedBytes", "voteWithheld", "certificateDaysLeft",
             ])
         #expect(nodes.first?["role"] as? String == "unreachable")
     }

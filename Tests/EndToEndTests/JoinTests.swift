@@ -26,7 +26,7 @@ extension EndToEndTests {
             nodes.append(try RunningProgram(first))
             _ = try await nodes[0].line("with the last command") { $0.contains("--listen 0.0.0.0") }
             #expect(try await Program.run(["key", "put", "k", "v", "--endpoint", address]).status == 0)
-            for line in try nodes[0].lines() where line.contains("--join") {
+            for line in try nodes[0].lines() where line.contains("--join-token") {
                 nodes.append(try RunningProgram(Array(words(line).dropFirst())))
             }
             for node in nodes { _ = try await node.line("of readiness") { $0.hasPrefix("ready ") } }
@@ -39,8 +39,11 @@ extension EndToEndTests {
             try #require(refused.status == 1 && refused.output.isEmpty, "\(refused.error)")
             #expect(!FileManager.default.fileExists(atPath: data))
 
-            let advice = words(refused.error).drop { $0 != "--join" }.prefix(4)
-            let new = try RunningProgram(first + advice)
+            let advice = words(refused.error).drop { $0 != "--join" }.prefix(5)
+            let other = try #require(advice.dropFirst().first)
+            let made = try await Program.run(["access", "token", "create", "--join", "--endpoint", other])
+            let token = try #require(words(made.text).first { $0.hasPrefix("holdj_") })
+            let new = try RunningProgram(first + advice + [token])
             nodes.append(new)
             _ = try await new.line("of readiness") { $0 == "ready node=4 endpoint=\(address)" }
             #expect(try await voters(at: address) == [2, 3, 4])

@@ -106,6 +106,7 @@ enum FuzzRows {
         survive(CompactionSweep.self, bytes)
         survive(ModelRecord.self, bytes)
         survive(Completeness.self, bytes)
+        survive(Trust.self, bytes)
         survive(MemberRecord.self, bytes)
         survive(Provenance.self, bytes)
         survive(AuditCommand.self, bytes)

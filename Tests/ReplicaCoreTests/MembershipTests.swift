@@ -44,6 +44,17 @@ enum MembershipTraffic {
         #expect(replica.applier.members == Members(voters: [1, 2, 4], learners: [3, 9]))
     }
 
+    @Test func `of two changes of the keys that began from one version, only the first counts`() throws {
+        var replica = try TestReplica()
+        var first = Trust(root: [1], isShared: true, founder: .init(node: 1, key: [2], certificate: [3], signer: 0))
+        first.version = 1
+        var second = first
+        second.root = [4]
+        for trust in [first, second] { _ = try replica.run(.trust(trust)) }
+        try replica.restart()
+        #expect(replica.applier.trust == first && replica.applier.state.revision == 0)
+    }
+
     @Test func `a node ID at the end of the numbers leaves room for the next one`() throws {
         for id in [UInt64.max, Limits.nodeIDMax] {
             // Leaders refuse this ID, but a faulty member may have put it into the log.

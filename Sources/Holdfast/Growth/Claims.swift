@@ -50,7 +50,7 @@ struct Claim: Sendable {
             .incompatible,
             "\(directory) holds no data, but the cluster at \(caller) expects its node \(node) at this address. Is the "
                 + "disk mounted? If the disk is lost, \(isFormatted ? "empty the directory, and " : "")add this to the "
-                + "command: --join \(caller) --replace \(node)")
+                + "command: --join \(caller) --replace \(node) --join-token TOKEN")
     }
 }
 

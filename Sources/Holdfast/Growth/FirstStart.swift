@@ -144,7 +144,7 @@ struct FirstStart: Sendable {
         do throws(HoldfastError) {
             answer = try await cluster.carryOut(JoinRequests.join, applicant)
         } catch {
-            if [.alreadyExists, .notFound, .permissionDenied].contains(error.code) {
+            if [.alreadyExists, .notFound, .permissionDenied, .unauthenticated].contains(error.code) {
                 try await onDisk { try preparation.abandon() }
             }
             guard error.code == .outcomeUnknown else { throw error }

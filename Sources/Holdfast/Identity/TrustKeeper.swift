@@ -26,14 +26,13 @@ struct TrustKeeper: Sendable {
         for founder in node.keyring.trust.unknownFounders(in: node.state) {
             if let key = node.keyring.key(metAt: founder) { try await admit(founder, key, deadline: deadline) }
         }
-        let before = node.keyring.keys.authorities
         let hasChanged = try await change(deadline: deadline) { keys, state throws(HoldfastError) in
             keys.trust.needsNewAuthority(in: state) ? try keys.succeeding(in: state) : keys.trust
         }
         guard hasChanged else { return }
         node.logger.info("The cluster has a new certificate authority.")
-        if !before.isSubset(of: node.keyring.keys.authorities) {
-            node.logger.warning("The cluster has dropped its oldest authority. Replace the tokens from that time.")
+        if node.keyring.trust.ancestry.count > Trust.ancestryMax * 3 / 4 {
+            node.logger.warning("A token stops working after about 25 removals of nodes. Replace the oldest tokens.")
         }
     }
 

@@ -84,7 +84,7 @@ struct AdmissionRules: Sendable {
                 .otherBootstrap,
                 "Node \(peer.nodeID) and node \(own.node) belong to different clusters. One of them was formatted with "
                     + "other members, was restored, or started on an empty disk. Give that node an empty directory: "
-                    + "holdfast serve --data DIR --join HOST"
+                    + "holdfast serve --data DIR --join HOST --join-token TOKEN"
             )
         }
         if let lineage = directory.lineage, let stated = Lineage(peer.lineage), stated != .zero, stated != lineage {
@@ -128,7 +128,7 @@ struct AdmissionRules: Sendable {
             return (
                 .removed,
                 "Node \(peer.nodeID) was removed from cluster '\(directory.identity.cluster)'. Join again with an empty "
-                    + "directory: holdfast serve --data DIR --join \(ownEndpoint(now))"
+                    + "directory: holdfast serve --data DIR --join \(ownEndpoint(now)) --join-token TOKEN"
             )
         }
         if peer.configurationIndex > now.roster.index { return nil }
@@ -143,7 +143,7 @@ struct AdmissionRules: Sendable {
     private func otherDisk(_ peer: PeerIdentity, _ now: MemberState.Values) -> String {
         "Node \(peer.nodeID) has another disk than before, so it has forgotten its votes. If the old disk is lost, "
             + "replace the node, with an empty directory: holdfast serve --data DIR --listen \(place(of: peer)) --join "
-            + "\(ownEndpoint(now)) --replace \(peer.nodeID)"
+            + "\(ownEndpoint(now)) --replace \(peer.nodeID) --join-token TOKEN"
     }
 
     /// The address that a peer states, if it is one: it stands in commands that a person copies into a shell.

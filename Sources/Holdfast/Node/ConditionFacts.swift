@@ -166,7 +166,7 @@ struct ConditionFacts: Sendable {
             Condition(
                 .waitsForPartner, node: node,
                 "Node \(node) waits for a partner, because new nodes become voters two at a time. Start one more node.",
-                "holdfast serve --data DIR --join \($0)")
+                "holdfast serve --data DIR --join \($0) --join-token TOKEN")
         }
         let foreign = claims.foreign.map {
             Condition(
@@ -203,7 +203,7 @@ extension Condition {
         Condition(
             .nodeSilent, node: node,
             "Node \(node) does not answer at \(endpoint). Start it, or replace it if it is lost.",
-            "holdfast serve --data NEW-DIR --join HOST --replace \(node)")
+            "holdfast serve --data NEW-DIR --join HOST --replace \(node) --join-token TOKEN")
     }
 
     fileprivate static func incomplete(_ node: UInt64, missingBytes: UInt64) -> Condition {

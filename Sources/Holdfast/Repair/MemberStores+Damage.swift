@@ -57,7 +57,8 @@ extension MemberStores {
             .corrupted,
             "Node \(own.node) cannot start, because both copies of its term and vote in "
                 + "\(directory.layout.log) are damaged (\(detail)). Replace it with a new node in an empty "
-                + "directory: holdfast serve --data DIR --join \(peer ?? "HOST:PORT") --replace \(own.node)")
+                + "directory: holdfast serve --data DIR --join \(peer ?? "HOST:PORT") --replace \(own.node) --join-token TOKEN"
+        )
     }
 
     /// Opens the log. A damaged one is put aside, and another begun behind what the rows hold: the node then withholds its vote until

@@ -193,7 +193,7 @@ extension MembershipReport {
             throw HoldfastError(
                 .alreadyExists,
                 "Node \(node) is already a member, with another disk. Take a new ID, such as \(nextID). If that "
-                    + "disk is lost, type: holdfast serve --data DIR --join HOST --replace \(node)")
+                    + "disk is lost, type: holdfast serve --data DIR --join HOST --replace \(node) --join-token TOKEN")
         }
     }
 }

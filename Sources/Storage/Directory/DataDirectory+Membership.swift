@@ -73,7 +73,7 @@ extension DataDirectory {
         throw DirectoryError(
             .removed,
             "\(layout.root) belongs to a node that was removed from its cluster. Join again with an empty directory: "
-                + "holdfast serve --data DIR --join HOST")
+                + "holdfast serve --data DIR --join HOST --join-token TOKEN")
     }
 
     static func exists(_ path: String) throws(DirectoryError) -> Bool {

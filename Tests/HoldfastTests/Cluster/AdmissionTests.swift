@@ -311,7 +311,7 @@ extension TestCluster {
 
 /// Says hello to a member and returns the refusal; nil if it was let in.
 func refusedHello(_ hello: Hello, at endpoint: String, as keys: NodeKeys? = nil) async throws -> RefusalCode? {
-    let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
+    let group = MultiThreadedEventLoopGroup.singleton
     var code: RefusalCode?
     do {
         let channel = try await RequestChannel.dial(
@@ -322,6 +322,5 @@ func refusedHello(_ hello: Hello, at endpoint: String, as keys: NodeKeys? = nil)
         code = reason
         #expect(sentence.count > 20, "a refusal says what is wrong and what to do")
     }
-    try await group.shutdownGracefully()
     return code
 }

@@ -123,10 +123,14 @@ extension ClusterTests {
                         incarnation: identity.incarnation.bytes, featureVersion: version)
                     for purpose in Purpose.allCases {
                         let hello = Hello(purpose: purpose, target: 1, identity: peer)
-                        #expect(try await refusedHello(hello, at: endpoint) == code, "\(purpose) at \(version)")
+                        #expect(
+                            try await refusedHello(hello, at: endpoint, as: cluster.keys(2)) == code,
+                            "\(purpose) at \(version)")
                     }
                 }
-                let old = Hello(purpose: .request, identity: PeerIdentity(role: .client, featureVersion: 1))
+                let old = Hello(
+                    purpose: .request, identity: PeerIdentity(role: .client, featureVersion: 1),
+                    token: cluster.secret.administratorToken.text)
                 #expect(try await refusedHello(old, at: endpoint) == nil, "clients of every release are served")
             }
         }

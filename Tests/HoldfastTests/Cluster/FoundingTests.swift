@@ -1,3 +1,4 @@
+import Transport
 import Certificates
 import Foundation
 import ReplicaCore
@@ -124,6 +125,30 @@ extension ClusterTests {
                 let full = try await places.serve("full", at: 0, join: 0, knowsOthers: true)
                 try await full.shows("address-claimed")
                 #expect(try await full.store.get("key")?.value == Array("full".utf8))
+            }
+        }
+
+        @Test func `a forged claim ends no empty node, which shows the claim and gets no token of another cluster`()
+            async throws
+        {
+            try await Places.with { places in
+                try await places.fill("old")
+                let client = try HoldfastNode(.client([places.addresses[0]], try places.scratch.tokens), logger: quiet)
+                let hello = Hello(
+                    purpose: .consensus, target: 1, identity: PeerIdentity(role: .member, nodeID: 2, endpoint: "a:1"))
+                let forger = Task {
+                    // Nobody listens at first.
+                    while !Task.isCancelled {
+                        _ = try? await refusedHello(hello, at: places.addresses[0], as: .stranger(2))
+                    }
+                }
+                defer { forger.cancel() }
+                let empty = try await places.serve("empty", at: 0, knowsOthers: true)
+                try await empty.shows("address-claimed")
+                try await client.start()
+                #expect(await refusal { try await client.store.put("k", "v") }?.code == .unauthenticated)
+                await client.stop()
+                #expect(try await empty.store.put("k", "v").revision == 1)
             }
         }
 

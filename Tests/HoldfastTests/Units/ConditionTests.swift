@@ -38,6 +38,7 @@ import Transport
         let claims = Claims(foreign: claim, ahead: claim)
         found +=
             ConditionFacts(node: 2, claims: claims, waitsForPartnerAt: "h:2", cluster: .init(joining: [3])).conditions
+        found += ConditionFacts(node: 2, failedRenewal: ("The key is missing.", 9)).conditions
         for link in SiteStatus.Link.allCases { found += site { $0.link = link }.conditions }
         found += site { $0.isReplaced = true }.conditions + site { $0.role = .standby }.conditions
         found += site { $0.peerRole = .fenced }.conditions
