@@ -12,6 +12,9 @@ extension ReturningAccess {
             lines.append(
                 "-  The role \(role.name) \(isPromoted ? "has" : "would have") these withdrawn grants again: \(grants)")
         }
+        for models in policies {
+            lines.append("-  A change of the policy for '\(models)' \(isPromoted ? "is" : "would be") lost.")
+        }
         if isPromoted, !roles.isEmpty { lines.append("Set each of these roles again. See: holdfast access role list") }
         if isCutOff { lines.append("The primary withdrew more than this list can hold.") }
         if isEmpty { lines.append("This site knows of no revoked token or withdrawn grant that comes back.") }

@@ -1,4 +1,4 @@
-/// The primary's changes of tokens and roles that the standby has not applied yet, as far as they can take a right away.
+/// The primary's changes of tokens, roles and policies that the standby lacks, as far as they can take a right away.
 ///
 /// Revisions cross in order, so a revocation may wait for hours behind a model or a paused link. This list overtakes
 /// them with every poll. It changes nobody's rights: it only tells an operator what a forced promotion brings back.
@@ -39,7 +39,7 @@ extension AccessNews {
         self.init(through: through)
         let point = ReadPoint(try AppliedState(loading: rows))
         var bytes = 0
-        for prefix in [TokenRecord.allKeys, RoleRecord.allKeys] {
+        for prefix in [TokenRecord.allKeys, RoleRecord.allKeys, ModelPolicy.allKeys] {
             let found = try History.read(
                 RangeQuery(.prefix(prefix), space: .system), at: point, bytesMax: .max, rows: rows)
             for kv in found.kvs where kv.modRevision > revision {
@@ -59,6 +59,8 @@ package struct AccessComeback: Sendable, Hashable {
     package var tokens: [TokenRecord] = []
     /// Roles, each with only the grants that the primary had taken from it.
     package var roles: [RoleRecord] = []
+    /// The patterns of models whose policy was another at the primary. It may have withdrawn a signing key.
+    package var policies: [String] = []
     package var isWhole: Bool
 
     /// At a standby: what a forced promotion would bring back. After one: what nobody has withdrawn again.
@@ -77,6 +79,7 @@ package struct AccessComeback: Sendable, Hashable {
                 let kept = theirs.map { Rights($0) } ?? .nothing
                 let lost = (state.access.role(name)?.grants ?? []).flatMap { $0.parts(beyond: kept) }
                 if !lost.isEmpty { roles.append(RoleRecord(name: name, grants: lost)) }
+            case .policy(let models, let theirs)?: if state.access.policies[models] != theirs { policies.append(models) }
             default: continue
             }
         }

@@ -11,9 +11,9 @@ extension EndToEndTests {
             let primary = try await Cluster.start(layout)
             let standby = try await Cluster.start(layout)
             do {
-                let token = try #require(try await primary.run("site", "enroll").lines.first)
+                let enrolment = try #require(try await primary.run("site", "enroll").lines.first)
                 let follow = try await standby.run(
-                    "site", "follow", "--primary", primary.endpoints[0], "--token", token)
+                    "site", "follow", "--primary", primary.endpoints[0], "--token", enrolment)
                 try #require(follow.status == 0, "\(follow.error)")
                 for verb in ["drill", "verify"] {
                     let empty = try await standby.run("site", verb)
@@ -21,10 +21,12 @@ extension EndToEndTests {
                 }
                 try await expectNotes(primary, standby)
                 try await expectLogs(primary, standby)
+                let token = try await withdrawDuringPause(primary, standby)
                 try await primary.end(1)
                 let lost = try await Program.run(
                     ["key", "get", "a", "--endpoint", standby.endpoints[0]], environment: ["HOLDFAST_TIMEOUT": ""])
                 #expect(lost.status == 69 && lost.error.contains("use --stale"), "\(lost.error)")
+                try await expectComeback(of: token, primary, standby)
             } catch {
                 primary.abandon()
                 standby.abandon()
@@ -32,6 +34,38 @@ extension EndToEndTests {
             }
             try await primary.stop()
             try await standby.stop()
+        }
+
+        /// Returns a token that only the primary knows as revoked.
+        private func withdrawDuringPause(_ primary: Cluster, _ standby: Cluster) async throws -> String {
+            _ = try await primary.run("access", "role", "set", "team", "get,put=a*")
+            let token = try #require(try await primary.run("access", "token", "create", "ci", "--role", "team").lines.first)
+            _ = try await standby.run("key", "get", "a", "--min-revision", "4")
+            _ = try await standby.run("site", "pause")
+            try await until("the link is paused") { try await standby.run("site", "status").text.contains("paused") }
+            _ = try await primary.run("access", "role", "set", "team", "get=a*")
+            _ = try await primary.run("model", "policy", "set", "m", "--code", "refuse")
+            _ = try await primary.run("access", "token", "revoke", "ci")
+            try await until("the standby has heard") {
+                try await standby.run("site", "status", "--why-not-promote").text.contains("token ci would work again")
+            }
+            return token
+        }
+
+        private func expectComeback(of token: String, _ old: Cluster, _ new: Cluster) async throws {
+            let promoted = try await new.run("site", "promote", "--force", "--accept-loss", "unknown").text
+            for words in ["revoked token ci works again", "grants again: put=a*", "policy for 'm'", "cannot know"] {
+                #expect(promoted.contains(words), "\(promoted)")
+            }
+            let put = ["key", "put", "a", "2", "--endpoint", new.endpoints[0]]
+            #expect(try await Program.run(put, environment: ["HOLDFAST_TOKEN": token]).status == 0)
+            try await old.start(1)
+            let rejoined = try await old.run("site", "rejoin").text
+            for words in ["was revoked", "role team was set to: get=a*", "policy/m"] {
+                #expect(rejoined.contains(words), "\(rejoined)")
+            }
+            #expect(try await old.run("site", "orphans", "replay", "--if-unchanged").text.contains("Revoked 1 token"))
+            #expect(try await Program.run(put, environment: ["HOLDFAST_TOKEN": token]).error.contains("revoked"))
         }
 
         private func expectNotes(_ primary: Cluster, _ standby: Cluster) async throws {

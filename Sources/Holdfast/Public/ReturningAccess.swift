@@ -9,11 +9,13 @@ public struct ReturningAccess: Codable, Sendable, Equatable {
     public var tokens: [TokenInfo]
     /// Each role with only the grants that the primary had withdrawn or narrowed.
     public var roles: [AccessRole]
+    /// The patterns of models whose policy the primary had changed, for example to withdraw a signing key.
+    public var policies: [String]
     /// Whether the primary had more changes than fit its list, which holds about 4,000 tokens.
     public var isCutOff: Bool
 
     /// Whether the site has heard of nothing.
-    public var isEmpty: Bool { tokens.isEmpty && roles.isEmpty && !isCutOff }
+    public var isEmpty: Bool { tokens.isEmpty && roles.isEmpty && policies.isEmpty && !isCutOff }
 }
 
 extension ReturningAccess {
@@ -23,7 +25,7 @@ extension ReturningAccess {
             let found = try AccessComeback(at: state, time: time)
             self.init(
                 tokens: found.tokens.map { TokenInfo($0, at: time) }, roles: found.roles.map { AccessRole($0) },
-                isCutOff: !found.isWhole)
+                policies: found.policies, isCutOff: !found.isWhole)
         } catch {
             throw HoldfastError(.corrupted, "The primary's list of revoked tokens cannot be read: \(error)")
         }

@@ -141,8 +141,8 @@ import Testing
             try same(SiteRequests.switchOver, "{}", "{}"),
             try same(
                 SiteRequests.promote, #"{"acceptsUnknownLoss":false,"milliseconds":9}"#,
-                #"{"isCutOff":false,"roles":[],"tokens":[]}"#),
-            try same(SiteRequests.comeback, "{}", #"{"isCutOff":true,"roles":[],"tokens":[]}"#),
+                #"{"isCutOff":false,"policies":[],"roles":[],"tokens":[]}"#),
+            try same(SiteRequests.comeback, "{}", #"{"isCutOff":true,"policies":["m"],"roles":[],"tokens":[]}"#),
             try same(SiteRequests.rejoin, "{}", "{}"),
             try same(
                 SiteRequests.orphans, #"{"revision":2,"rewind":1}"#, #"{"orphans":[{"orphan":"/w==","rewind":1}]}"#),
