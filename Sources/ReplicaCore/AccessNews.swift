@@ -79,7 +79,8 @@ package struct AccessComeback: Sendable, Hashable {
                 let kept = theirs.map { Rights($0) } ?? .nothing
                 let lost = (state.access.role(name)?.grants ?? []).flatMap { $0.parts(beyond: kept) }
                 if !lost.isEmpty { roles.append(RoleRecord(name: name, grants: lost)) }
-            case .policy(let models, let theirs)?: if state.access.policies[models] != theirs { policies.append(models) }
+            case .policy(let models, let theirs)?:
+                if state.access.policies[models] != theirs { policies.append(models) }
             default: continue
             }
         }

@@ -39,7 +39,8 @@ extension EndToEndTests {
         /// Returns a token that only the primary knows as revoked.
         private func withdrawDuringPause(_ primary: Cluster, _ standby: Cluster) async throws -> String {
             _ = try await primary.run("access", "role", "set", "team", "get,put=a*")
-            let token = try #require(try await primary.run("access", "token", "create", "ci", "--role", "team").lines.first)
+            let token = try #require(
+                try await primary.run("access", "token", "create", "ci", "--role", "team").lines.first)
             _ = try await standby.run("key", "get", "a", "--min-revision", "4")
             _ = try await standby.run("site", "pause")
             try await until("the link is paused") { try await standby.run("site", "status").text.contains("paused") }
