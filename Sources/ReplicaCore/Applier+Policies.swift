@@ -42,6 +42,7 @@ extension Applier {
                 return .refused(.noVersion(name, version))
             }
             guard try endorsement(name, version, &group) != signed else { return .done(revision: state.revision) }
+            group.action = AuditAction("model.endorse", "\(name)@\(version)")
             (key, value) = (Endorsement.key(name, version), signed.encoded())
         }
         begin(&group)

@@ -21,11 +21,13 @@ final class TokenGate: Sendable {
 
     private let replica: Replica
     private let state: MemberState
+    private let log: AccessLog
     private let started = NIODeadline.now()
     private let rounds = SharedAnswer<Bool>()
     private let admitted = Mutex<[Admitted]>([])
 
-    init(replica: Replica) {
+    init(replica: Replica, log: AccessLog) {
+        self.log = log
         self.replica = replica
         state = replica.state
     }
@@ -39,7 +41,11 @@ final class TokenGate: Sendable {
         do throws(HoldfastError) {
             return Sender(.token(try await verify(text)), address: address)
         } catch {
-            if error.code == .unauthenticated { replica.figures.tokensRefused.increment() }
+            guard error.code == .unauthenticated else { throw error }
+            replica.figures.tokensRefused.increment()
+            // An ID without its secret proves nothing, so the log blames no token for it.
+            let known = (try? Token(text)).flatMap(record)
+            log.refusedConnection(of: known.map { .token($0.id) } ?? .stranger, at: address, error.message)
             throw error
         }
     }

@@ -89,8 +89,8 @@ final class AccessLog: Sendable {
     }
 
     /// A connection without a valid credential was refused.
-    func refusedStranger(at address: String, _ reason: String) {
-        add(AuditAction("connect", "", reason), by: Sender(.stranger, address: address), to: .strangers)
+    func refusedConnection(of who: Sender.Who = .stranger, at address: String, _ reason: String) {
+        add(AuditAction("connect", "", reason), by: Sender(who, address: address), to: .strangers)
     }
 
     private func add(_ action: AuditAction, by sender: Sender, to part: Part) {

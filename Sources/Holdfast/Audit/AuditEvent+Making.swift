@@ -16,7 +16,8 @@ extension AuditEvent {
             case .stranger: "(stranger)"
             case nil: "(unknown)"
             }
-        let isOfModel = ["model.", "alias."].contains(where: action.verb.hasPrefix) && !action.subject.isEmpty
+        let isOfModel =
+            ["model.", "alias.", "policy.", "quota."].contains(where: action.verb.hasPrefix) && !action.subject.isEmpty
         self.init(
             kind: kind, timeMilliseconds: time, revision: revision, by: by, tokenID: named?.sender.token?.description,
             address: named?.sender.address ?? "", action: action.verb, subject: action.subject, detail: action.detail,

@@ -9,7 +9,12 @@ extension Inbox {
         guard let member else { throw HoldfastError(.unavailable, "The node is starting or stopping.") }
         do throws(HoldfastError) {
             let sender = try await member.service.gate.sender(of: request.token, at: request.address)
-            try member.state.require(NodeRequests.metrics.access, of: sender)
+            do throws(HoldfastError) {
+                try member.state.require(NodeRequests.metrics.access, of: sender)
+            } catch {
+                member.accessLog.answered(sender, with: error)
+                throw error
+            }
         } catch {
             if error.code == .unavailable { throw error }
             return error.code == .permissionDenied ? .forbidden(error.message) : .unauthenticated(error.message)

@@ -110,7 +110,12 @@ final class BulkConnection: ConnectionHandler, @unchecked Sendable {
         guard let entry = FrameKind(rawValue: header.kind).flatMap({ table[$0] }), case .bulk = entry.handler.place
         else { throw HoldfastError(.incompatible, "this request is unknown on a bulk connection") }
         entry.count.increment()
-        try gate.parts.state.require(entry.handler.access, of: gate.sender)
+        do throws(HoldfastError) {
+            try gate.parts.state.require(entry.handler.access, of: gate.sender)
+        } catch {
+            gate.parts.accessLog.answered(gate.sender, with: error)
+            throw error
+        }
     }
 
     private func carryOut(_ header: FrameHeader, _ payload: ByteBuffer) async throws(HoldfastError) -> BulkAnswer {

@@ -458,6 +458,7 @@ final class Member: Sendable {
         guard running.withLock({ $0.isOpen }) else { return .refuse(.unavailable, closedSentence) }
         guard let proof else { return admitClient(hello, remote, with: Welcome(identity: identity)) }
         if let (code, sentence) = rules.refusal(of: hello, with: proof) {
+            if proof == .nothing { accessLog.refusedConnection(at: remote.address, sentence) }
             // Whoever looks for another node here says so in its own log.
             let isNews =
                 code != .otherNode

@@ -141,7 +141,9 @@ final class MemberState: Sendable {
         }
         let now = ClockReading.now
         if let refusal = table.refusal(of: needed, for: sender.who, at: now.timeOfDay / 1_000_000) {
-            throw HoldfastError(refusal)
+            var error = HoldfastError(refusal)
+            error.attempt = needed.attempt(with: table.rights(of: sender.who, at: now.timeOfDay / 1_000_000))
+            throw error
         }
         if sender.token != nil, let refusal = freshness.refusal(of: needed, at: now.uptime) {
             throw HoldfastError(refusal)

@@ -1,3 +1,5 @@
+internal import ReplicaCore
+
 /// An error that a caller of Holdfast can act on: a code that programs test and a sentence that people read.
 ///
 /// `outcomeUnknown` is the only code that means "it may have happened"; every other code of a write means that it did not.
@@ -48,6 +50,8 @@ public struct HoldfastError: Error, Sendable, Equatable, CustomStringConvertible
     public var message: String
     /// Facts that programs may use: `leader`, `earliest`, `upload`, …
     public var details: [String: String]
+    /// What was refused, for the log of the node that refuses. It does not travel.
+    var attempt: AuditAction?
 
     /// Makes an error of `code` that says `message`.
     public init(_ code: Code, _ message: String, details: [String: String] = [:]) {

@@ -59,6 +59,7 @@ enum NodeRequests {
             },
             .task(snapshot) { (asked, call) async throws(HoldfastError) in
                 let kept = try await call.parts.snapshots.checkpoint(atLeast: asked.index, forClient: !call.isMember)
+                if !call.isMember { call.parts.accessLog.read("", by: call.sender, action: "snapshot.save") }
                 return EncodedManifest(manifest: Base64(kept.encoded))
             },
             Handler(.snapshotPart, "snapshot.part", for: .cluster(.snapshot), at: .bulk),

@@ -24,6 +24,7 @@ enum Reply: Sendable {
     func fail(_ error: HoldfastError) {
         switch self {
         case .connection(let connection, let id, let bytes):
+            connection.log(error)
             connection.send(.failure, id: id) { ErrorCodec.encode(error, into: &$0) }
             connection.answered(bytes)
         case .local(let complete):

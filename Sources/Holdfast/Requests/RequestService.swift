@@ -36,7 +36,7 @@ final class RequestService: @unchecked Sendable {
         space = parts.space
         state = replica.state
         self.figures = figures
-        gate = TokenGate(replica: replica)
+        gate = TokenGate(replica: replica, log: parts.accessLog)
         table = RequestTable(figures: figures)
         self.logger = logger
     }

@@ -110,6 +110,9 @@ final class ServerConnection: ConnectionHandler, @unchecked Sendable {
 
     var isOpen: Bool { connection != nil }
 
+    /// Logs an error for the other end, if it is a refusal.
+    func log(_ error: HoldfastError) { service.parts.accessLog.answered(sender, with: error) }
+
     /// Why the other end lacks this access now, if so.
     func refusal(of access: Access) -> HoldfastError? {
         do throws(HoldfastError) {

@@ -65,7 +65,8 @@ extension Command {
         case .policy(let command): command.access
         case .alias(let change): .model(.alias, change.name)
         case .access(let command): command.access
-        case .site(.follow): .everything
+        case .site(.follow), .site(.enroll): .everything
+        case .site(.admit): .enrolling
         // What an operator begins. The later steps are the leader's own, so that a revocation leaves nothing half done.
         case .site(.freeze), .site(.force), .site(.limit), .site(.pace), .site(.dropOrphans): .cluster(.sites)
         case .site(.rewind): .cluster(.sites)

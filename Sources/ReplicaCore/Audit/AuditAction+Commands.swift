@@ -9,6 +9,11 @@ extension Applier {
         case .raiseFeatures(let version) where version > featureVersion:
             AuditAction("cluster.upgrade", "feature version \(version)")
         case .access(let command): auditAction(of: command)
+        case .quota(let quota):
+            AuditAction(
+                quota.bytes == nil ? "quota.delete" : "quota.set", "\(quota.models)",
+                quota.bytes.map { "\($0) bytes" } ?? "")
+        case .policy(.replace(let old, let new)) where old != new: AuditAction(new)
         case .site(let command): auditAction(of: command)
         default: nil
         }
@@ -65,6 +70,16 @@ extension Applier {
 }
 
 extension AuditAction {
+    fileprivate init(_ policy: ModelPolicy) {
+        var rules = policy.isProtected ? ["protected"] : []
+        if policy.requiresSignature { rules.append("needs a signature") }
+        if let code = policy.code { rules.append("code: \(code)") }
+        rules += policy.signers.map { "signer \($0.id.hex.prefix(12))" }
+        rules += policy.signedAliases.map { "signed alias \($0)" }
+        rules += policy.withdrawn.reversed().map { "withdrawn \($0.hex.prefix(12))" }
+        self.init(rules.isEmpty ? "policy.delete" : "policy.set", policy.models, rules.joined(separator: ", "))
+    }
+
     init(_ entry: ModelLogEntry, of model: String) {
         let verb =
             switch entry.kind {
