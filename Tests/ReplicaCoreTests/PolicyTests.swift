@@ -85,6 +85,9 @@ extension TestSite {
         var pair = try SitePair()
         try pair.sites[0].policy("*") { ($0.signers, $0.signedAliases, $0.code) = ([signer], ["prod"], .refuse) }
         try #require(try [pair.sites[0].takes("1"), pair.sites[0].takes("2", signed)] == [true, true])
+        for model in try ModelReader.list(at: pair.sites[0].replica.point, rows: pair.sites[0].replica.rows) {
+            try pair.stage(model, chunks: [signer.id])
+        }
         if isSeeded {
             try pair.giveUpFeed()
             while try pair.seedOnce() {}

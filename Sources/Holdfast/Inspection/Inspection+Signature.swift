@@ -32,7 +32,7 @@ extension Inspection {
                 func lies(in path: String) -> Bool { (file.path + "/").utf8.starts(with: (path + "/").utf8) }
                 let isSignature = file.path == SignatureBundle.path || asked.signature != nil && file.sha256 == own
                 return asked.ignored.contains(where: lies)
-                    || !mark.isCode && (isSignature || Self.gitPaths.contains(where: lies))
+                    || !mark.isCode && file.kind == .plain && (isSignature || Self.gitPaths.contains(where: lies))
             }
             let signed = try SignedFiles(bundle.payload)
             for (file, digests) in try match(signed, optional: optional) {

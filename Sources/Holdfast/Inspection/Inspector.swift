@@ -13,6 +13,8 @@ final class Inspector: Sendable {
     /// A version, as its sender describes it.
     struct Subject: Sendable, Hashable {
         var uploadNumber: UInt64
+        /// Nil for a version that is published.
+        var openUpload: UploadID?
         var model: ModelVersion
         var signers: [ReplicaCore.ModelPolicy.Signer]
     }
@@ -154,6 +156,15 @@ final class Inspector: Sendable {
         else { throw HoldfastError(.unavailable, "The leader stopped checking the files. Try again.") }
         let areNamed = try await keeper.readers.run { () throws(HoldfastError) in
             try self.keeper.rows { rows in try ModelReader.upload(number: subject.uploadNumber, names: ids, rows: rows)
+            }
+        }
+        // After the look above: the sender may add chunks meanwhile, and nobody has checked its right to those.
+        if let id = subject.openUpload {
+            let upload = try await keeper.readers.run { () throws(HoldfastError) in
+                try self.keeper.rows { rows in try ModelReader.upload(id, rows: rows) }
+            }
+            guard upload?.number == subject.uploadNumber, upload?.count == UInt64(subject.model.chunks) else {
+                throw HoldfastError(.unavailable, "The upload changed while the leader checked it. Push again.")
             }
         }
         guard areNamed else { throw Inspection.lie("the chunks that were sent") }

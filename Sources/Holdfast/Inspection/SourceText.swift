@@ -6,7 +6,7 @@ enum SourceText {
     static func mark(of head: [UInt8]) -> FileMark? {
         var rest = head.dropFirst(head.starts(with: [0xEF, 0xBB, 0xBF]) ? 3 : 0)
         guard !rest.prefix(256).contains(0) else { return nil }
-        var isInDocstring = false
+        var (isInDocstring, hasStatement) = (false, false)
         while !rest.isEmpty {
             let line = rest.prefix { $0 != 0x0A && $0 != 0x0D }
             rest = rest.dropFirst(line.count + 1)
@@ -15,6 +15,9 @@ enum SourceText {
             let quotes = text.ranges(of: "\"\"\"".utf8).count + text.ranges(of: "'''".utf8).count
             if !isInDocstring {
                 if ["{%", "{{", "{#"].contains(where: { text.starts(with: $0.utf8) }) { return .template }
+                // Python begins at the margin. The Apache licence does not, and has a line that reads like a call.
+                guard hasStatement || line.first != 0x20 else { return nil }
+                hasStatement = true
                 if isPython(text) { return .python }
                 // Prose or a fence comes before the examples in a README.
                 guard quotes > 0 || text.count < line.count || mayBePython(text) else { return nil }

@@ -58,9 +58,10 @@ extension Call {
         let model = ModelVersion(
             name: name, version: version ?? AliasTable.latest, root: publication.root.hex, revision: 0,
             bytes: publication.bytes,
-            files: Int(publication.files), chunks: 0, publishedMilliseconds: 0)
+            files: Int(publication.files), chunks: Int(publication.chunks), publishedMilliseconds: 0)
         let found = try await findings(
-            of: model, upload.number, atMilliseconds: WallClock.milliseconds, holders: publication.durableOn.map(\.node)
+            of: model, upload.number, open: id, atMilliseconds: WallClock.milliseconds,
+            holders: publication.durableOn.map(\.node)
         )
         publication.marks = found.marks
         if case .success(let signed) = found.signature { publication.signed = signed }
@@ -105,11 +106,12 @@ extension Call {
     }
 
     private func findings(
-        of model: ModelVersion, _ number: UInt64, atMilliseconds time: UInt64, holders: [UInt64]
+        of model: ModelVersion, _ number: UInt64, open: UploadID? = nil, atMilliseconds time: UInt64, holders: [UInt64]
     ) async throws(HoldfastError) -> Inspector.Findings {
         let signers = parts.state.access.policies.signers(of: model.name)
         return try await parts.chunks.inspector.findings(
-            of: Inspector.Subject(uploadNumber: number, model: model, signers: signers), atMilliseconds: time,
+            of: Inspector.Subject(uploadNumber: number, openUpload: open, model: model, signers: signers),
+            atMilliseconds: time,
             holders: holders.filter { $0 != parts.identity.node }, for: sender.who, deadline: deadline)
     }
 }

@@ -152,6 +152,23 @@ extension ClusterTests {
                         totals: UploadTotals(bytes: manifest.totalBytes + extraBytes, files: 2, chunks: all.count))
                 }
                 try await publish(["go", "od"], sending: ["go", "od"])
+                // An upload that has more chunks than the leader has checked the rights to.
+                let (id, inspector) = (UploadID(2, 2), try #require(cluster.node(1).member).chunks.inspector)
+                var model = try await store.resolve(ModelReference(name: "m"))
+                let plane = RoutedUploads(store: store)
+                guard case .open(let number) = try await plane.begin(id, name: "m", version: nil) else {
+                    throw Inspection.lie("its upload")
+                }
+                try await plane.add(id, firstOrdinal: 0, ids: [.zero, #require(ChunkID(hex: model.root))])
+                model.chunks = 1
+                let subject = Inspector.Subject(uploadNumber: number, openUpload: id, model: model, signers: [])
+                await expectRefusal("upload changed") {
+                    // Without time, the first answer is always "ask again".
+                    try await Inspector.patiently { () async throws(HoldfastError) in
+                        try await inspector.findings(
+                            of: subject, atMilliseconds: 0, holders: [], for: .stranger, deadline: .now())
+                    }
+                }
                 await expectRefusal("the SHA-256 of 'a'") { try await publish(["ev", "il"], sending: ["ev", "il"]) }
                 await expectRefusal("the chunks that were sent") { try await publish(["go", "od"], sending: ["go"]) }
                 await expectRefusal("files and bytes") {
