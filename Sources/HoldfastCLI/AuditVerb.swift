@@ -95,12 +95,9 @@ struct AuditVerb: AsyncParsableCommand {
 
     /// Reads a span before now, a day, or a time of ISO 8601.
     static func milliseconds(of text: String, now: Date) throws(Failure) -> UInt64 {
-        let units: [Character: Double] = ["s": 1, "m": 60, "h": 3_600, "d": 86_400, "w": 604_800, "y": 31_536_000]
         let time = text.replacing(" ", with: "T")
         var date = ["", "Z", ":00Z", "T00:00:00Z"].lazy.compactMap { try? Date(time + $0, strategy: .iso8601) }.first
-        if let unit = text.last.flatMap({ units[$0] }), let count = UInt32(text.dropLast()) {
-            date = now - Double(count) * unit
-        }
+        if let seconds = Units.seconds(in: text) { date = now - Double(seconds) }
         guard let date else {
             throw .usage("'\(text)' is not a time. Write it like 30m, 12h, 7d, 2026-01-31 or 2026-01-31T08:15:00Z.")
         }

@@ -203,6 +203,7 @@ MESSAGES = [
     named("model.newChunks", upload=UPLOAD.hex(), first=0),
     named("model.uploads"),
     named("access.whoami"),
+    named("access.ping"),
     named("access.tokens", after="a"),
     named("access.roles", after="a"),
     named("access.check", token="admin", verb="push", name="m"),

@@ -46,20 +46,21 @@ enum Outage: Sendable, Equatable {
     /// Asks one node again and again what it sees, until the task is cancelled. Closes `node` at the end.
     static func look(at node: any RequestTarget, found: (Finding) -> Void) async {
         await withTaskCancellationHandler {
-            var wasSilent = true
+            var asksForStatus = false
             for round in 0... {
                 let deadline = NIODeadline.now() + .milliseconds(Router.attemptMilliseconds)
                 do throws(CallFailure) {
-                    if wasSilent {
+                    if !asksForStatus {
                         // The status of the cluster can take a second. The node must not count as silent meanwhile.
-                        _ = try await node.call(NodeRequests.status, Nothing(), deadline: deadline)
+                        asksForStatus = try await node.call(AccessRequests.ping, Nothing(), deadline: deadline)
+                            .maySeeStatus
                         found(.alive)
                     }
-                    found(try await finding(at: node, deadline: deadline))
-                    wasSilent = false
+                    // Refusals count against a token, and the user has not asked for the status.
+                    if asksForStatus { found(try await finding(at: node, deadline: deadline)) }
                 } catch {
                     found(error.isAnswer || error.isRefusedHello ? .alive : .silent(error.error.message))
-                    wasSilent = true
+                    asksForStatus = false
                 }
                 guard await Router.sleeps(.milliseconds(round < 10 ? 150 : 1_000)) else { return }
             }

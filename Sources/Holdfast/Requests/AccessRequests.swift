@@ -7,6 +7,8 @@ enum AccessRequests {
     /// Who the caller is, and how it recognises and reaches this cluster.
     static let whoami = Request(
         "access.whoami", Nothing.self, answers: CallerReport.self, for: .clients, isOfPrimary: true)
+    /// Shows a waiting client that the node is there. It needs no disk and no permission.
+    static let ping = Request("access.ping", Nothing.self, answers: Pong.self, for: .clients)
     /// The tokens that the caller manages, by ID. Everybody manages their own.
     static let tokens = Request(
         "access.tokens", AccessQuery.self, answers: AccessPage<TokenInfo>.self, for: .clients, isOfPrimary: true)
@@ -23,6 +25,7 @@ enum AccessRequests {
         [
             Relay.handler,
             .read(whoami) { (_, _, call) throws(HoldfastError) in CallerReport(call) },
+            .task(ping) { _, call in Pong(maySeeStatus: call.rights.allows(ClusterRequests.status.access)) },
             .read(tokens) { (asked, view, call) throws(HoldfastError) in
                 guard !view.isShared else { return nil }
                 let (table, now) = (call.parts.state.access, WallClock.milliseconds)
@@ -95,6 +98,10 @@ struct CallerReport: Codable, Sendable {
         takesWrites = state.fence == nil
         timeMilliseconds = now
     }
+}
+
+struct Pong: Codable, Sendable {
+    var maySeeStatus: Bool
 }
 
 struct AccessQuery: Codable, Sendable {

@@ -14,10 +14,10 @@ enum Relay {
         do throws(CallFailure) {
             return try await host.call(kind, body, deadline: deadline)
         } catch {
+            guard error.error.code == .notLeader else { throw error }
             var failure = error
-            guard failure.error.code == .notLeader, failure.error.details.removeValue(forKey: "endpoint") != nil,
-                kinds.contains(kind)
-            else { throw failure }
+            failure.error.details["endpoint"] = nil
+            guard kinds.contains(kind) else { throw failure }
             var wrapped = ByteBuffer(integer: kind.rawValue)
             wrapped.writeImmutableBuffer(body)
             return try await call(.relay, wrapped, at: host, deadline: deadline)
@@ -34,7 +34,8 @@ enum Relay {
                 throw HoldfastError(.invalidArgument, "A node does not pass on requests of this kind.")
             }
             guard let leader = call.parts.peers.nodes[call.parts.state.now.leadership.leader] else {
-                throw HoldfastError(.unavailable, "The leader is changing. Try again.")
+                throw HoldfastError(
+                    .unavailable, "The node knows no leader. Look at the cluster with: holdfast cluster status")
             }
             do throws(CallFailure) {
                 return try await leader.call(kind, body, deadline: call.deadline)

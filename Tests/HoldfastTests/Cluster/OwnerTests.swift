@@ -23,6 +23,8 @@ extension ClusterTests {
                 try await guest.start()
                 try await guest.store.revokeToken("admin")
                 let token = try await guest.store.createToken("rescue", role: "administrator")
+                try Data("{}".utf8).write(to: URL(fileURLWithPath: cluster.scratch("config.json")))
+                _ = try await guest.store.push(cluster.scratch("config.json"), as: "m")
                 await guest.stop()
                 let client = try await cluster.client([cluster.leader()], as: token)
                 #expect(try await client.tokens().map(\.state) == [.revoked, .active])

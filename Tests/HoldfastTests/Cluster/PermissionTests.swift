@@ -76,7 +76,8 @@ extension ClusterTests {
                 #expect(
                     open == [
                         "command", "key.range", "key.watch", "key.stopWatch", "cluster.members", "site.epoch",
-                        "cluster.authority", "access.whoami", "access.tokens", "access.check", "model.policies",
+                        "cluster.authority", "access.whoami", "access.ping", "access.tokens", "access.check",
+                        "model.policies",
                         "model.uploads", "chunk.message",
                     ])
                 let forged = Envelope(session: 1, time: 0, command: .openSession, sender: Sender(.owner))

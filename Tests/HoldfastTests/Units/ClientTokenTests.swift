@@ -115,6 +115,30 @@ import Transport
         #expect(logins.current?.name == "reader" && logins.all.count == 2)
     }
 
+    @Test func `a waiting client asks for nothing that its token may not see`() async throws {
+        final class Node: RequestTarget {
+            let name = "node"
+            let asked = Shared<[String?]>([])
+
+            func call(_ kind: FrameKind, _ body: ByteBuffer, deadline: NIODeadline) -> ByteBuffer {
+                var body = body
+                asked.withLock { $0.append(try? CallHead.decode(&body).name) }
+                return ByteBuffer(string: #"{"maySeeStatus":false}"#)
+            }
+
+            func watch(
+                _ request: WatchRequest, deadline: NIODeadline,
+                take: @escaping @Sendable (Result<WatchFrame, HoldfastError>) -> Void
+            ) -> @Sendable () -> Void { {} }
+        }
+        let node = Node()
+        let looking = Task { await Outage.look(at: node) { #expect($0 == .alive) } }
+        try await eventually("it has asked twice") { node.asked.withLock { $0.count > 1 } }
+        looking.cancel()
+        await looking.value
+        #expect(node.asked.withLock { Set($0) } == ["access.ping"])
+    }
+
     @Test func `pages have every item once`() {
         let names = (1_000..<1_300).map { "\($0)" }
         let first = AccessPage(names.shuffled(), by: \.self, after: nil)

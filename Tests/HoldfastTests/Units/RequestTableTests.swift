@@ -160,6 +160,7 @@ import Testing
                 #"{"items":[{"grants":[{"keys":[],"models":["*"],"verbs":["pull"]}],"isBuiltIn":false,"name":"r"}]}"#),
             try same(
                 AccessRequests.check, #"{"name":"m","token":"ci","verb":"push"}"#, #"{"isAllowed":true,"reason":"r"}"#),
+            try same(AccessRequests.ping, "{}", #"{"maySeeStatus":true}"#),
             try same(SiteRequests.limit, #"{"bytes":1,"milliseconds":2}"#, "{}"),
             try same(SiteRequests.pause, "{}", "{}"),
             try same(SiteRequests.resume, "{}", "{}"),
