@@ -20,11 +20,14 @@ final class AcceptHandshake: WireReader {
     private var task: Task<Void, Never>?
 
     /// Sets up the channel that the entrance knows as `id`. `purpose` is what its first bytes have named.
-    init(_ channel: any Channel, _ purpose: Purpose, id: UInt64, entrance: Entrance, turns: LoopTurns) throws {
+    init(
+        _ channel: any Channel, _ purpose: Purpose, id: UInt64, entrance: Entrance, turns: LoopTurns,
+        time: HandshakeTime
+    ) throws {
         self.purpose = purpose
         self.id = id
         self.entrance = entrance
-        gate = HandshakeGate(turns: turns, time: entrance.time)
+        gate = HandshakeGate(turns: turns, time: time)
         try channel.pipeline.syncOperations.addHandler(gate)
         wire = try SocketWire(channel, purpose)
         guard !channel.isUnixSocket else { return }
@@ -113,11 +116,11 @@ final class AcceptHandshake: WireReader {
     /// Runs `admit` on the control loop when handshakes have their turn there, and answers.
     private func decide(about peer: Connection.Peer, _ admit: @escaping @Sendable () -> Admission) {
         let this = NIOLoopBound(self, eventLoop: loop)
-        entrance.core.controlLoop.execute { [entrance, id, channel = wire.channel] in
+        entrance.core.controlLoop.execute { [entrance, id, time = gate.time, channel = wire.channel] in
             entrance.turns.control.wait {
                 guard channel.isActive else { return }
                 var admission = Admission.refuse(.unavailable, "")
-                let cost = entrance.time.measure { admission = admit() }
+                let cost = time.measure { admission = admit() }
                 var account: ConnectionAccount?
                 if case .accept(_, let holder, _) = admission {
                     account = entrance.core.greeted(id, on: channel, by: holder, peer.purpose)
@@ -155,7 +158,7 @@ final class AcceptHandshake: WireReader {
             // A write that fails has ended the connection.
             guard stage == .deciding else { return }
             gate.open()
-            entrance.time.charge(.zero - TransportLimits.handshakeBaseCost - gate.cost - decision.cost, now: .now())
+            gate.time.charge(.zero - TransportLimits.handshakeBaseCost - gate.cost - decision.cost, now: .now())
             entrance.left(id, isAdmitted: true)
             open(peer, account, makeHandler)
         }

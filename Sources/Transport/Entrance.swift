@@ -21,7 +21,8 @@ final class Entrance: @unchecked Sendable {
     let core: ListenerCore
     /// Nil if the listener has no port.
     let relay: Relay?
-    let time = HandshakeTime()
+    /// Those with a pass have time of their own, so that others cannot use it up.
+    private let times = (withPass: HandshakeTime(), without: HandshakeTime())
     let turns: (clients: LoopTurns, control: LoopTurns, bulk: LoopTurns)
     private var settings: TransportSettings { core.settings }
     private var strangers: Strangers
@@ -109,21 +110,29 @@ final class Entrance: @unchecked Sendable {
     private func beginSoon() {
         guard !isNextDue, !isClosed, strangers.isAnybodyWaiting else { return }
         isNextDue = true
-        let goOn = {
-            self.isNextDue = false
-            if !self.isClosed, self.time.next <= .now(), let (id, closing) = self.strangers.next() {
-                self.makeRoom(closing)
-                self.begin(id)
+        turns.clients.wait(beginNext)
+    }
+
+    private func beginNext() {
+        let now = NIODeadline.now()
+        guard !isClosed else { return }
+        guard let next = strangers.next(hasTime: (times.withPass.next <= now, times.without.next <= now))
+        else {
+            // This looks again soon, because time may be given back at any moment.
+            loop.scheduleTask(in: TransportLimits.handshakeTurn) {
+                self.isNextDue = false
+                self.beginSoon()
             }
-            self.beginSoon()
+            return
         }
-        if time.next <= .now() { return turns.clients.wait(goOn) }
-        // This does not wait until `time.next`: time may be given back before.
-        loop.assumeIsolated().scheduleTask(in: TransportLimits.handshakeTurn, goOn)
+        makeRoom(next.closing)
+        begin(next.id, time: next.hasPass ? times.withPass : times.without)
+        isNextDue = false
+        beginSoon()
     }
 
     /// Begins the handshake on the loop where the socket will stay.
-    private func begin(_ id: UInt64) {
+    private func begin(_ id: UInt64, time: HandshakeTime) {
         guard let opening = entries[id]?.opening.take(), let (purpose, bytes) = opening.finish() else { return }
         let channel = opening.channel
         let staysHere = purpose == .request && !channel.isUnixSocket
@@ -131,7 +140,8 @@ final class Entrance: @unchecked Sendable {
         time.charge(TransportLimits.handshakeBaseCost, now: .now())
         let prepare: @Sendable (any Channel) -> EventLoopFuture<Void> = { channel in
             channel.eventLoop.makeCompletedFuture {
-                try AcceptHandshake(channel, purpose, id: id, entrance: self, turns: turns).begin(with: bytes)
+                try AcceptHandshake(channel, purpose, id: id, entrance: self, turns: turns, time: time).begin(
+                    with: bytes)
             }
         }
         let prepared = staysHere ? prepare(channel).map { channel } : move(channel, to: turns.loop, prepare)

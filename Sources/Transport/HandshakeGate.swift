@@ -14,7 +14,7 @@ final class HandshakeGate: ChannelInboundHandler {
     /// The processor time that the handshake has taken.
     private(set) var cost = TimeAmount.zero
     private let turns: LoopTurns
-    private let time: HandshakeTime
+    let time: HandshakeTime
     private var input = ByteBuffer()
     private var bytes = 0
     private var isWaiting = false

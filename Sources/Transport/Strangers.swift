@@ -54,20 +54,25 @@ struct Strangers {
     }
 
     /// The connection whose handshake begins now, and the one to close for it. Keeps (2) and (3).
-    mutating func next() -> (id: UInt64, closing: UInt64?)? {
-        guard !line.isEmpty else { return nil }
+    ///
+    /// - Parameter hasTime: whether those with a pass, and those without one, may begin a handshake now.
+    mutating func next(
+        hasTime: (withPass: Bool, without: Bool) = (true, true)
+    ) -> (id: UInt64, hasPass: Bool, closing: UInt64?)? {
+        let ready = line.indices.filter { line[$0].pass == nil ? hasTime.without : hasTime.withPass }
+        guard let first = ready.first else { return nil }
         turns += 1
         let favoured =
-            line.firstIndex { $0.pass != nil }
-            ?? line.firstIndex { known.newer.contains($0.address) || known.older.contains($0.address) }
-        let group = line.remove(at: turns % 4 == 0 ? 0 : favoured ?? 0)
+            ready.first { line[$0].pass != nil }
+            ?? ready.first { known.newer.contains(line[$0].address) || known.older.contains(line[$0].address) }
+        let group = line.remove(at: turns % 4 == 0 ? first : favoured ?? first)
         line.append(group)
         guard case .waiting(let purpose) = group.stage, let id = groups[group]?.first else { return nil }
         let isFull = purpose == .consensus && onControlLoop >= TransportLimits.consensusHandshakesMax
         let closing = isFull ? makeRoom { $0.stage == .begun(.consensus) } : nil
         remove(id)
         add(id, to: Group(address: group.address, pass: group.pass, stage: .begun(purpose)))
-        return (id, closing)
+        return (id, group.pass != nil, closing)
     }
 
     /// A connection was let in, or has ended.

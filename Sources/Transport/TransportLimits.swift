@@ -100,7 +100,7 @@ package enum TransportLimits {
     /// Length of the kernel's queue of connections not yet accepted.
     package static let listenBacklog: Int32 = 4_096
     /// Connections that the client loop accepts before it reads the others again.
-    static let acceptsPerRound: UInt = 16
+    static let acceptsPerRound: UInt = 32
 
     /// How long sent bytes may stay unacknowledged before the connection ends, in milliseconds. For consensus this is
     /// eight times the longest election timeout, so the others have elected another leader long before.

@@ -39,6 +39,14 @@ import Testing
         #expect(strangers.next()?.id == 100)
     }
 
+    @Test func `a pass goes on when the others have used up their time`() {
+        var strangers = Strangers(placesMax: 100)
+        for id in 1...10 as ClosedRange<UInt64> {
+            _ = Self.arrive(&strangers, id, pass: id > 5 ? Pass(hash: [1]) : nil)
+        }
+        #expect((0..<6).map { _ in strangers.next(hasTime: (true, false))?.id } == [6, 7, 8, 9, 10, nil])
+    }
+
     @Test func `known addresses go first, and the others still get a turn`() {
         var strangers = Strangers(placesMax: 100)
         _ = Self.arrive(&strangers, 1, from: "known")
