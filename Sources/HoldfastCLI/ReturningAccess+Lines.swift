@@ -27,5 +27,7 @@ extension ReturningAccess {
 
 extension TokenInfo {
     /// The command that revokes or suspends the token once more.
-    var commandAgain: String { "holdfast access token \(state == .suspended ? "suspend" : "revoke") \(id)" }
+    var commandAgain: String {
+        state == .suspended ? "holdfast access token suspend \(id)" : "holdfast access token revoke \(id)"
+    }
 }

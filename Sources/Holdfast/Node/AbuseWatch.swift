@@ -50,13 +50,12 @@ final class AbuseWatch: Sendable {
             let tokens = alarms.filter { $0.sign == sign }.compactMap { table[$0.token] }
             guard let token = tokens.first(where: { $0.state == .active }) ?? tokens.first else { return nil }
             let others = tokens.count > 1 ? " The same is true of \(tokens.count - 1) more." : ""
-            let (advice, verb) =
+            let (advice, command) =
                 token.state == .suspended
-                ? ("It is suspended. Resume it if this was no attack.", "resume")
-                : ("Revoke it if it may be stolen.", "revoke")
+                ? ("It is suspended. Resume it if this was no attack.", "holdfast access token resume \(token.id)")
+                : ("Revoke it if it may be stolen.", "holdfast access token revoke \(token.id)")
             return Condition(
-                sign.kind, node: node, "\(sign.sentence(token.id)) \(advice)\(others)",
-                "holdfast access token \(verb) \(token.id)")
+                sign.kind, node: node, "\(sign.sentence(token.id)) \(advice)\(others)", command)
         }
     }
 
