@@ -15,6 +15,7 @@ final class Entrance: @unchecked Sendable {
         /// Has the connection until its handshake begins.
         var opening: OpeningReader?
         var deadline: Scheduled<Void>
+        let accepted = NIODeadline.now()
     }
 
     let loop: any EventLoop
@@ -116,7 +117,10 @@ final class Entrance: @unchecked Sendable {
     private func beginNext() {
         let now = NIODeadline.now()
         guard !isClosed else { return }
-        guard let next = strangers.next(hasTime: (times.withPass.next <= now, times.without.next <= now))
+        let isLate = { (id: UInt64) in (now - (self.entries[id]?.accepted ?? now)) * 2 > self.settings.handshakeDeadline
+        }
+        guard
+            let next = strangers.next(hasTime: (times.withPass.next <= now, times.without.next <= now), isLate: isLate)
         else {
             // This looks again soon, because time may be given back at any moment.
             loop.scheduleTask(in: TransportLimits.handshakeTurn) {

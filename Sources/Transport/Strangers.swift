@@ -56,8 +56,10 @@ struct Strangers {
     /// The connection whose handshake begins now, and the one to close for it. Keeps (2) and (3).
     ///
     /// - Parameter hasTime: whether those with a pass, and those without one, may begin a handshake now.
+    /// - Parameter isLate: whether a connection has little time left. If the oldest of a group is late, the newest goes
+    ///   first. Otherwise, with too many callers, every handshake would begin just before its deadline, and none end.
     mutating func next(
-        hasTime: (withPass: Bool, without: Bool) = (true, true)
+        hasTime: (withPass: Bool, without: Bool) = (true, true), isLate: (UInt64) -> Bool = { _ in false }
     ) -> (id: UInt64, hasPass: Bool, closing: UInt64?)? {
         let ready = line.indices.filter { line[$0].pass == nil ? hasTime.without : hasTime.withPass }
         guard let first = ready.first else { return nil }
@@ -67,7 +69,9 @@ struct Strangers {
             ?? ready.first { known.newer.contains(line[$0].address) || known.older.contains(line[$0].address) }
         let group = line.remove(at: turns % 4 == 0 ? first : favoured ?? first)
         line.append(group)
-        guard case .waiting(let purpose) = group.stage, let id = groups[group]?.first else { return nil }
+        guard case .waiting(let purpose) = group.stage, let oldest = groups[group]?.first,
+            let id = isLate(oldest) ? groups[group]?.last : oldest
+        else { return nil }
         let isFull = purpose == .consensus && onControlLoop >= TransportLimits.consensusHandshakesMax
         let closing = isFull ? makeRoom { $0.stage == .begun(.consensus) } : nil
         remove(id)

@@ -47,6 +47,12 @@ import Testing
         #expect((0..<6).map { _ in strangers.next(hasTime: (true, false))?.id } == [6, 7, 8, 9, 10, nil])
     }
 
+    @Test func `the newest goes first when the oldest has little time left`() {
+        var strangers = Strangers(placesMax: 100)
+        for id in 1...3 as ClosedRange<UInt64> { _ = Self.arrive(&strangers, id) }
+        #expect((0..<3).map { _ in strangers.next(isLate: { $0 == 1 })?.id } == [3, 2, 1])
+    }
+
     @Test func `known addresses go first, and the others still get a turn`() {
         var strangers = Strangers(placesMax: 100)
         _ = Self.arrive(&strangers, 1, from: "known")
