@@ -123,7 +123,7 @@ class Site:
         os.environ["XDG_CONFIG_HOME"] = str(work / "config")
         secret = str(work / f"{name}.secret")
         run([program, "node", "secret", secret])
-        self.token = []
+        self.token = ["--token-file", self.directory(1) + "/admin.token"]
         for node in self.members:
             run([program, "node", "format", "--data", self.directory(node), "--id", str(node), "--cluster", name,
                  "--members", first, "--secret-file", secret])
@@ -192,7 +192,7 @@ def pair(first, second, starts=True):
     second.call("site", "follow", "--primary", first.endpoints, "--token", token)
     second.wait("in step", lambda status: status["revision"] > 0)
     # From here on, clients have only a token of the first site.
-    first.token = second.token = ["--token-file", first.directory(1) + "/admin.token"]
+    second.token = first.token
     say("the second site follows")
 
 
