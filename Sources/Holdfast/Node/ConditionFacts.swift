@@ -210,7 +210,7 @@ extension Condition {
         Condition(
             .incomplete, node: node,
             missingBytes > 0
-                ? "Node \(node) lacks \(missingBytes) bytes of published models, and fetches them from the others."
+                ? "Node \(node) lacks about \(max(missingBytes / 1_000_000, 1)) MB of published models, and fetches them from the others."
                 : "Node \(node) has not confirmed yet that it has all published models.")
     }
 
