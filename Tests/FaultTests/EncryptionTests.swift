@@ -71,7 +71,9 @@ extension FaultTests {
             let data = disk.path + "/data"
             let said = try await run("serve", "--data", data, "--encrypt", status: 64, says: "tune2fs -O encrypt /dev/")
             #expect(try tree(disk.path).isEmpty)
-            #expect(try runTool("tune2fs", said.split(separator: "'")[1].split(separator: " ").dropFirst().map(String.init)) == 0)
+            #expect(
+                try runTool("tune2fs", said.split(separator: "'")[1].split(separator: " ").dropFirst().map(String.init))
+                    == 0)
             try await run("node", "unlock", "--encrypt", "--data", data)
             try await run("serve", "--data", disk.path, "--encrypt", status: 64, says: "is not empty")
             try await run("node", "unlock", "--data", "/proc", status: 64, says: "LUKS")

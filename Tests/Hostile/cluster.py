@@ -6,9 +6,10 @@ import random
 import subprocess
 import time
 
+from keys import Keys
 from kinds import envelope
-from node import SOON, Broken, Node, free_ports, until
-from wire import CLIENT, REQUEST, Closed, Connection, Reader, Refused, Silence, text, u8, u32, v
+from node import BACKTRACE, SOON, Broken, Node, free_ports, until
+from wire import CLIENT, REQUEST, TOKENS, Closed, Connection, Reader, Refused, Silence, text, u8, u32, v
 
 # A node under attack may be slow. The attacks have their own limits for that.
 os.environ.setdefault("HOLDFAST_TIMEOUT", "30")
@@ -35,9 +36,12 @@ class Cluster:
         work.mkdir(parents=True)
         self.nodes = [Node(number, port, work / f"n{number}") for number, port in enumerate(free_ports(members), 1)]
         first = ",".join(f"{node.number}={node.endpoint}" for node in self.nodes)
+        self.token = ""
+        self.run("node", "secret", work / "secret", place=())
         for node in self.nodes:
             self.run("node", "format", "--data", node.directory, "--id", node.number, "--cluster", "hostile",
-                     "--members", first, place=())
+                     "--members", first, "--secret-file", work / "secret", place=())
+        self.token = (self.nodes[0].directory / "admin.token").read_text().strip()
         if starts:
             for node in self.nodes:
                 self.start(node)
@@ -45,7 +49,14 @@ class Cluster:
             if writes:
                 self.check_service()
 
-    def start(self, node): node.start(self.program, **self.options)
+    def start(self, node):
+        TOKENS[node.endpoint] = self.token
+        node.start(self.program, **self.options)
+
+    @property
+    def environment(self):
+        """The environment of the administrator's commands."""
+        return os.environ | BACKTRACE | {"HOLDFAST_TOKEN": self.token, "XDG_CONFIG_HOME": str(self.work)}
 
     def add_node(self, number):
         """Formats and starts a node that will join."""
@@ -76,7 +87,7 @@ class Cluster:
         """Runs a command of the program, as an honest user does."""
         place = ["--endpoint", ",".join(node.endpoint for node in self.nodes)] if place is None else list(place)
         done = subprocess.run([self.program, *map(str, arguments), *place], capture_output=True,
-                              stdin=subprocess.DEVNULL, timeout=60)
+                              stdin=subprocess.DEVNULL, env=self.environment, timeout=60)
         if check and done.returncode:
             raise Broken(f"'{' '.join(map(str, arguments[:2]))}' ended with status {done.returncode}: "
                          + " ".join(done.stderr.decode(errors="replace").split())[:500])
@@ -106,9 +117,13 @@ class Cluster:
         return Connection((node or self.nodes[0]).endpoint, purpose, identity, **options)
 
     def identity(self, node):
-        """What `node` tells anybody about itself. It is enough to pretend to be this node."""
+        """What `node` tells every client about itself. It proves nothing."""
         with self.connect(node) as connection:
             return connection.peer
+
+    def stolen(self, node):
+        """The identity of `node` with a certificate, for somebody who has its disk."""
+        return self.identity(node).but(keys=Keys(node, stolen=True))
 
     def others(self, node):
         """The identities of all members except `node`, for a liar."""

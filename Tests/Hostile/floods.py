@@ -8,7 +8,7 @@ from kinds import envelope
 from node import Broken
 from readers import FOREVER, STALE, flood, query
 from silence import plain
-from wire import CALL, CONSENSUS, REQUEST, Closed, Refused, Silence, call, frame, hello, text, u8, u32, v
+from wire import CALL, CONSENSUS, REQUEST, Closed, Refused, Silence, call, frame, hello, secured, text, u8, u32, v
 
 
 def frames(requests):
@@ -24,7 +24,7 @@ def twenty_thousand_watches(cluster):
         cluster.put("mine", "now")
         for node in cluster.nodes:
             watch = subprocess.Popen([cluster.program, "key", "watch", "mine", "--from", "1", "--count", "1",
-                                      "--endpoint", node.endpoint],
+                                      "--endpoint", node.endpoint], env=cluster.environment,
                                      stdout=subprocess.PIPE, stderr=subprocess.PIPE, stdin=subprocess.DEVNULL)
             try:
                 said, refused = watch.communicate(timeout=25)
@@ -188,7 +188,7 @@ def refused_connections_fill_no_log(cluster):
     for _ in range(200):
         for node in cluster.nodes:
             for data in wrong:
-                with plain(node) as connection:
+                with secured(plain(node)) as connection:
                     connection.sendall(data)
     cluster.check_service()
     grown = max(node.log.stat().st_size - size for node, size in zip(cluster.nodes, before))
@@ -203,6 +203,6 @@ def nobody_reads_the_log(cluster):
     for _ in range(100):
         for node in cluster.nodes:
             for data in wrong:
-                with plain(node) as connection:
+                with secured(plain(node)) as connection:
                     connection.sendall(data)
     cluster.serves_users(3)

@@ -11,7 +11,7 @@ import threading
 from attacks import attack
 from fields import LAST
 from kinds import APPEND, APPENDED, HEARD, HEARTBEAT, RAFT_MESSAGE, raft
-from node import ENVIRONMENT, Broken
+from node import Broken
 from wire import (CONSENSUS, EVENT, FAILURE, MORE, SUCCESS, WELCOME, Closed, Connection, Silence, address, frame,
                   text16, u8, u16, u64, v)
 
@@ -37,11 +37,15 @@ class Impostor:
     def _talk(self, connection):
         with connection:
             try:
+                if connection.socket.recv(1, socket.MSG_PEEK) == b"H":
+                    connection.socket.recv(4, socket.MSG_WAITALL)
+                connection.socket = self.identity.keys.server.wrap_socket(connection.socket, server_side=True,
+                                                                          do_handshake_on_connect=False)
                 connection.purpose = connection.receive(5).payload[2]
                 connection.send(WELCOME, u8(1) + self.identity.encoded(), 0)
                 while True:
                     self.answer(connection, connection.receive(60))
-            except (Closed, Silence, IndexError):
+            except (Closed, Silence, IndexError, OSError, ValueError):
                 pass
 
     def __enter__(self): return self
@@ -49,10 +53,10 @@ class Impostor:
     def __exit__(self, *_):
         for each in (self.listener, *(connection.socket for connection in self.connections)):
             try:
-                each.shutdown(socket.SHUT_RDWR)
+                socket.socket.shutdown(each, socket.SHUT_RDWR)  # Below TLS, which another thread is using.
             except OSError:
                 pass  # The other end was quicker.
-            each.close()
+        self.listener.close()
 
 
 # --- what an impostor answers ----------------------------------------------------------------------------------------
@@ -99,8 +103,8 @@ ANSWERS = [nothing, noise, ones, zeros, another_number, another_hello, counts, f
 # --- members ---------------------------------------------------------------------------------------------------------
 
 def in_place_of(cluster, taken, answer):
-    """Kills a node, and takes over its address and its name."""
-    identity = cluster.identity(taken)
+    """Kills a node, and takes over its address, its name and its key."""
+    identity = cluster.stolen(taken)
     taken.kill()
     return taken, Impostor(identity, answer, taken.endpoint)
 
@@ -177,7 +181,7 @@ def trouble(cluster, verb, impostor):
     place = [impostor.endpoint] if verb.endswith("--join") else ["--endpoint", impostor.endpoint]
     try:
         done = subprocess.run([cluster.program, *verb.split(), *place, "--timeout", "2"], cwd=cluster.work,
-                              env=ENVIRONMENT, capture_output=True, stdin=subprocess.DEVNULL, timeout=20)
+                              env=cluster.environment, capture_output=True, stdin=subprocess.DEVNULL, timeout=20)
     except subprocess.TimeoutExpired:
         # If a node accepts a watch, the watch waits for changes without end.
         return None if "watch" in verb else "did not end within 20 s"
@@ -189,7 +193,7 @@ def trouble(cluster, verb, impostor):
 @attack
 def a_false_node_and_the_command_line(cluster):
     """Whatever a false node answers, a command ends by itself, with a known status, and prints no escape sequence."""
-    identity = cluster.identity(cluster.nodes[0])
+    identity = cluster.stolen(cluster.nodes[0])
     with contextlib.ExitStack() as stack, concurrent.futures.ThreadPoolExecutor(16) as pool:
         tried = []
         for answer in ANSWERS:

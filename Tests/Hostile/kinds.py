@@ -55,7 +55,7 @@ def start(name, honest):
 
 position = record("position", varint("revision", 1), fixed("hash after it", CHUNK))
 site = fixed("site", b"another site 16!")
-peer = record("peer", site, many(endpoint))
+peer = record("peer", site, many(endpoint), many(fixed("key", CHUNK)), optional(fixed("authority", CHUNK)))
 caps = record("caps", varint("bytes", 1 << 30), varint("milliseconds", 60_000))
 window = record("window", varint("first minute", 60), varint("minute below", 120), varint("bytes a second", 1 << 20))
 pace = record("pace", byte("paused"), varint("bytes a second"), many(window))
@@ -101,6 +101,9 @@ def site_command(kind, name, *fields): return record(f"site, {name}", tag(40), t
 
 drill = record("drill", varint("begun"), varint("milliseconds"), varint("node"), varint("revision"), string("failure"),
                varint("chunks"))
+token, pattern = fixed("token", b"Hostile1"), string("pattern", "unused/*")
+policy = record("policy", pattern, varint("signers"), many(fixed("withdrawn", CHUNK), 0), byte("signed"),
+                many(string("alias"), 0), byte("code"), byte("protected"))
 none = many(operations[0], honest=0)
 COMMANDS = [
     command(1, "put", string("key", "h/x"), string("value"), varint("lease")),
@@ -116,13 +119,31 @@ COMMANDS = [
     command(10, "upload, abort", fixed("upload", b"another upload 2")),
     command(11, "upload, expire", varint("before")),
     command(12, "publish", upload, name, version, root, varint("bytes", 1), varint("chunks", 1), varint("files", 1),
-            receipts, string("message", "m"), varint("labels", 0), varint("new bytes", 1), varint("reuses", 0)),
+            receipts, string("message", "m"), varint("labels", 0), varint("new bytes", 1),
+            many(record("marks", byte("mark"), varint("files", 1))), many(fixed("signer", CHUNK)),
+            many(fixed("key", CHUNK)), varint("reuses", 0), optional(varint("upload")), varint("stored")),
     *(command(13, f"deletion, state {state}", name, many(string("version", "1")), tag(state), tag(1))
       for state in range(5)),
     command(21, "free", name, string("version", "1"), varint("revision", 1)),
     command(14, "complete", node(), incarnation, varint("revision", 1), varint("rewind", 1)),
     command(20, "alias", name, string("alias", "prod"), varint("step", 1), string("version", "1"),
             varint("condition", 2), string("expected", "1")),
+    command(22, "upload, reserve", upload, varint("bytes", 1)),
+    command(23, "upload, received", upload, chunk, varint("bytes", 1), token),
+    command(24, "quota", pattern, optional(varint("bytes", 1))),
+    command(33, "access, create", tag(1), token, byte("kind"), name, fixed("secret", CHUNK), string("role", "reader"),
+            many(pattern), many(pattern), optional(varint("expires", 2**42)), byte("local"), byte("state"),
+            varint("created"), tag(3), optional(fixed("user", CHUNK))),
+    command(33, "access, state", tag(2), token, byte("state", 1), byte("local")),
+    command(33, "access, role", tag(3), name, many(record("grant", many(byte("verb")), many(pattern), many(pattern)))),
+    command(33, "access, delete", tag(4), name),
+    command(33, "access, found", tag(5), token, fixed("secret", CHUNK)),
+    command(33, "access, share", tag(6)),
+    command(33, "access, use", tag(7), token, byte("kind", 1), fixed("user", CHUNK)),
+    command(48, "audit, expire", tag(1), varint("revision", 1)),
+    command(48, "audit, page", tag(3), position, many(record("row", varint("revision", 2), string("row")))),
+    command(56, "policy, change", tag(1), policy, policy),
+    command(56, "policy, endorse", tag(2), name, string("version", "1"), root, many(chunk), many(chunk)),
     command(38, "raise", word("feature version", 1)),
     *(command(kind, f"unknown, {kind}", varint("value")) for kind in (0, 15, 16, 39, 42, 127, 255)),
     site_command(1, "enroll", fixed("token", CHUNK), varint("expires")),
@@ -212,7 +233,12 @@ MESSAGES = [
           chunks=1),
     named("cluster.status"),
     named("cluster.members"),
-    named("cluster.join", MEMBERS, endpoint=NOWHERE, incarnation="01" * 16, replaces=97),
+    named("cluster.join", MEMBERS, endpoint=NOWHERE, incarnation="01" * 16, key="AAAA", replaces=97),
+    named("cluster.certify", MEMBERS, node=96, key="AAAA"),
+    named("cluster.authority"),
+    named("model.policies", model="hostile", after=""),
+    named("model.checkSignature", name="hostile", version="1"),
+    request(47, "relay", byte("kind", 32, 0, 44, 46, 47, 56, 255), Field("put", envelope(COMMANDS[0].honest), [])),
     named("cluster.addLearner", MEMBERS, node=99, endpoint=NOWHERE),
     named("cluster.promote", MEMBERS, node=99),
     named("cluster.remove", MEMBERS, node=99),
@@ -265,12 +291,14 @@ MESSAGES = [
     named("site.compare"),
     named("site.verifyRows", first=1, through=1),
     named("site.verifyChunks", stride=1, **{"from": {"name": "", "version": "", "ordinal": 0}}),
-    named("site.admit", token="none", site=site.honest.hex(), endpoints=[NOWHERE]),
+    named("site.admit", site=site.honest.hex(), endpoints=[NOWHERE], keys={"members": [CHUNK.hex()]}),
+    named("site.vouch", key="AAAA"),
+    named("site.comeback"),
     named("site.missingVersions"),
     named("site.epoch", epoch=0, lineage=UPLOAD.hex(), site=site.honest.hex()),
     named("site.hashes", revisions=[1]),
     named("site.uploads"),
-    request(72, "sitePoll", report, varint("wanted", 1024), many(endpoint)),
+    request(72, "sitePoll", report, varint("wanted", 1024), many(endpoint), varint("news")),
     request(73, "siteChunks", upload, varint("number"), varint("first ordinal")),
     request(88, "siteSeed", report),
     request(89, "siteRows", varint("epoch", 1), position, string("bound", b"\x6b"), many(leaf)),

@@ -11,12 +11,13 @@ from impostors import in_place_of, nothing
 from kinds import (APPEND, APPENDED, CHUNK, HEARD, HEARTBEAT, PROPOSE, RAFT_MESSAGE, READ_ANSWER, SNAPSHOT, TIMEOUT_NOW,
                    VOTE, entry, envelope, raft, raft_snapshot)
 from node import Broken, free_ports, until
+from silence import greeted
 from wire import BULK, CALL, CONSENSUS, REQUEST, Closed, Refused, Silence, call, text, u8, u32, u64, v
 
 
 @contextlib.contextmanager
 def stolen_member(cluster):
-    """Lets a liar take over a follower's address, so the other nodes believe him. Yields his identity and these."""
+    """Lets a liar take over a follower's address and key, so the other nodes believe him. Yields his identity and these."""
     leader = cluster.leader()
     taken, impostor = in_place_of(cluster, next(node for node in cluster.nodes if node is not leader), nothing)
     others = [node for node in cluster.nodes if node is not taken]
@@ -215,7 +216,7 @@ def a_version_that_nobody_has(cluster):
     """A version is published only if a quorum has its bytes, whatever receipts a member shows."""
     upload = os.urandom(16)
     receipts = v(3) + b"".join(v(node.number) + cluster.identity(node).incarnation for node in cluster.nodes)
-    publish = u8(12) + upload + text("forged") + u8(1) + text("1") + CHUNK + v(100) + v(1) + v(1) + receipts + bytes(4)
+    publish = u8(12) + upload + text("forged") + u8(1) + text("1") + CHUNK + v(100) + v(1) + v(1) + receipts + bytes(9)
     cluster.command(u8(8) + upload + text("forged") + u8(0))
     cluster.command(u8(9) + upload + v(0) + v(1) + CHUNK)
     with stolen_member(cluster) as (liar, others):
@@ -234,10 +235,10 @@ def stranger(cluster, number, endpoint):
     return known.but(node=number, incarnation=os.urandom(16), endpoint=endpoint, configuration=10**6)
 
 
-def claim(cluster, identity, nodes, purposes=(CONSENSUS, REQUEST, BULK)):
+def claim(cluster, identity, nodes):
     """Says hello to some nodes under a name."""
     for node in nodes:
-        for purpose in purposes:
+        for purpose in (CONSENSUS, REQUEST, BULK):
             try:
                 cluster.connect(node, purpose, identity).close()
             except (Closed, Silence):
@@ -286,7 +287,7 @@ def five_hundred_invented_nodes(cluster):
     threading.Thread(target=accept, daemon=True).start()
     invented = stranger(cluster, 0, "127.0.0.1:%d" % listener.getsockname()[1])
     for number in range(1000, 1500):
-        claim(cluster, invented.but(node=number, incarnation=os.urandom(16)), cluster.nodes[:1], [CONSENSUS])
+        greeted(CONSENSUS, invented.but(node=number, incarnation=os.urandom(16)))(cluster.nodes[0]).close()
     before = len(dials)
     # A node that dials them continues while it works for others.
     cluster.serves_users()

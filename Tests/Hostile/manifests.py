@@ -1,13 +1,13 @@
-"""Versions that a stranger publishes correctly, but whose manifests break the rules. Pulling them does no harm."""
+"""Versions that a client uploads correctly, but whose manifests break the rules. The leader publishes none of them."""
 
-import concurrent.futures
+import contextlib
 import hashlib
 import os
 
 from attacks import attack
 from fields import LAST
 from node import Broken
-from wire import BULK, CALL, call, text, u8, u32, u64, v
+from wire import BULK, CALL, Refused, call, text, u8, u32, u64, v
 
 CONTENT = b"weights"
 ELSEWHERE = "/tmp/escaped-from-holdfast"
@@ -79,33 +79,16 @@ def publish(cluster, name, chunks):
     cluster.ask(CALL, version, [cluster.leader()])
 
 
-def trouble(cluster, name, what):
-    """What was wrong with the way in which the program handled one version."""
-    place = cluster.work / "pulled" / name
-    place.mkdir(parents=True)
-    for verb, more in (("model pull", [place]), ("model show", []), ("model verify", []), ("tensor list", [])):
-        status = cluster.run(*verb.split(), name, *more, "--timeout", 20, check=False).returncode
-        if status < 0 or status > 128 or (status == 0) != (what == "honest"):
-            yield f"'{verb}' ended with status {status} at {what}"
-    if what != "honest" and any(place.iterdir()):
-        yield f"a pull left {[each.name for each in place.iterdir()]} of {what}"
-
-
-def escaped(directory):
-    """What a pull wrote outside of its directory. Other attacks make and remove files there meanwhile."""
-    for place, directories, files in os.walk(directory):
-        yield from (os.path.join(place, name) for name in directories + files if name.startswith("escaped"))
-
-
 @attack
 def manifests_that_break_the_rules(cluster):
-    """If somebody shows, pulls or verifies such a version, he learns what is wrong with it. Nothing else is written."""
-    names = {f"stranger{number}": what for number, what in enumerate(VERSIONS)}
-    for name, what in names.items():
-        parts, top = VERSIONS[what]
-        publish(cluster, name, list(dict.fromkeys([top, parts, CONTENT])))
-    with concurrent.futures.ThreadPoolExecutor(8) as pool:
-        wrong = sum(pool.map(lambda name: list(trouble(cluster, name, names[name])), names), [])
-    wrong += [f"a pull wrote {path}" for path in escaped(cluster.work.parent)]
-    if wrong or os.path.exists(ELSEWHERE):
-        raise Broken("; ".join(wrong) or f"a pull wrote {ELSEWHERE}")
+    """The leader refuses a version whose manifest is wrong, or names a chunk that the upload does not have."""
+    uploads = {what: list(dict.fromkeys([top, parts, CONTENT])) for what, (parts, top) in VERSIONS.items()}
+    uploads["a chunk of another upload"] = [root(HONEST), HONEST]
+    published = []
+    for number, (what, chunks) in enumerate(uploads.items()):
+        with contextlib.suppress(Refused):
+            publish(cluster, f"stranger{number}", chunks)
+            published.append(what)
+    if published != ["honest"]:
+        raise Broken(f"these versions were published: {published}")
+    cluster.run("model", "verify", "stranger0")

@@ -11,7 +11,7 @@ import time
 # An attack may cause a change of leader, or fill a queue for a moment, but nothing worse.
 SOON = 20
 # Swift's report of a trap, kept short so that it is quick.
-ENVIRONMENT = os.environ | {"SWIFT_BACKTRACE": "threads=crashed,registers=none,images=none,symbolicate=fast"}
+BACKTRACE = {"SWIFT_BACKTRACE": "threads=crashed,registers=none,images=none,symbolicate=fast"}
 
 # Every process that was started here.
 processes = []
@@ -64,8 +64,9 @@ class Node:
         command = [program, "serve", "--data", self.directory]
         if files:
             command = ["sh", "-c", f'ulimit -n {files} && exec "$0" "$@"', *command]
+        environment = os.environ | BACKTRACE | {"XDG_CONFIG_HOME": str(self.directory.parent)}
         with open(self.log, "ab") as log:
-            self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, env=ENVIRONMENT,
+            self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, env=environment,
                                             stderr=subprocess.PIPE if unread else log)
         processes.append(self.process)
 

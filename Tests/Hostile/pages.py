@@ -1,11 +1,13 @@
-"""HTTP on the port of a node."""
+"""HTTPS on the port of a node."""
 
 import contextlib
 import http.client
+import ssl
 
 from attacks import attack
 from node import Broken
 from silence import plain
+from wire import TOKENS, tls
 
 GET = b"GET /metrics HTTP/1.1\r\n"
 WRONG = (b"G", b"G\x00\xff" * 100, GET + b"\r\n", (GET + b"\r\n") * 2000, GET + b"a: b\r\n" * 100_000,
@@ -14,7 +16,9 @@ WRONG = (b"G", b"G\x00\xff" * 100, GET + b"\r\n", (GET + b"\r\n") * 2000, GET + 
 
 
 def get(node, path, **headers):
-    with contextlib.closing(http.client.HTTPConnection(node.endpoint, timeout=30)) as connection:
+    headers.setdefault("Authorization", "Bearer " + TOKENS[node.endpoint])
+    checking = ssl.create_default_context(cafile=node.directory / "ca.pem")
+    with contextlib.closing(http.client.HTTPSConnection(node.endpoint, timeout=30, context=checking)) as connection:
         connection.request("GET", path, headers=headers)
         answer = connection.getresponse()
         return answer.status, answer.read().decode()
@@ -22,15 +26,19 @@ def get(node, path, **headers):
 
 @attack
 def wrong_requests_for_metrics(cluster):
-    """Each node serves its own metrics over HTTP, also after requests that are wrong or have no end."""
+    """Each node serves its own metrics over HTTPS, only for a token, and also after requests that are wrong or have no end."""
     for node in cluster.nodes:
         for request in WRONG:
             # The node may close the connection before it has read everything.
-            with plain(node) as connection, contextlib.suppress(ConnectionError):
-                connection.sendall(request)
-        with contextlib.suppress(ConnectionError):
-            get(node, "/metrics", padding="a" * 50_000)
-            raise Broken(f"{node} keeps a request of 50 kB for somebody who has not said hello")
+            for connection in (plain(node), tls(protocol="http/1.1").wrap_socket(plain(node))):
+                with connection, contextlib.suppress(OSError):
+                    connection.sendall(request)
+        for wrong in ("", "Bearer ", "Bearer " + TOKENS[node.endpoint][:-1]):
+            if get(node, "/metrics", Authorization=wrong)[0] != 401:
+                raise Broken(f"{node} does not ask for a token")
+        with contextlib.suppress(OSError):
+            get(node, "/metrics", padding="a" * 100_000)
+            raise Broken(f"{node} keeps a request of 100 kB for somebody who has not said hello")
         status, text = get(node, "/metrics")
         if status != 200 or f'node="{node.number}"' not in text or "# HELP holdfast_term " not in text:
             raise Broken(f"{node} does not serve its metrics: {status} {text[:200]}")

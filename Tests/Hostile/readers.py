@@ -76,11 +76,11 @@ def chunks_that_nobody_reads(cluster):
         (model / f"{number}.bin").write_bytes(bytes([number]) * 60_000)
     cluster.run("model", "push", "weights", model)
     names = [hashlib.sha256((model / f"{number}.bin").read_bytes()).digest() for number in range(8)]
-    for kind in (58, 80):
-        crowd = flood(cluster, [(kind, FOREVER + name) for name in names * 100], 12, BULK)
+    for turn, version in enumerate((b"", b"weights@1")):
+        crowd = flood(cluster, [(58, FOREVER + name + version) for name in names * 100], 12, BULK)
         try:
             for number in range(5):
-                cluster.push(f"other{kind}-{number}", files=20)
+                cluster.push(f"other{turn}-{number}", files=20)
             cluster.serves_users(5)
             cluster.check_memory()
         finally:

@@ -2,8 +2,8 @@
 
 from attacks import attack
 from node import Broken
-from silence import plain
-from wire import CONSENSUS, REQUEST, hello
+from silence import greeted
+from wire import CONSENSUS, REQUEST
 
 ESCAPES = "\x1b]0;mine\x07\x1b[2J\x1b[8m"
 VERBS = ("model show screens", "model list", "model verify screens", "model uploads list", "tensor list screens",
@@ -33,13 +33,12 @@ def output(cluster, verb):
 def lines_of_his_own_in_the_log(cluster):
     """A stranger cannot forge a line of the log, or control the terminal of somebody who reads it."""
     forged = "x\n2026-01-01T00:00:00+0000 critical holdfast: forged\x1b[2J"
-    member = cluster.identity(cluster.nodes[0])
+    member = cluster.stolen(cluster.nodes[0])
     for node in cluster.nodes:
         for identity in (member.but(cluster=forged), member.but(endpoint=forged),
                          member.but(endpoint=forged, node=55, configuration=10**6)):
             for purpose in (CONSENSUS, REQUEST):
-                with plain(node) as connection:
-                    connection.sendall(hello(purpose, identity))
+                greeted(purpose, identity)(node).close()
     cluster.check_service()
     for node in cluster.nodes:
         log = node.log.read_bytes()

@@ -3,11 +3,13 @@
 import concurrent.futures
 import contextlib
 import socket
+import ssl
 import threading
 
 from attacks import attack
 from node import until
-from wire import BULK, REQUEST, Closed, Connection, Refused, Silence, address, frame, hello, text, u8, u32, v
+from wire import (BULK, CLIENT, REQUEST, Closed, Connection, Refused, Silence, address, frame, hello, secured, text, u8,
+                  u32, v)
 
 REQUEST_BYTES_MAX = 8 << 20
 
@@ -32,7 +34,7 @@ class Crowd:
         self.arrived.wait()
         while not self.left.wait(0.01):
             for place, each in enumerate(sockets):
-                if each is None or closed(each):
+                if not self.left.is_set() and (each is None or closed(each)):
                     sockets[place] = self._open(node)
         for each in filter(None, sockets):
             each.close()
@@ -56,7 +58,7 @@ def closed(each):
     try:
         if each.recv(1 << 16):
             return False
-    except BlockingIOError:
+    except (BlockingIOError, ssl.SSLWantReadError):
         return False
     except OSError:
         pass
@@ -69,11 +71,11 @@ def plain(node):
     return socket.create_connection(address(node.endpoint), 5, source_address=("127.0.0.2", 0))
 
 
-def greeted(purpose):
+def greeted(purpose, identity=CLIENT):
     """A connection that says hello and then nothing. It does not wait for the welcome, so it is faster than others."""
     def begin(node):
-        connection = plain(node)
-        connection.sendall(hello(purpose))
+        connection = secured(plain(node), purpose, identity.at(node.endpoint))
+        connection.sendall(hello(purpose, identity.at(node.endpoint)))
         return connection
     return begin
 
@@ -96,7 +98,7 @@ def connections_without_hello(cluster):
 def half_a_hello(cluster):
     """Hellos that come byte by byte, or are never finished, keep nobody out."""
     def begin(node):
-        connection = plain(node)
+        connection = secured(plain(node))
         connection.sendall(hello(REQUEST)[:-1])
         return connection
     with Crowd(cluster.nodes, 300, begin):

@@ -5,8 +5,10 @@ has a deadline.
 """
 
 import functools
+import hashlib
 import json
 import socket
+import ssl
 import struct
 import time
 from dataclasses import dataclass, replace
@@ -18,6 +20,8 @@ SUCCESS, FAILURE, EVENT = 17, 18, 19
 # A request that its payload names.
 CALL = 46
 MORE, PARTLY_SUMMED = 1, 2
+# The administrator's token for each node's address.
+TOKENS = {}
 
 
 class Closed(Exception):
@@ -158,6 +162,12 @@ class Identity:
     cluster: str = ""
     endpoint: str = ""
     configuration: int | None = None
+    # How the sender proves it. A client without any shows the administrator's token.
+    token: str | None = None
+    keys: object = None
+
+    def at(self, endpoint):
+        return self.but(token=TOKENS[endpoint]) if (self.role, self.token, self.keys) == (2, None, None) else self
 
     def encoded(self):
         return (u8(self.role) + u32(self.feature) + self.bootstrap + self.lineage + u64(self.node) + self.incarnation
@@ -177,7 +187,8 @@ CLIENT = Identity()
 
 
 def hello(purpose, identity=CLIENT, target=0, oldest=1, newest=1):
-    return frame(HELLO, payload=u8(oldest) + u8(newest) + u8(purpose) + u64(target) + identity.encoded())
+    return frame(HELLO, payload=u8(oldest) + u8(newest) + u8(purpose) + u64(target) + text16(identity.token or "")
+                 + identity.encoded())
 
 
 # --- connections -----------------------------------------------------------------------------------------------------
@@ -185,6 +196,28 @@ def hello(purpose, identity=CLIENT, target=0, oldest=1, newest=1):
 def address(endpoint):
     host, port = endpoint.rsplit(":", 1)
     return host, int(port)
+
+
+def tls(side=ssl.PROTOCOL_TLS_CLIENT, protocol="holdfast/1"):
+    """Settings that accept any certificate."""
+    context = ssl.SSLContext(side)
+    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+    context.set_alpn_protocols([protocol])
+    return context
+
+
+ANONYMOUS = tls()
+
+
+def preamble(purpose): return b"" if purpose == REQUEST else b"HF\2" + u8(purpose)
+
+
+def secured(connected, purpose=REQUEST, identity=CLIENT):
+    """Shakes hands on a socket. Whoever has a token shows its pass."""
+    connected.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+    connected.sendall(preamble(purpose))
+    name = hashlib.sha256(identity.token[-92:-49].encode()).hexdigest()[:16] + ".holdfast" if identity.token else None
+    return (identity.keys.client if identity.keys else ANONYMOUS).wrap_socket(connected, server_hostname=name)
 
 
 class Connection:
@@ -203,7 +236,8 @@ class Connection:
         try:
             self.socket.settimeout(seconds)
             self.socket.connect(address(endpoint))
-            self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            identity = identity.at(endpoint)
+            self.socket = secured(self.socket, purpose, identity)
             self.greet(hello(purpose, identity, target), seconds)
         except (OSError, Closed, Silence) as error:
             self.close()
@@ -211,7 +245,7 @@ class Connection:
 
     @classmethod
     def accepted(cls, connected):
-        """The other end, for a listener that pretends to be a node."""
+        """A socket on which nobody has said hello yet."""
         self = cls.__new__(cls)
         self.socket, self.purpose, self.received, self.number, self.peer = connected, None, bytearray(), 0, None
         return self

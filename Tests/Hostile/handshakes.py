@@ -1,0 +1,89 @@
+"""Handshakes that are many, endless or wrong. They cause no election, and keep no valid token out."""
+
+import concurrent.futures
+import contextlib
+import resource
+import ssl
+import threading
+
+from attacks import attack
+from node import Broken, until
+from silence import Crowd, closed, plain
+from wire import PURPOSES, Closed, Silence, preamble, tls
+
+
+def client_hello():
+    """The first message of TLS. It costs the node a signature, and the sender nothing if he repeats it."""
+    sent = ssl.MemoryBIO()
+    with contextlib.suppress(ssl.SSLWantReadError):
+        tls().wrap_bio(ssl.MemoryBIO(), sent).do_handshake()
+    return sent.read()
+
+
+@contextlib.contextmanager
+def undisturbed(cluster):
+    """Yields the leader, which must keep its term, and stay small."""
+    leader, term = cluster.leader(), cluster.status()["term"]
+    yield leader
+    if cluster.status()["term"] != term:
+        raise Broken("there was an election")
+    cluster.check_memory(300)
+
+
+@attack
+def five_hundred_clients_at_once(cluster):
+    """If 500 clients connect at the same moment, all get in, and there is no election."""
+    together = threading.Barrier(500)
+
+    def attempt():
+        with contextlib.suppress(Closed, Silence):
+            return cluster.connect(leader)
+
+    def client(_):
+        together.wait()
+        return until("a client got in", attempt)
+
+    with undisturbed(cluster) as leader, concurrent.futures.ThreadPoolExecutor(500) as pool:
+        for connection in list(pool.map(client, range(500))):
+            connection.close()
+
+
+@attack
+def ten_thousand_idle_connections(cluster):
+    """A node closes connections that never begin a handshake (CVE-2026-73500), and serves others meanwhile."""
+    count = min(10_000, resource.getrlimit(resource.RLIMIT_NOFILE)[0] - 200)
+    with undisturbed(cluster) as leader:
+        idle = [plain(leader) for _ in range(count)]
+        cluster.serves_users(2)
+        for each in idle:
+            each.setblocking(False)
+            until("the node closed an idle connection", lambda: closed(each))
+
+
+@attack
+def handshakes_without_end(cluster):
+    """Strangers who begin one handshake after another, for any purpose, delay no heartbeat."""
+    first = client_hello()
+
+    def begin(node):
+        connection = plain(node)
+        connection.sendall(preamble(cluster.random.choice(list(PURPOSES))) + first)
+        return connection
+
+    with undisturbed(cluster) as leader, Crowd([leader], 1500, begin):
+        cluster.serves_users()
+        cluster.push("under-siege")
+
+
+@attack
+def damaged_handshakes(cluster):
+    """A node outlives preambles and handshakes with wrong bytes, or without an end."""
+    first, chance = client_hello(), cluster.random
+    for _ in range(2000):
+        data = bytearray(preamble(chance.choice(list(PURPOSES))) + first)
+        for _ in range(chance.randrange(1, 4)):
+            data[chance.randrange(chance.choice((12, len(data))))] = chance.choice((0, 255, chance.randrange(256)))
+        with plain(cluster.nodes[0]) as connection, contextlib.suppress(OSError):
+            connection.sendall(data[:chance.choice((len(data), chance.randrange(len(data))))])
+            connection.settimeout(0.002)
+            connection.recv(1)
