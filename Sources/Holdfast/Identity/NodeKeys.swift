@@ -123,7 +123,13 @@ struct NodeKeys: Sendable {
             let authority = chain.others.lazy.map(\.key.fingerprint).first(where: authorities.contains),
             let path = chain.path(to: authority), let deputy = path.dropFirst().first
         else { return .nothing }
-        let signers = path.compactMap { if case .deputy(let node) = $0.role { node } else { nil } }
+        var signers: [UInt64] = []
+        for certificate in path {
+            guard case .deputy(let signer) = certificate.role else { continue }
+            signers.append(signer)
+            // A recorded key speaks for itself, also if the member that once signed it was removed since.
+            if trust[signer]?.key == certificate.key.der { break }
+        }
         guard authority == root.key.fingerprint, deputy.role == .deputy(node),
             trust.believes(signers, about: node, roster)
         else { return .outdated }

@@ -46,6 +46,17 @@ import Testing
         #expect(first.proof(in: try shown(after.inventing(4)), Roster()).node == 4, "a node that was away")
     }
 
+    @Test mutating func `a node that left between a removal and the new authority accepts later members`() throws {
+        let removed = try NodeKeys.stranger()
+        let second = try removed.inventing(2)
+        let away = try with(second.trust, removed).inventing(3)
+        state.roster.set(MemberRecord(node: 1, removed: 5))
+        let leader = try with(try second.succeeding(in: state), second)
+        #expect(away.proof(in: try shown(leader.inventing(4)), state.roster).node == 4)
+        // The removed node signs another key in the name of node 2.
+        #expect(away.proof(in: try shown(removed.inventing(2).inventing(4)), state.roster) == .outdated)
+    }
+
     @Test func `the secret makes members only until all first members are known`() throws {
         let secret = FoundingSecret()
         var leader = try secret.keys(1)
