@@ -32,13 +32,36 @@ struct DiskKey {
         return bytes
     }
 
+    /// Reads a key that will be the only one to open a directory, and sees to it that it is still there after a reboot.
+    func readAsNew(for directory: String) throws(Failure) -> [UInt8] {
+        try requireOutside(directory)
+        let bytes = try read()
+        var facts = stat()
+        guard stat(path, &facts) == 0, facts.st_mode & S_IFMT == S_IFREG else { return bytes }
+        // The user may have written the file a moment ago. A file system that takes no writes has nothing to flush.
+        let descriptor = open(path, O_RDONLY | O_CLOEXEC)
+        defer { close(descriptor) }
+        guard descriptor >= 0, fsync(descriptor) == 0 || errno == EINVAL || errno == EROFS else {
+            throw .file("Cannot flush \(path): \(String(cString: strerror(errno))). Put the key on another disk.")
+        }
+        return bytes
+    }
+
+    /// A key inside its own directory works until the next reboot, and then never again.
+    private func requireOutside(_ directory: String) throws(Failure) {
+        func resolved(_ name: String) -> String { URL(fileURLWithPath: name).resolvingSymlinksInPath().path }
+        guard resolved(path).hasPrefix(resolved(directory) + "/") else { return }
+        throw .usage("The key \(path) would be locked inside the directory that it opens. Keep it on another disk.")
+    }
+
     /// Unlocks a directory. With `encrypting`, a missing or empty one is encrypted first.
     func unlock(_ directory: String, encrypting: Bool) throws {
         var isNewDirectory = false
         try DiskEncryption.unlock(directory, encrypting: encrypting) { isNew in
             isNewDirectory = isNew
+            try requireOutside(directory)
             if isNew, isDefault, access(path, F_OK) != 0 { try make() }
-            return try read()
+            return try isNew ? readAsNew(for: directory) : read()
         }
         if isNewDirectory {
             StandardError.line("\(directory) is encrypted. Keep a copy of the key \(path) in a safe place.")
@@ -96,7 +119,7 @@ extension NodeCommand {
             let key = DiskKey(file: keyFile)
             if let newKeyFile {
                 try DiskEncryption.changeSecret(
-                    of: data, from: try key.read(), to: try DiskKey(file: newKeyFile).read())
+                    of: data, from: try key.read(), to: try DiskKey(file: newKeyFile).readAsNew(for: data))
             } else {
                 try key.unlock(data, encrypting: encrypt)
             }

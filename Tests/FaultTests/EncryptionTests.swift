@@ -57,6 +57,9 @@ extension FaultTests {
             try Data(try keys.read("aside")).write(to: URL(fileURLWithPath: data + ".key"))
 
             try await run("node", "unlock", "--data", data, "--new-key-file", other)
+            try await run(
+                "node", "unlock", "--data", data, "--key-file", other, "--new-key-file", data + "/node.key", status: 64,
+                says: "locked inside")
             try disk.remount()
             try await run("serve", "--data", data, "--encrypt", status: 64, says: "wrong key")
             try await serving(data, "--key-file", other) {
