@@ -45,7 +45,6 @@ extension Member {
         let record = state.now.site
         guard let who = record.sender(with: remote.chain) else {
             accessLog.refusedConnection(at: remote.address, SiteConnections.unknownNode)
-            accessLog.refusedConnection(of: .stranger, at: remote.address, SiteConnections.unknownNode)
             return .refuse(.unauthenticated, SiteConnections.unknownNode)
         }
         if let (code, sentence) = rules.refusal(of: hello) { return .refuse(code, sentence) }
