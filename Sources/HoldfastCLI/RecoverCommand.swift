@@ -84,7 +84,7 @@ struct RecoverVerb: AsyncParsableCommand {
             "Node \(survivor.node) is now a cluster of its own (ID \(made.lineage)).",
             "Start it:", "  " + Invitation.serve(data),
             "Then start each other node with a new token and an empty directory:",
-            "  holdfast access token create --join --endpoint \(place)",
+            "  holdfast access token create --join --local \(Shell.word(data))",
             "  holdfast serve --data DIR --join \(place) --join-token TOKEN",
         ])
     }
