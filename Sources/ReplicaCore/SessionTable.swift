@@ -2,7 +2,7 @@
 ///
 /// Invariants:
 /// 1. An answer is kept exactly for the sequence numbers >= `lowestUnanswered` whose command was applied.
-/// 2. `keptBytes` of a session, and of the table, is the sum over the answers kept.
+/// 2. `keptBytes` of a session is the sum over its answers, and that of the table the sum over all `heldBytes`.
 /// 3. No two sessions were last used by the same command, so "least recently used" means one session.
 /// 4. A session belongs to the token that opened it, or to all members and owners. For others it does not exist.
 struct SessionTable: Sendable {
@@ -60,7 +60,9 @@ struct SessionTable: Sendable {
             use(place, command)
             return true
         }
-        if count >= countMax { evict(atLeast: min(evictedTogether, countMax), except: id) }
+        if count >= countMax {
+            for old in evictionOrder(by: { _ in 1 }).prefix(evictedTogether) { _ = close(old) }
+        }
         insert(ClientSession(id: id, lastUsed: command, holder: holder))
         if let place = places[id] { touch(place) }
         return true
@@ -72,7 +74,7 @@ struct SessionTable: Sendable {
     /// Closes a session; false if it was not open.
     mutating func close(_ id: UInt64) -> Bool {
         guard let place = places.removeValue(forKey: id) else { return false }
-        keptBytes -= slots[place].keptBytes
+        keptBytes -= slots[place].heldBytes
         slots[place] = ClientSession(id: 0, lastUsed: 0)
         vacant.append(place)
         closed.append(id)
@@ -99,9 +101,9 @@ struct SessionTable: Sendable {
                     "command \(sequence) of a session whose lowest unanswered is \(lowestUnanswered)"))
         }
         use(place, command)
-        let before = slots[place].keptBytes
+        let before = slots[place].heldBytes
         slots[place].acknowledge(below: lowestUnanswered)
-        keptBytes += slots[place].keptBytes - before
+        keptBytes += slots[place].heldBytes - before
         if sequence < slots[place].lowestUnanswered {
             return .refused(
                 Refusal(
@@ -122,10 +124,14 @@ struct SessionTable: Sendable {
     /// Keeps the answer of a command that `admit` let through.
     mutating func keep(_ outcome: Outcome, of id: UInt64, sequence: UInt64) {
         guard let place = places[id] else { return }
-        let before = slots[place].keptBytes
+        let before = slots[place].heldBytes
         slots[place].keep(outcome, sequence: sequence)
-        keptBytes += slots[place].keptBytes - before
-        while keptBytes > keptBytesMax, count > 1 { evict(atLeast: 1, except: id) }
+        keptBytes += slots[place].heldBytes - before
+        guard keptBytes > keptBytesMax else { return }
+        // Makes some more room, so that many commands share one search.
+        for old in evictionOrder(by: \.heldBytes) where old != id && keptBytes > keptBytesMax - keptBytesMax / 64 {
+            _ = close(old)
+        }
     }
 
     /// Writes the rows of all sessions changed since the last call.
@@ -141,7 +147,7 @@ struct SessionTable: Sendable {
     }
 
     private mutating func insert(_ session: ClientSession) {
-        keptBytes += session.keptBytes
+        keptBytes += session.heldBytes
         if let place = vacant.popLast() {
             slots[place] = session
             places[session.id] = place
@@ -162,10 +168,15 @@ struct SessionTable: Sendable {
         touched.append(place)
     }
 
-    /// Closes the least recently used sessions: a rule that every replica decides alike.
-    private mutating func evict(atLeast number: Int, except kept: UInt64) {
-        let oldest = slots.filter { $0.id != 0 && $0.id != kept }.sorted { $0.lastUsed < $1.lastUsed }
-        for session in oldest.prefix(number) { _ = close(session.id) }
+    /// The sessions, the least recently used first. But a token that has more than half of the whole weight loses its own
+    /// before all others. Every replica decides this alike.
+    private func evictionOrder(by weight: (ClientSession) -> Int) -> [UInt64] {
+        let open = slots.filter { $0.id != 0 }.sorted { $0.lastUsed < $1.lastUsed }
+        var shares: [TokenID?: Int] = [:]
+        for session in open { shares[session.holder, default: 0] += weight(session) }
+        let half = shares.values.reduce(0, +) / 2
+        guard let greedy = shares.first(where: { $0.value > half }) else { return open.map(\.id) }
+        return (open.filter { $0.holder == greedy.key } + open.filter { $0.holder != greedy.key }).map(\.id)
     }
 }
 
@@ -204,6 +215,9 @@ struct ClientSession: Sendable {
         self.lastUsed = lastUsed
     }
 
+    /// The answers and their places. A client that skips sequence numbers leaves empty places, which take memory too.
+    var heldBytes: Int { keptBytes + 32 * (answers.count - head) }
+
     /// The kept answer.
     func answer(to sequence: UInt64) -> Outcome? {
         guard let place = place(of: sequence), place < answers.count, let answer = answers[place] else { return nil }
@@ -230,7 +244,7 @@ struct ClientSession: Sendable {
         head += dropped
         lowestUnanswered = lowest
         if head > 64, head * 2 > answers.count || head == answers.count {
-            answers.removeFirst(head)
+            answers = Array(answers[head...])  // Gives the memory back.
             head = 0
         }
     }

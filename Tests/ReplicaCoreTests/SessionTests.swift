@@ -134,6 +134,18 @@ import Testing
         #expect(table.count == 3)
     }
 
+    @Test(arguments: [1, Limits.sessionWindow])
+    func `a token that floods the table or skips numbers loses only its own sessions`(sequence: UInt64) {
+        var table = SessionTable(countMax: 20, evictedTogether: 2, keptBytesMax: 300_000)
+        let (honest, greedy) = (TokenID("honest00"), TokenID("greedy00"))
+        for id in UInt64(1)...50 {
+            table.open(id, for: id == 1 ? honest : greedy, command: id)
+            table.keep(.done(revision: 1), of: id, sequence: id == 1 ? 1 : sequence)
+        }
+        #expect(table.isOpen(1, for: honest) && table.isOpen(50, for: greedy))
+        #expect(table.count == (sequence == 1 ? 20 : 3))
+    }
+
     @Test(arguments: UInt64(0)..<10) func `a session answers as a plain dictionary would`(seed: UInt64) throws {
         var random = SeededRandom(seed: seed)
         var session = ClientSession(id: 1, lastUsed: 1)
