@@ -23,6 +23,7 @@ final class AccessLog: Sendable {
     }
 
     private struct Reader: Hashable {
+        var action: String
         var subject: String
         var who: Sender.Who
         var host: Substring
@@ -72,7 +73,8 @@ final class AccessLog: Sendable {
     func read(_ subject: String, by sender: Sender, action: String = "model.read") {
         let (now, address) = (WallClock.milliseconds, sender.address)
         let reader = Reader(
-            subject: subject, who: sender.who, host: address[..<(address.lastIndex(of: ":") ?? address.endIndex)])
+            action: action, subject: subject, who: sender.who,
+            host: address[..<(address.lastIndex(of: ":") ?? address.endIndex)])
         let isNew = readers.withLock { readers in
             if let last = readers[reader], (last..<last + Self.repeatMilliseconds).contains(now) { return false }
             if readers.count >= Self.queueMax { readers.removeAll() }

@@ -44,6 +44,16 @@ import Testing
         await log.stop()
     }
 
+    @Test("a read does not hide the copy that follows it")
+    func copyAfterRead() async throws {
+        let scratch = try Scratch()
+        let log = log(in: scratch)
+        for action in ["model.read", "model.read", "model.copy"] { log.read("m@1", by: Sender(.owner), action: action) }
+        let page = try await log.page(of: .reads, below: nil, AuditFilter())
+        #expect(page.events.map(\.action) == ["model.copy", "model.read"])
+        await log.stop()
+    }
+
     @Test("the files are bounded in size and in age")
     func bounds() throws {
         let scratch = try Scratch()
