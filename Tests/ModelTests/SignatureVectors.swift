@@ -47,6 +47,12 @@ private let folder = ProcessInfo.processInfo.environment["HOLDFAST_SIGNATURES"]
         #expect(try await pushed.verdict(asked).contains("expired"))
     }
 
+    @Test func `a key does not sign under the ID of another signer`() async throws {
+        var asked = try question("v1.1.0-elliptic-key", trusting: "signing-key-pub")
+        asked.signers[0].id = try question("v1.1.0-elliptic-key", trusting: "ca-cert").signers[0].id
+        #expect(try await Pushed(path("v1.1.0-elliptic-key")).verdict(asked).contains("not made with a trusted key"))
+    }
+
     @Test func `a signature rests on every key of its chain, so that each can be withdrawn`() throws {
         let asked = try question("v1.1.0-certificate", trusting: "ca-cert")
         let signed = try SignatureBundle(#require(asked.signature)).endorsement(

@@ -61,6 +61,8 @@ struct SignatureBundle {
         let chain = Array(certificates.joined())
         var reason = "the signature was not made with a trusted key"
         let found = signers.filter { signer in
+            // A client has written the ID. With that of another signer, its own key would sign for that one.
+            guard signer.id == SHA256.digest(of: signer.der) else { return false }
             if chf_signer_kind(signer.der, signer.der.count) == CHF_SIGNER_KEY { return isMade(by: signer.der) }
             guard !chain.isEmpty else { return false }
             let fault = chf_signer_chain_fault(signer.der, signer.der.count, chain, chain.count, Int64(time / 1_000))
