@@ -29,9 +29,10 @@ final class FileExaminer {
             let format = try format(of: file, head)
             var mark =
                 Self.mark(ofMagic: head)?.worse(format ?? .unknown) ?? format ?? SourceText.mark(of: head) ?? .unknown
-            // Keeps (1) and (2).
+            // Keeps (1) and (2). Jinja and a shell also find their code inside a file of data.
             if let named = SourceText.mark(ofName: path),
-                mark == .unknown || mark == .template && named != .notJSON || mark == .json && named == .template
+                mark == .unknown || mark == .template && named != .notJSON || named == .template
+                    || named == .script && !mark.isCode
             {
                 mark = mark.worse(named)
             }

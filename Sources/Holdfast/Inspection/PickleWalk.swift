@@ -9,7 +9,10 @@ struct PickleWalk {
     private var hasMark = false
     private var hasImport = false
 
-    /// Whether the file states a protocol, calls something, or is a pickle to its last byte.
+    /// Python reads a frame into memory whole.
+    private static let frameBytesMax: UInt64 = 1 << 40
+
+    /// Whether the file states a protocol, has a frame, calls something, or is a pickle to its last byte.
     static func isPickle(_ file: FileBytes) throws(HoldfastError) -> Bool {
         var walk = PickleWalk(cursor: FileCursor(file))
         let head = try file.read(3, at: 0)
@@ -20,6 +23,10 @@ struct PickleWalk {
             case "i": return walk.hasMark ? try walk.passName() : false
             case "R", "b", "\u{81}", "\u{92}": if walk.hasImport { return walk.values >= 2 }
             case "o": return walk.hasImport && walk.hasMark
+            case "\u{95}":
+                // Python may drop the last bytes of a frame, so nobody can tell which opcodes follow it.
+                let length = try walk.number(8)
+                if length > 0, length <= min(walk.cursor.remaining, frameBytesMax) { return true }
             case ".":
                 // PyTorch's older files are several pickles in a row.
                 if walk.values == 0 || walk.hasImport || walk.cursor.remaining == 0 { return walk.values > 0 }
@@ -36,7 +43,6 @@ struct PickleWalk {
             hasMark = true
             return true
         case "\u{80}": return try cursor.next().map { $0 <= 5 } ?? false
-        case "\u{95}": return cursor.skip(8)
         case "0": return values > 0 || hasMark
         case "1", "e", "u", "\u{90}": return hasMark
         case "Q", "\u{85}", "\u{94}", "\u{98}": return values > 0
@@ -78,9 +84,14 @@ struct PickleWalk {
     }
 
     private mutating func passCounted(_ width: Int) throws(HoldfastError) -> Bool {
-        var length: UInt64 = 0
-        for place in 0..<width { length |= UInt64(try cursor.next() ?? 0xFF) << (8 * place) }
+        let length = try number(width)
         return cursor.skip(length)
+    }
+
+    private mutating func number(_ width: Int) throws(HoldfastError) -> UInt64 {
+        var number: UInt64 = 0
+        for place in 0..<width { number |= UInt64(try cursor.next() ?? 0xFF) << (8 * place) }
+        return number
     }
 
     /// No number has a quotation mark, but Python does not look behind a zero byte.
