@@ -77,6 +77,6 @@ enum LoopbackProbe {
     }
 
     private static func failed(_ what: String) -> Failure {
-        .file("a loopback connection could not be \(what): \(String(cString: strerror(errno)))")
+        .file("A loopback connection could not be \(what): \(String(cString: strerror(errno)))")
     }
 }

@@ -6,7 +6,7 @@ extension Applier {
         var refusal: Refusal?
         var changed = members
         do throws(Refusal) {
-            guard let change else { throw Refusal(.invalidArgument, "the configuration change cannot be read") }
+            guard let change else { throw Refusal(.invalidArgument, "The configuration change cannot be read.") }
             changed = try members.changed(by: change)
             try check(change, to: changed)
         } catch {
@@ -24,7 +24,7 @@ extension Applier {
     /// disk under a new ID takes the place of an old one.
     private func check(_ change: MembershipChange, to changed: Members) throws(Refusal) {
         guard let addresses = change.addresses else {
-            throw Refusal(.invalidArgument, "the addresses in the configuration change cannot be read")
+            throw Refusal(.invalidArgument, "The addresses in the configuration change cannot be read.")
         }
         guard changed.everyone.count <= Limits.membersMax else {
             throw Refusal(.resourceExhausted, "A cluster has at most \(Limits.membersMax) members.")
@@ -32,7 +32,7 @@ extension Applier {
         for node in changed.everyone where !members.contains(node) {
             if roster[node] != nil { throw roster.refusal(ofUsed: node, beside: members) }
             guard let address = addresses.last(where: { $0.node == node }), !address.endpoint.isEmpty else {
-                throw Refusal(.invalidArgument, "node \(node) would join without an address")
+                throw Refusal(.invalidArgument, "Node \(node) would join without an address.")
             }
         }
         // Two requests at the same moment may have chosen the same free ID. The second one then chooses again.
@@ -59,7 +59,7 @@ extension Applier {
         guard last > 0, !Members(voters: changed.voters).isQuorum(complete) else { return nil }
         return Refusal(
             .unavailable,
-            "of the voters \(changed.voters) only \(changed.voters.filter(complete.contains)) hold every published chunk, "
+            "Of the voters \(changed.voters) only \(changed.voters.filter(complete.contains)) hold every published chunk, "
                 + "which is no quorum; wait until 'holdfast cluster status' shows more of them complete")
     }
 

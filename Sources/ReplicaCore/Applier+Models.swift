@@ -78,23 +78,23 @@ extension Applier {
         guard upload.count > 0, upload.prefix == upload.count else {
             return Refusal(
                 .preconditionFailed,
-                "upload \(upload.id) names \(upload.count) chunks, but only the first \(upload.prefix) without a gap")
+                "Upload \(upload.id) names \(upload.count) chunks, but only the first \(upload.prefix) without a gap.")
         }
         // A chunk added after the receipts were gathered is one that nobody vouched for.
         guard upload.count == wanted.chunks else {
             return Refusal(
                 .preconditionFailed,
-                "upload \(upload.id) names \(upload.count) chunks and the publish \(wanted.chunks); publish again")
+                "Upload \(upload.id) has \(upload.count) chunks, not \(wanted.chunks). Push again.")
         }
         group.overlay.settle()
         guard try group.overlay.get(RowKey.chunk(wanted.root, number: upload.number)) != nil else {
-            return Refusal(.preconditionFailed, "root \(wanted.root) is not a chunk of upload \(upload.id)")
+            return Refusal(.preconditionFailed, "Root \(wanted.root) is not a chunk of upload \(upload.id).")
         }
         // The receipts were gathered under the configuration of then; what counts is the one of now.
         guard members.isQuorum(wanted.durableOn.map(\.node)) else {
             return Refusal(
                 .unavailable,
-                "receipts from nodes \(wanted.durableOn.map(\.node)) are no quorum of voters \(members.voters)"
+                "Receipts from nodes \(wanted.durableOn.map(\.node)) are no quorum of voters \(members.voters)."
                     + (members.outgoingVoters.isEmpty ? "" : " and \(members.outgoingVoters)") + "; publish again")
         }
         return nil

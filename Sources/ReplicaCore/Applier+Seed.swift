@@ -21,7 +21,8 @@ extension Applier {
             site == self.site.peer?.site
         else {
             return .refused(
-                Refusal(.preconditionFailed, "not a word of this site's standby in epoch \(self.site.epoch)"))
+                Refusal(.preconditionFailed, "This request does not come from the standby of epoch \(self.site.epoch).")
+            )
         }
         siteProgress.hold(from: state.revision, time: group.time)
         isProgressTouched = true
@@ -38,7 +39,7 @@ extension Applier {
             return .refused(
                 Refusal(
                     .preconditionFailed,
-                    "a seed from revision \(head.from.revision) to \(head.target.revision) at a site at \(state.revision)"
+                    "This site is at revision \(state.revision), so a copy from \(head.from.revision) to \(head.target.revision) does not fit."
                 ))
         }
         do throws(DecodeError) {
@@ -61,7 +62,9 @@ extension Applier {
             return Refusal(.preconditionFailed, "This site is \(site.role.words), and only a standby is filled.")
         }
         guard epoch == site.epoch, site.seen == epoch else {
-            return Refusal(.fenced, "a seed of epoch \(epoch) at a standby of \(site.epoch) that heard of \(site.seen)")
+            return Refusal(
+                .fenced,
+                "The copy is from epoch \(epoch), but this standby is in \(site.epoch) and has heard of \(site.seen).")
         }
         if let seed, seed.isGivenUp(by: site) { return refusalOfSeed }
         return nil
@@ -69,7 +72,7 @@ extension Applier {
 
     private func underWay(_ revision: UInt64) throws(Refusal) -> SeedRecord {
         guard let seed, seed.target.revision == revision else {
-            throw Refusal(.preconditionFailed, "no seed to revision \(revision) is under way")
+            throw Refusal(.preconditionFailed, "This site is not copying revision \(revision) of the primary.")
         }
         if let refusal = refusal(ofSeedOf: seed.epoch) { throw refusal }
         return seed
@@ -80,7 +83,7 @@ extension Applier {
         do throws(Refusal) {
             seed = try underWay(step.revision)
             guard step.from == seed.next else {
-                throw Refusal(.preconditionFailed, "the seed is somewhere else")
+                throw Refusal(.preconditionFailed, "The copy of the primary has reached another key.")
             }
         } catch {
             return .refused(error)
@@ -139,7 +142,7 @@ extension Applier {
             seed = try underWay(revision)
             // Keeps (2) of `SeedRecord` for every key.
             guard seed.isFilled else {
-                throw Refusal(.preconditionFailed, "the seed to revision \(revision) is not over")
+                throw Refusal(.preconditionFailed, "The copy of revision \(revision) is not complete yet.")
             }
         } catch {
             return .refused(error)
@@ -166,7 +169,7 @@ extension Applier {
     /// Removes the staged rows of a range of rows. Whoever proposes it chooses how far it goes.
     mutating func clearSeed(from: Bytes, below: Bytes, _ group: inout ApplyGroup) throws(RowError) -> Outcome {
         guard var seed, seed.isGivenUp(by: site), from == seed.clearsFrom, from.lexicographicallyPrecedes(below) else {
-            return .refused(Refusal(.preconditionFailed, "no seed is to be removed from there on"))
+            return .refused(Refusal(.preconditionFailed, "No unfinished copy has keys in this range."))
         }
         group.overlay.settle()
         var staged: [SeedRow] = []

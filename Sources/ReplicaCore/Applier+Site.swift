@@ -142,7 +142,8 @@ extension Applier {
         guard site.role == .primary, word.epoch == site.epoch, word.site == site.peer?.site,
             word.position.revision <= state.revision
         else {
-            return .refused(Refusal(.preconditionFailed, "not a word of this site's standby in epoch \(site.epoch)"))
+            return .refused(
+                Refusal(.preconditionFailed, "This report does not come from the standby of epoch \(site.epoch)."))
         }
         siteProgress.acknowledge(word.position, floor: state.siteFloor)
         lookAtCaps(&group)
@@ -191,7 +192,9 @@ extension Applier {
 
     private mutating func stage(_ stage: SiteStage, _ group: inout ApplyGroup) throws(RowError) -> Outcome {
         guard site.role == .standby else {
-            return .refused(Refusal(.preconditionFailed, "this site is \(site.role), and only a standby stages"))
+            return .refused(
+                Refusal(
+                    .preconditionFailed, "This site is \(site.role). Only a standby takes uploads from another site."))
         }
         if let record = try record(of: stage.upload, &group) {
             if record.isPublished, record.number == stage.number { return .upload(record.info) }
@@ -249,7 +252,7 @@ extension Applier {
                 do throws(DecodeError) {
                     record = try ModelRecord(decoding: value)
                 } catch {
-                    return .refused(Refusal(.corrupted, "the primary shipped a version that cannot be read: \(error)"))
+                    return .refused(Refusal(.corrupted, "The primary shipped a version that cannot be read: \(error)"))
                 }
                 if record.state != .freed,
                     let refusal = try refusal(ofPublishing: record, on: shipment.durableOn, &group)
@@ -282,7 +285,7 @@ extension Applier {
         ofPublishing record: ModelRecord, on durableOn: [Publication.Receipt], _ group: inout ApplyGroup
     ) throws(RowError) -> Refusal? {
         guard let upload = try self.record(of: record.upload, &group), upload.number == record.uploadNumber else {
-            return Refusal(.preconditionFailed, "the chunks of upload \(record.upload) are not staged")
+            return Refusal(.preconditionFailed, "The list of chunks of upload \(record.upload) has not arrived yet.")
         }
         if upload.isPublished {
             group.overlay.settle()
@@ -300,7 +303,7 @@ extension Applier {
         guard members.isQuorum(durableOn.map(\.node)) else {
             return Refusal(
                 .unavailable,
-                "receipts from nodes \(durableOn.map(\.node)) are no quorum of voters \(members.voters)")
+                "Receipts from nodes \(durableOn.map(\.node)) are no quorum of voters \(members.voters).")
         }
         return nil
     }

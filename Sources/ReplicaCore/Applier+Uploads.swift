@@ -84,12 +84,12 @@ extension Applier {
         let wanted = first..<(first + UInt64(ids.count))
         let gaps = uploads[place].gaps(in: wanted)
         if gaps != [wanted], let ordinal = try conflict(uploads[place], first, ids, &group) {
-            return .refused(Refusal(.alreadyExists, "ordinal \(ordinal) of upload \(id) names another chunk"))
+            return .refused(Refusal(.alreadyExists, "Upload \(id) has another chunk at position \(ordinal)."))
         }
         let ranges = uploads[place].ranges(adding: wanted)
         guard ranges.count <= Limits.uploadRangesMax else {
             return .refused(
-                Refusal(.resourceExhausted, "upload \(id) has too many gaps; add the chunks in order of their ordinals")
+                Refusal(.resourceExhausted, "Upload \(id) has too many gaps. Add the chunks in order.")
             )
         }
         var grown = uploads[place]

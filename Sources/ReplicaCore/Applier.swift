@@ -211,7 +211,7 @@ package struct Applier: Sendable {
             if !site.acknowledges, let fence = site.refusalOfWrites {
                 group.answer(.refused(fence))
             } else if envelope.session == 0 {
-                group.answer(.refused(Refusal(.invalidArgument, "a client session ID must not be zero")))
+                group.answer(.refused(Refusal(.invalidArgument, "A client session ID must not be zero.")))
             } else if let refusal = refusal(of: envelope.command.access, group) {
                 group.answer(.refused(refusal))
             } else if sessions.open(envelope.session, for: holder, command: state.commands) {
@@ -226,7 +226,7 @@ package struct Applier: Sendable {
             group.answer(
                 wasOpen
                     ? .done(revision: state.revision)
-                    : .refused(Refusal(.sessionExpired, "client session \(envelope.session) is not open")))
+                    : .refused(Refusal(.sessionExpired, "Client session \(envelope.session) is not open.")))
             return
         default: break
         }
@@ -362,15 +362,17 @@ package struct Applier: Sendable {
     ) -> Outcome {
         guard rewound == site.rewoundIndex else {
             return .refused(
-                Refusal(.unavailable, "node \(report.node) looked at a history that was undone since; it looks again"))
+                Refusal(
+                    .unavailable, "Node \(report.node) reports on writes that were undone since. It will look again."))
         }
         guard members.contains(report.node) else {
-            return .refused(Refusal(.preconditionFailed, "node \(report.node) is not a member"))
+            return .refused(Refusal(.preconditionFailed, "Node \(report.node) is not a member."))
         }
         guard report.through <= state.revision else {
             return .refused(
                 Refusal(
-                    .invalidArgument, "complete through \(report.through), but the latest revision is \(state.revision)"
+                    .invalidArgument,
+                    "The node reports revision \(report.through), but the newest is \(state.revision)."
                 ))
         }
         let place = completeness.firstIndex { $0.node >= report.node } ?? completeness.count

@@ -24,7 +24,7 @@ extension Applier {
         // Rows that were staged for an earlier target are older, unless the primary's history has changed since.
         for row in span.rows where try newest(Array(row.versions), group.overlay).modRevision >= row.revision {
             return .failure(
-                Refusal(.corrupted, "the primary's newest row of a key is older than what is staged of it"))
+                Refusal(.corrupted, "The primary sent an older value of a key than it did before."))
         }
         let own = try ErasedRows.with(group.overlay) { rows throws(RowError) in
             try SeedReader.content(
@@ -32,16 +32,16 @@ extension Applier {
             ).rows
         }
         guard let filled = span.applied(to: own) else {
-            return .failure(Refusal(.corrupted, "a seed removes keys that are not here"))
+            return .failure(Refusal(.corrupted, "The copy of the primary removes keys that this site does not have."))
         }
         guard SeedReader.hash(of: filled, group.digest) == span.leaf.hash else {
-            return .failure(Refusal(.corrupted, "a range of the seed is not what the primary's hash covers"))
+            return .failure(Refusal(.corrupted, "A range of copied keys does not match the primary's hash."))
         }
         do throws(DecodeError) {
             return .success(CheckedSpan(span, publishes: try span.publishes()))
         } catch {
             return .failure(
-                Refusal(.corrupted, "the primary's rows hold a version that cannot be read: \(error)"))
+                Refusal(.corrupted, "The primary sent a version that cannot be read: \(error)"))
         }
     }
 }
@@ -51,7 +51,7 @@ extension SeedSpan {
     /// inside the range and follow the one before. Its revision must be above `revision`, and at most `target`.
     fileprivate func flaw(from start: Bytes, above revision: UInt64, through target: UInt64) -> Refusal? {
         guard RowKey.isBound(leaf.below), start.lexicographicallyPrecedes(leaf.below) else {
-            return Refusal(.invalidArgument, "a range of a seed that ends nowhere")
+            return Refusal(.invalidArgument, "A range of copied keys has no valid end.")
         }
         let isSound = rows.allSatisfy { row in
             guard !row.key.lexicographicallyPrecedes(start), row.key.lexicographicallyPrecedes(leaf.below),
@@ -63,7 +63,7 @@ extension SeedSpan {
             return record.version <= row.revision && record.createRevision <= row.revision
         }
         let ascends = zip(rows, rows.dropFirst()).allSatisfy { $0.versions.lexicographicallyPrecedes($1.versions) }
-        guard isSound, ascends else { return Refusal(.corrupted, "the primary's rows cannot be read") }
+        guard isSound, ascends else { return Refusal(.corrupted, "The primary sent keys that cannot be read.") }
         guard rows.allSatisfy({ $0.revision > revision && $0.revision <= target }) else {
             return Refusal(
                 .corrupted,

@@ -175,6 +175,6 @@ extension Members {
     }
 
     private static func misfit(_ sentence: String) -> Refusal {
-        Refusal(.preconditionFailed, "the change does not fit the configuration: \(sentence)")
+        Refusal(.preconditionFailed, "The change does not fit the configuration: \(sentence)")
     }
 }

@@ -98,7 +98,7 @@ struct SessionTable: Sendable {
             return .refused(
                 Refusal(
                     .invalidArgument,
-                    "command \(sequence) of a session whose lowest unanswered is \(lowestUnanswered)"))
+                    "Command \(sequence) does not fit its session, which waits for command \(lowestUnanswered)."))
         }
         use(place, command)
         let before = slots[place].heldBytes
@@ -108,7 +108,7 @@ struct SessionTable: Sendable {
             return .refused(
                 Refusal(
                     .invalidArgument,
-                    "command \(sequence) of client session \(id) is already acknowledged; its answer is no longer kept"
+                    "The client has acknowledged command \(sequence) of session \(id), so the answer is no longer kept."
                 ))
         }
         if let kept = slots[place].answer(to: sequence) { return .repeated(kept) }
@@ -116,7 +116,7 @@ struct SessionTable: Sendable {
             return .refused(
                 Refusal(
                     .resourceExhausted,
-                    "more than \(Limits.sessionWindow) commands of client session \(id) are unanswered"))
+                    "More than \(Limits.sessionWindow) commands of client session \(id) are unanswered."))
         }
         return .apply
     }

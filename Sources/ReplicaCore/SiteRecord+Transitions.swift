@@ -96,11 +96,11 @@ extension SiteRecord {
         }
         // Keeps (1): a primary of an epoch that is over is none.
         guard follow.epoch > epoch, follow.epoch >= seen else {
-            throw Refusal(.preconditionFailed, "epoch \(follow.epoch) is over: \(seen) was heard of")
+            throw Refusal(.preconditionFailed, "Epoch \(follow.epoch) is over: this site has heard of epoch \(seen).")
         }
         // Keeps (4).
         guard follow.position == position else {
-            throw Refusal(.preconditionFailed, "this site is no longer at revision \(follow.position.revision)")
+            throw Refusal(.preconditionFailed, "This site is no longer at revision \(follow.position.revision).")
         }
         let isOdd = follow.epoch % 2 == 1
         if role == .alone {
@@ -167,11 +167,12 @@ extension SiteRecord {
         _ id: Identifier, _ to: SitePosition, _ position: SitePosition
     ) throws(Refusal) {
         guard role == .primary, seen == epoch, var switchover, switchover.id == id, let peer else {
-            throw Refusal(.preconditionFailed, "no such switchover is under way")
+            throw Refusal(.preconditionFailed, "No such switchover is under way.")
         }
         guard to == position else {
             throw Refusal(
-                .preconditionFailed, "the standby is at revision \(to.revision), and this site at \(position.revision)")
+                .preconditionFailed, "The standby is at revision \(to.revision), and this site at \(position.revision)."
+            )
         }
         let epoch = SiteRecord.epoch(above: seen, odd: !beginsOddEpochs)
         switchover.grant = SiteGrant(switchover: id, site: peer.site, epoch: epoch, position: position)
@@ -188,7 +189,7 @@ extension SiteRecord {
             throw Refusal(.preconditionFailed, "The primary handed over to another site, or at another time.")
         }
         guard grant.epoch > epoch, grant.epoch >= seen, (grant.epoch % 2 == 1) == beginsOddEpochs else {
-            throw Refusal(.preconditionFailed, "epoch \(grant.epoch) is over: \(seen) was heard of")
+            throw Refusal(.preconditionFailed, "Epoch \(grant.epoch) is over: this site has heard of epoch \(seen).")
         }
         guard grant.position == position else {
             throw Refusal(
@@ -222,7 +223,7 @@ extension SiteRecord {
     }
 
     private mutating func beginPrimary(_ epoch: UInt64, at position: SitePosition) throws(Refusal) -> Consequence {
-        guard epoch < .max else { throw Refusal(.resourceExhausted, "there is no epoch above \(seen)") }
+        guard epoch < .max else { throw Refusal(.resourceExhausted, "There is no epoch above \(seen).") }
         if role == .standby { accessNews = accessNews.above(position.revision) }
         role = .primary
         switchover = nil
@@ -240,7 +241,9 @@ extension SiteRecord {
     }
 
     private mutating func meet(_ peer: SitePeer) throws(Refusal) {
-        guard self.peer?.site == peer.site else { throw Refusal(.preconditionFailed, "that site is not the peer") }
+        guard self.peer?.site == peer.site else {
+            throw Refusal(.preconditionFailed, "That site is not the partner of this one.")
+        }
         self.peer = peer
     }
 
@@ -266,12 +269,14 @@ extension SiteRecord {
         }
         guard shipment.epoch == epoch, seen == epoch else {
             return Refusal(
-                .fenced, "revisions of epoch \(shipment.epoch) at a standby of \(epoch) that heard of \(seen)")
+                .fenced,
+                "These writes are from epoch \(shipment.epoch), but this standby is in \(epoch) and has heard of \(seen)."
+            )
         }
         guard shipment.after == position else {
             return Refusal(
                 .preconditionFailed,
-                "revisions after \(shipment.after.revision) at a standby at \(position.revision)")
+                "These writes follow revision \(shipment.after.revision), but this standby is at \(position.revision).")
         }
         return nil
     }
@@ -283,7 +288,8 @@ extension SiteRecord {
         }
         guard rewind.from == position, rewind.revision < position.revision else {
             return Refusal(
-                .preconditionFailed, "a rewind from \(rewind.from.revision) at a site at \(position.revision)")
+                .preconditionFailed,
+                "This site is at revision \(position.revision), so it cannot go back from \(rewind.from.revision).")
         }
         return nil
     }

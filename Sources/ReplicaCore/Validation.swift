@@ -16,7 +16,7 @@ extension Command {
                     .invalidArgument, "\(ids.count) chunk IDs in one addition; give 1 to \(Limits.uploadAddMax)")
             }
             if first > Limits.uploadChunksMax || first + UInt64(ids.count) > Limits.uploadChunksMax {
-                return Refusal(.resourceExhausted, "an upload has at most \(Limits.uploadChunksMax) chunks")
+                return Refusal(.resourceExhausted, "An upload has at most \(Limits.uploadChunksMax) chunks.")
             }
             return nil
         case .uploadReserve, .uploadReceived: return nil
@@ -37,11 +37,11 @@ extension Command {
             return Check.name(change.name) ?? change.refusalOfAlias ?? change.versions.compactMap(Check.version).first
         case .trust: return nil
         case .lineage(let lineage):
-            return lineage == .zero ? Refusal(.invalidArgument, "a lineage must not be zero") : nil
+            return lineage == .zero ? Refusal(.invalidArgument, "A cluster ID must not be zero.") : nil
         case .audit: return nil
         case .raiseFeatures(let version):
             return version > FeatureVersion.first
-                ? nil : Refusal(.invalidArgument, "feature version \(version) is what every cluster has")
+                ? nil : Refusal(.invalidArgument, "Every cluster has feature version \(version) already.")
         case .site(let command): return command.refusal
         case .compact, .openSession, .closeSession, .uploadAbort, .uploadExpire, .complete: return nil
         }
@@ -54,7 +54,7 @@ extension SiteCommand {
         switch self {
         case .stage(let stage):
             if stage.upload == .zero || stage.number == 0 {
-                return Refusal(.invalidArgument, "an upload that is staged has an ID and a number")
+                return Refusal(.invalidArgument, "An upload from the primary needs an ID and a number.")
             }
             return Check.name(stage.name) ?? Check.version(stage.version)
                 ?? Command.uploadAdd(stage.upload, first: stage.first, ids: stage.ids).refusal
@@ -87,7 +87,7 @@ extension SiteCommand {
                 ? nil
                 : Refusal(
                     .corrupted,
-                    "the primary names revision \(head.target.revision), which no primary ever reaches")
+                    "The primary names revision \(head.target.revision), which no primary ever reaches.")
         case .seedClear(let from, let below):
             // A seed has no rows of other kinds.
             let isInside =
@@ -96,7 +96,7 @@ extension SiteCommand {
                 ? nil
                 : Refusal(
                     .invalidArgument,
-                    "these rows are not versions of keys, and no seed has such rows")
+                    "A copy of the primary may hold only keys and their old values.")
         case .enroll, .acknowledge, .freeze, .unfreeze, .grant, .promote, .force, .fence, .rewind, .tick, .drilled,
             .holdForSeed, .seedEnd:
             return nil
@@ -178,7 +178,7 @@ extension Operation {
         case .delete(let keys): keys.refusal
         case .range(let query):
             query.space == .system
-                ? Refusal(.permissionDenied, "a transaction reads only user keys") : query.keys.refusal
+                ? Refusal(.permissionDenied, "A transaction reads only user keys.") : query.keys.refusal
         }
     }
 }
@@ -207,7 +207,7 @@ private enum Check {
                 "The value has \(value.count) bytes, and the limit is \(Limits.valueBytesMax). Push larger data as a model."
             )
         }
-        return lease == 0 ? nil : Refusal(.invalidArgument, "lease \(lease) is unknown: leases do not exist yet")
+        return lease == 0 ? nil : Refusal(.invalidArgument, "Lease \(lease) is unknown: leases do not exist yet.")
     }
 
     static func name(_ name: String) -> Refusal? {

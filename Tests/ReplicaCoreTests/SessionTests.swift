@@ -50,7 +50,7 @@ import Testing
         try replica.apply([open(7), put(7, 1), put(7, 2), put(7, 3, lowest: 3)])
         let late = try replica.apply([put(7, 2)])
         #expect(late.first?.refusal?.code == .invalidArgument)
-        #expect(late.first?.refusal?.message.contains("already acknowledged") == true)
+        #expect(late.first?.refusal?.message.contains("has acknowledged") == true)
         #expect(try replica.get("a")?.version == 3)
         #expect(try replica.apply([put(7, 3, lowest: 3)]) == [.done(revision: 3)])
     }

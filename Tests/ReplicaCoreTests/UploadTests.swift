@@ -78,7 +78,7 @@ import Testing
         let rows = replica.rows.rows.filter { $0.key.first != UInt8(ascii: "m") }
         let refused = try replica.run(.uploadAdd(id, first: 2, ids: chunks(2...2) + chunks(9...9) + chunks(4...4)))
         #expect(refused.refusal?.code == .alreadyExists)
-        #expect(refused.refusal?.message.contains("ordinal 3") == true)
+        #expect(refused.refusal?.message.contains("position 3") == true)
         #expect(replica.rows.rows.filter { $0.key.first != UInt8(ascii: "m") } == rows)
     }
 

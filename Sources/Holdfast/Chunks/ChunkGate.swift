@@ -249,7 +249,7 @@ struct ChunkGet: Sendable {
         var rest = payload
         guard let id = rest.readBytes(length: Digest.byteCount).flatMap({ ChunkID($0) }),
             rest.readableBytes <= Limits.nameBytesMax + 1 + Limits.versionBytesMax
-        else { throw HoldfastError(.invalidArgument, "malformed request: it names no chunk") }
+        else { throw HoldfastError(.invalidArgument, "The request names no chunk. Check the client.") }
         guard rest.readableBytes > 0 else { return ChunkGet(id: id) }
         let model = try ModelReference(parsing: String(buffer: rest))
         try ModelName.check(model.name)

@@ -97,7 +97,7 @@ struct ReceiptCollector: Sendable {
                     ? try await state(of: node, upload, count: count, appliedAtLeast: index)
                     : try await ensure(at: node, upload, count: count, from: holders.all, appliedAtLeast: index)
                 guard receipt.node == node else {
-                    throw HoldfastError(.incompatible, "answered as node \(receipt.node)")
+                    throw HoldfastError(.incompatible, "Node \(receipt.node) answered in the place of another node.")
                 }
                 if receipt.covers(count) {
                     holders.insert(node)

@@ -19,7 +19,7 @@ struct FeatureSeal: Sendable {
         guard version <= known else {
             throw HoldfastError(
                 .incompatible,
-                "node \(directory.identity.node) knows feature version \(known), not \(version); upgrade it first")
+                "Node \(directory.identity.node) knows feature version \(known), not \(version). Upgrade it first.")
         }
         do throws(DirectoryError) {
             try await LaneThread.run("hf-seal") { [directory] () throws(DirectoryError) in

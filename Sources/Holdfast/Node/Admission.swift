@@ -158,7 +158,8 @@ struct AdmissionRules: Sendable {
     /// The same as an error, for connections that this node dialled: what is found at a member's address is pinned.
     func check(_ expected: UInt64, _ peer: PeerIdentity) -> HoldfastError? {
         if peer.nodeID != expected {
-            return HoldfastError(.incompatible, "expected node \(expected) there, found node \(peer.nodeID)")
+            return HoldfastError(
+                .incompatible, "Node \(peer.nodeID) answers at the address of node \(expected). Check the address.")
         }
         if let refusal = refusal(of: peer) { return HoldfastError(.incompatible, refusal.1) }
         guard state.now.members.contains(expected), let found = Incarnation(peer.incarnation) else { return nil }
@@ -166,7 +167,7 @@ struct AdmissionRules: Sendable {
             _ = try directory.pin(node: expected, incarnation: found)
             return nil
         } catch {
-            return HoldfastError(.unavailable, "this node could not record the disk of node \(expected): \(error)")
+            return HoldfastError(.unavailable, "This node could not record the disk of node \(expected): \(error)")
         }
     }
 

@@ -108,7 +108,7 @@ final class BulkConnection: ConnectionHandler, @unchecked Sendable {
     /// Refuses what is no request of a bulk connection. Refuses a sender without its access.
     private func check(_ header: FrameHeader) throws(HoldfastError) {
         guard let entry = FrameKind(rawValue: header.kind).flatMap({ table[$0] }), case .bulk = entry.handler.place
-        else { throw HoldfastError(.incompatible, "this request is unknown on a bulk connection") }
+        else { throw HoldfastError(.incompatible, "This request is unknown on a bulk connection.") }
         entry.count.increment()
         do throws(HoldfastError) {
             try gate.parts.state.require(entry.handler.access, of: gate.sender)
@@ -164,7 +164,7 @@ final class BulkConnection: ConnectionHandler, @unchecked Sendable {
             return try await gate.bytes(of: get.id, in: model, deadline: deadline)
         case .siteChunk:
             guard let id = chunkID(in: payload) else {
-                throw HoldfastError(.invalidArgument, "malformed request: it names no chunk")
+                throw HoldfastError(.invalidArgument, "The request names no chunk. Check the client.")
             }
             let chunk = try await chunks.read(id, deadline: deadline)
             return try await chunks.keeper.readers.run { () throws(HoldfastError) in LinkChunk.encode(chunk) }
@@ -173,7 +173,7 @@ final class BulkConnection: ConnectionHandler, @unchecked Sendable {
             let part = try SnapshotPart.decode(&body)
             return try await snapshots.part(of: part.snapshot, file: part.file, offset: part.offset, count: part.count)
         default:
-            throw HoldfastError(.incompatible, "this request is unknown on a bulk connection")
+            throw HoldfastError(.incompatible, "This request is unknown on a bulk connection.")
         }
     }
 }
@@ -198,7 +198,7 @@ struct ChunkPut {
         guard let upload = buffer.readBytes(length: 16).flatMap({ UploadID($0) }),
             let ordinal = buffer.readInteger(endianness: .little, as: UInt64.self),
             let id = buffer.readBytes(length: 32).flatMap({ ChunkID($0) })
-        else { throw HoldfastError(.invalidArgument, "malformed chunk: its head is cut off") }
+        else { throw HoldfastError(.invalidArgument, "The request ends before the chunk begins. Check the client.") }
         return ChunkPut(upload: upload, ordinal: ordinal, id: id)
     }
 }

@@ -102,7 +102,8 @@ struct NodeServices: SiteServices {
             let router = try connections.router(to: peer)
             try await chunks.gather(ids, isEarly: isEarly, at: self) { id throws(HoldfastError) in
                 guard leads, state.site.epoch == epoch else {
-                    throw HoldfastError(.unavailable, "this site no longer follows the one that published it")
+                    throw HoldfastError(
+                        .unavailable, "This site no longer follows the site that published the version.")
                 }
                 return try await connections.chunk(id, from: router)
             }

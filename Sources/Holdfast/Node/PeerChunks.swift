@@ -28,7 +28,7 @@ struct PeerChunks: PeerPlane {
         _ node: NodeID, _ kind: FrameKind, _ body: ByteBuffer, deadline: NIODeadline
     ) async throws(HoldfastError) -> ByteBuffer {
         guard let peer = peers.nodes[node] else {
-            throw HoldfastError(.unavailable, "node \(node) is not another member of this cluster")
+            throw HoldfastError(.unavailable, "Node \(node) is not another member of this cluster.")
         }
         do throws(CallFailure) {
             return try await peer.call(kind, body, deadline: deadline)

@@ -49,11 +49,11 @@ extension Replica {
         case .mustLeaveJoint:
             HoldfastError(.unavailable, "Another change of the members is still under way.")
         case .notJoint, .invalidConfiguration:
-            HoldfastError(.invalidArgument, "the change does not fit the configuration: \(reason)")
+            HoldfastError(.invalidArgument, "The change does not fit the configuration: \(reason)")
         case .unknownPeer(let node):
             HoldfastError(.invalidArgument, "Node \(node) is no member.")
         case .impossible(let why):
-            HoldfastError(.invalidArgument, "the message was ignored: \(why)")
+            HoldfastError(.invalidArgument, "This node ignored the message: \(why)")
         case .contradiction:
             HoldfastError(.unavailable, "This node and its leader have different histories. Ask another node.")
         }

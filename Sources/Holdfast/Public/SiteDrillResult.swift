@@ -21,7 +21,7 @@ public struct SiteDrillResult: Codable, Sendable, Equatable {
     /// Refuses a result that no sound node sends.
     func checked() throws(HoldfastError) -> SiteDrillResult {
         guard (0...Double(UInt64.max) / 1_000).contains(seconds) else {
-            throw HoldfastError(.incompatible, "the node says that a drill took \(seconds) seconds")
+            throw HoldfastError(.incompatible, "The node says that a drill took \(seconds) seconds.")
         }
         return self
     }

@@ -116,7 +116,7 @@ extension SiteStatus {
             (0...Double(UInt64.max) / 1e9).contains(recoveryPointSeconds ?? 0),
             pace.windows.allSatisfy({ min($0.fromMinute, $0.belowMinute) >= 0 })
         else {
-            throw HoldfastError(.incompatible, "the node's status has a list that is too long, or an impossible time")
+            throw HoldfastError(.incompatible, "The node's status has a list that is too long, or an impossible time.")
         }
         _ = try lastDrill?.checked()
         return self

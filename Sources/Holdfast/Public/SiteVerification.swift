@@ -81,7 +81,7 @@ extension Store {
         while next <= stand.revision, result.wrongRevision == nil {
             let page = try await step(SiteRequests.verifyRows, RevisionSpan(first: next, through: stand.revision))
             guard page.next > next || page.wrong != nil else {
-                throw HoldfastError(.incompatible, "the node does not get past revision \(next)")
+                throw HoldfastError(.incompatible, "The node does not get past revision \(next).")
             }
             result.revisionsChecked &+= page.checked
             result.wrongRevision = page.wrong

@@ -39,7 +39,7 @@ extension Store {
             for orphan in orphans { page.append(try SiteOrphan(0, orphan)) }
             return page
         } catch {
-            throw HoldfastError(.incompatible, "the node's orphans cannot be read: \(error)")
+            throw HoldfastError(.incompatible, "The node's orphans cannot be read: \(error)")
         }
     }
 

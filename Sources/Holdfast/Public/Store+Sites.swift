@@ -67,7 +67,7 @@ extension Store {
             do throws(DecodeError) {
                 for item in page { orphans.append(try SiteOrphan(item.rewind, Orphan(decoding: item.orphan.bytes))) }
             } catch {
-                throw HoldfastError(.incompatible, "the site's orphans cannot be read: \(error)")
+                throw HoldfastError(.incompatible, "The site's orphans cannot be read: \(error)")
             }
         }
         return Array(orphans.prefix(limit))

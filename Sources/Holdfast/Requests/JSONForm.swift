@@ -17,7 +17,7 @@ enum JSONForm {
         do {
             return ByteBuffer(bytes: try encoder.encode(value))
         } catch {
-            throw HoldfastError(.invalidArgument, "this cannot be written as JSON: \(error)")
+            throw HoldfastError(.invalidArgument, "This cannot be written as JSON: \(error)")
         }
     }
 

@@ -47,7 +47,7 @@ enum LinkRequests {
             },
             .task(hashes) { (asked, call) async throws(HoldfastError) in
                 guard asked.revisions.count <= Limits.siteHashesMax else {
-                    throw HoldfastError(.invalidArgument, "ask for at most \(Limits.siteHashesMax) hashes at a time")
+                    throw HoldfastError(.invalidArgument, "Ask for at most \(Limits.siteHashesMax) hashes at a time.")
                 }
                 return try await call.askSite { (source, patience) throws(Refusal) in
                     HashList(hashes: try await source.hashes(after: asked.revisions, patience: patience))

@@ -156,7 +156,7 @@ struct PublishRequest: Codable, Sendable {
     var totals: UploadTotals {
         get throws(HoldfastError) {
             guard bytes <= ModelLimits.modelBytesMax, files <= UInt64(UInt32.max), chunks <= UInt64(UInt32.max) else {
-                throw HoldfastError(.invalidArgument, "no version has so many bytes, files or chunks")
+                throw HoldfastError(.invalidArgument, "No version has so many bytes, files or chunks.")
             }
             return UploadTotals(bytes: bytes, files: Int(files), chunks: Int(chunks))
         }

@@ -154,7 +154,7 @@ struct OrphanList: Codable, Sendable {
             do throws(DecodeError) {
                 for orphan in orphans { decoded.append(try Orphan(decoding: orphan.bytes)) }
             } catch {
-                throw HoldfastError(.incompatible, "the node's orphans cannot be read: \(error)")
+                throw HoldfastError(.incompatible, "The node's orphans cannot be read: \(error)")
             }
             return decoded
         }

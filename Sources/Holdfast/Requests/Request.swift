@@ -45,12 +45,12 @@ struct Request<Input: Codable & Sendable, Answer: Codable & Sendable>: Sendable 
     func input(in payload: ByteBuffer) throws(HoldfastError) -> Input {
         guard payload.readableBytes <= RequestLimits.inputBytesMax else {
             throw HoldfastError(
-                .invalidArgument, "the input of '\(name)' is longer than \(RequestLimits.inputBytesMax) bytes")
+                .invalidArgument, "The input of '\(name)' is longer than \(RequestLimits.inputBytesMax) bytes.")
         }
         do throws(JSONForm.Fault) {
             return try JSONForm.decode(Input.self, from: payload)
         } catch {
-            throw HoldfastError(.invalidArgument, "the input of '\(name)' is malformed: \(error)")
+            throw HoldfastError(.invalidArgument, "The input of '\(name)' is malformed: \(error)")
         }
     }
 
@@ -69,7 +69,7 @@ struct Request<Input: Codable & Sendable, Answer: Codable & Sendable>: Sendable 
         do throws(JSONForm.Fault) {
             return try JSONForm.decode(Answer.self, from: payload)
         } catch {
-            throw HoldfastError(.incompatible, "the node's answer to '\(name)' cannot be read: \(error)")
+            throw HoldfastError(.incompatible, "The node's answer to '\(name)' cannot be read: \(error)")
         }
     }
 }
@@ -116,7 +116,7 @@ struct CallHead: Sendable, Hashable {
     static func decode(_ buffer: inout ByteBuffer) throws(HoldfastError) -> CallHead {
         guard let count = buffer.readInteger(as: UInt8.self), count <= nameBytesMax,
             let name = buffer.readString(length: Int(count)), let tag = buffer.readInteger(as: UInt8.self)
-        else { throw HoldfastError(.invalidArgument, "malformed request: it has no name") }
+        else { throw HoldfastError(.invalidArgument, "The request has no name. Check the client.") }
         switch tag {
         case ReadConsistency.linearizable.tag: return CallHead(name: name, consistency: .linearizable)
         case ReadConsistency.stale.tag: return CallHead(name: name, consistency: .stale)
@@ -126,7 +126,8 @@ struct CallHead: Sendable, Hashable {
             }
         default: break
         }
-        throw HoldfastError(.invalidArgument, "malformed request: it does not say how fresh the answer must be")
+        throw HoldfastError(
+            .invalidArgument, "The request does not say how fresh the answer must be. Check the client.")
     }
 }
 
@@ -187,7 +188,7 @@ extension Peers {
     ) async throws(CallFailure) -> Answer {
         guard let peer = nodes[node] else {
             throw CallFailure(
-                error: HoldfastError(.unavailable, "node \(node) is not another member of this cluster"),
+                error: HoldfastError(.unavailable, "Node \(node) is not another member of this cluster."),
                 mayHaveHappened: false)
         }
         return try await peer.call(request, input, deadline: deadline)

@@ -14,7 +14,7 @@ struct RequestHead {
     /// Reads the head; what remains in `payload` is the body.
     static func decode(_ payload: inout ByteBuffer) throws(HoldfastError) -> NIODeadline {
         guard let timeout = payload.readInteger(endianness: .little, as: UInt32.self) else {
-            throw HoldfastError(.invalidArgument, "malformed request: it has no timeout")
+            throw HoldfastError(.invalidArgument, "The request has no timeout. Check the client.")
         }
         return .now() + .milliseconds(Int64(timeout))
     }

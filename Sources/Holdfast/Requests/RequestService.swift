@@ -114,7 +114,7 @@ final class RequestService: @unchecked Sendable {
             if let head {
                 throw HoldfastError(.incompatible, "This node does not know '\(head.name)'. Upgrade the node.")
             }
-            throw HoldfastError(.invalidArgument, "frame kind \(kind) is no request")
+            throw HoldfastError(.invalidArgument, "A frame of kind \(kind) is not a request.")
         }
         entry.count.increment()
         try state.require(entry.handler.access, of: sender)
@@ -205,12 +205,12 @@ final class RequestService: @unchecked Sendable {
         case nil: return
         case .member(let node, _):
             guard sender.who == .node(node) else {
-                throw HoldfastError(.permissionDenied, "only node \(node) itself may send this command")
+                throw HoldfastError(.permissionDenied, "Only node \(node) itself may send this command.")
             }
         case .leader:
             try state.require(.members, of: sender)
             // A leader that has just lost its role may send such a command here. Its client then asks this node.
-            throw HoldfastError(.unavailable, "only the leader itself can propose this command")
+            throw HoldfastError(.unavailable, "Only the leader itself can propose this command.")
         }
     }
 
@@ -331,7 +331,7 @@ final class RequestService: @unchecked Sendable {
             try WatchRequest.decode(from: &reader)
         }
         guard case .connection(let connection, let id, _) = reply else {
-            throw HoldfastError(.invalidArgument, "a watch needs a connection")
+            throw HoldfastError(.invalidArgument, "A watch needs a connection.")
         }
         try state.require(.reading(request.keys, in: request.space), of: sender)
         _ = try begin(request, sink: .connection(connection, id: id), deadline: deadline)
@@ -340,7 +340,7 @@ final class RequestService: @unchecked Sendable {
 
     private func stopWatch(_ body: inout ByteBuffer, reply: Reply) throws(HoldfastError) {
         guard let id = body.readInteger(endianness: .little, as: UInt64.self), case .connection(let from, _, _) = reply
-        else { throw HoldfastError(.invalidArgument, "malformed request: it names no watch") }
+        else { throw HoldfastError(.invalidArgument, "The request names no watch. Check the client.") }
         watches.stop(from, id: id)
         reply.succeed { _ in }
     }

@@ -22,7 +22,7 @@ extension NodeServices {
         let hashes = try await ask(peer, LinkRequests.hashes, RevisionList(revisions: revisions)).hashes
         guard hashes.count == revisions.count else {
             throw ReplicaCore.Refusal(
-                .incompatible, "the other site sent \(hashes.count) hashes for \(revisions.count) revisions")
+                .incompatible, "The other site sent \(hashes.count) hashes for \(revisions.count) revisions.")
         }
         return hashes
     }

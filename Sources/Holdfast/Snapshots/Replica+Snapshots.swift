@@ -76,7 +76,7 @@ extension Replica {
                 guard await inbox.member?.mayReplaceRows(with: rows) ?? false else {
                     rows.discard()
                     fetch.counters.count { $0.failed += 1 }
-                    throw HoldfastError(.unavailable, "the snapshot may lack writes that are committed here")
+                    throw HoldfastError(.unavailable, "The snapshot may lack writes that are committed here.")
                 }
                 result = .success(rows)
             } catch {

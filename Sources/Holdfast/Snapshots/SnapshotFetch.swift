@@ -117,7 +117,7 @@ struct SnapshotFetch: Sendable {
                 let manifest = try await plane.manifest(
                     atLeast: index, from: source, deadline: .now() + SnapshotLimits.makeWait)
                 guard manifest.head.state.index >= index else {
-                    throw HoldfastError(.incompatible, "node \(source) offered an older state than it was asked for")
+                    throw HoldfastError(.incompatible, "Node \(source) offered an older state than it was asked for.")
                 }
                 try await fetch(manifest, from: [source])
                 return try await use(manifest)
@@ -151,7 +151,7 @@ struct SnapshotFetch: Sendable {
     /// Keeps (1).
     func check(_ manifest: SnapshotManifest) throws(HoldfastError) {
         guard cluster == nil || manifest.cluster == cluster else {
-            throw HoldfastError(.incompatible, "a state snapshot of cluster '\(manifest.cluster)' was offered")
+            throw HoldfastError(.incompatible, "This snapshot belongs to the cluster '\(manifest.cluster)'.")
         }
         if let own = lineage(), let other = manifest.head.lineage, own != other {
             throw HoldfastError(
@@ -206,7 +206,8 @@ struct SnapshotFetch: Sendable {
             let begun = NIODeadline.now()
             let bytes = try await plane.part(next, from: source, deadline: begun + SnapshotLimits.partWait)
             guard bytes.readableBytes == next.count else {
-                throw HoldfastError(.corrupted, "node \(source) sent a part of \(bytes.readableBytes) bytes")
+                throw HoldfastError(
+                    .corrupted, "Node \(source) sent a part of the wrong size: \(bytes.readableBytes) bytes.")
             }
             let isFast = NIODeadline.now() - begun < SnapshotLimits.partPatience
             size = isFast ? min(size * 2, SnapshotLimits.partBytesMax) : max(size / 2, SnapshotLimits.partBytesMin)

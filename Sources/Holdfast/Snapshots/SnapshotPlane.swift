@@ -35,7 +35,7 @@ struct SnapshotPart: Sendable, Hashable {
             let (file, offset, count) = buffer.readMultipleIntegers(
                 endianness: .little, as: (UInt32, UInt64, UInt32).self),
             buffer.readableBytes == 0
-        else { throw HoldfastError(.invalidArgument, "malformed request: it names no part of a state snapshot") }
+        else { throw HoldfastError(.invalidArgument, "The request names no part of a snapshot. Check the client.") }
         return SnapshotPart(snapshot: id, file: Int(file), offset: offset, count: Int(count))
     }
 }
@@ -70,7 +70,7 @@ struct PeerSnapshots: SnapshotPlane {
         _ node: NodeID, _ kind: FrameKind, _ body: ByteBuffer, deadline: NIODeadline
     ) async throws(HoldfastError) -> ByteBuffer {
         guard let peer = peers.nodes[node] else {
-            throw HoldfastError(.notFound, "node \(node) is not another member of this cluster")
+            throw HoldfastError(.notFound, "Node \(node) is not another member of this cluster.")
         }
         do throws(CallFailure) {
             return try await peer.call(kind, body, deadline: deadline)
@@ -86,7 +86,7 @@ extension SnapshotManifest {
         do throws(DecodeError) {
             return try SnapshotManifest(decoding: bytes)
         } catch {
-            throw HoldfastError(.incompatible, "the manifest of a state snapshot cannot be read: \(error)")
+            throw HoldfastError(.incompatible, "The manifest of a state snapshot cannot be read: \(error)")
         }
     }
 }

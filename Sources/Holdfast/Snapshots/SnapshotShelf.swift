@@ -96,7 +96,7 @@ final class SnapshotShelf: Sendable {
             try await threads.run { [self] () throws(HoldfastError) in
                 let applied = try RequestService.rows { () throws(RowError) in try AppliedState(loading: rows).index }
                 guard applied >= index else {
-                    throw HoldfastError(.unavailable, "this node has applied log index \(applied), not yet \(index)")
+                    throw HoldfastError(.unavailable, "This node has applied log index \(applied), not yet \(index).")
                 }
                 try makeRoom(forClient: forClient)
             }

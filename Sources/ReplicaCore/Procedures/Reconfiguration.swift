@@ -46,7 +46,7 @@ package struct Reconfiguration<Node: MemberServices>: Sendable {
             case .refuse(let refusal): throw refusal
             case .handOver(let successor):
                 _ = try await node.ask { .transfer($0, to: successor) }
-                throw Refusal(.notLeader, "leadership went to node \(successor)")
+                throw Refusal(.notLeader, "Leadership went to node \(successor).")
             case .propose(let change):
                 guard let obstacle = try await propose(change) else { continue }
                 reason = obstacle

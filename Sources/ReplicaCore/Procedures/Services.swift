@@ -55,7 +55,7 @@ extension Services {
 }
 
 extension Refusal {
-    package static let notLeader = Refusal(.notLeader, "this node does not lead")
+    package static let notLeader = Refusal(.notLeader, "This node does not lead.")
     package static let stopping = Refusal(.unavailable, "This node is stopping.")
 }
 

@@ -98,7 +98,7 @@ final class SiteEarly<Node: SiteServices>: Sendable {
     private func requireUse(_ epoch: UInt64) throws(Refusal) {
         let site = node.state.site
         guard !Task.isCancelled, node.leads, site.role == .standby, site.epoch == epoch else {
-            throw Refusal(.unavailable, "this site follows in that epoch no longer, or has something better to do")
+            throw Refusal(.unavailable, "This site has stopped fetching chunks ahead of their version.")
         }
     }
 

@@ -80,7 +80,7 @@ extension SiteLeader {
             for span in step.spans { publishes += try span.publishes() }
             return publishes
         } catch {
-            throw Refusal(.corrupted, "a version of the primary cannot be read: \(error)")
+            throw Refusal(.corrupted, "A version of the primary cannot be read: \(error)")
         }
     }
 

@@ -133,7 +133,7 @@ extension SiteSource {
         }
         let held = try await node.propose(.holdForSeed(site: report.site, epoch: report.epoch), patience: patience)
         guard case .done(let revision) = held else {
-            throw Refusal(.incompatible, "the cluster answers something else than where it stands")
+            throw Refusal(.incompatible, "The cluster did not answer with its revision.")
         }
         try await node.barrier(patience: patience)
         guard let target = try await node.read({ rows in try SeedTarget(at: revision, rows: rows) }) else {
@@ -152,7 +152,7 @@ extension SiteSource {
         }
         switch answer {
         case .notOfThisEpoch:
-            throw Refusal(.preconditionFailed, "this site is not the primary of epoch \(request.epoch)")
+            throw Refusal(.preconditionFailed, "This site is not the primary of epoch \(request.epoch).")
         case .noLongerKept:
             throw Refusal(
                 .reseedRequired,
