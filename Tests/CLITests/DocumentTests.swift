@@ -92,9 +92,10 @@ import Testing
         let nodes = try #require(document["nodes"] as? [[String: any Sendable]])
         #expect(
             nodes.first?.keys.sorted() == [
-                "applied", "commit", "complete", "completeRevision", "endpoint", "featureVersion", "feedHash",
+                "applied", "certificateDaysLeft", "commit", "complete", "completeRevision", "endpoint",
+                "featureVersion", "feedHash",
                 "freeBytes", "full", "id", "missingBytes", "protocolVersion", "quarantined", "revision", "role",
-                "usedBytes", "voteWithheld", "certificateDaysLeft",
+                "usedBytes", "voteWithheld",
             ])
         #expect(nodes.first?["role"] as? String == "unreachable")
     }

@@ -202,12 +202,12 @@ import Testing
         #expect(
             try await Program.run([
                 "serve", "--data", scratch.path + "/nothing", "--join", "127.0.0.1:1", "--timeout-milliseconds", "1",
-            ]).status == 1)
+            ]).error.contains("--join-token"))
         let data = scratch.path + "/n1"
         _ = try await Program.run([
             "node", "format", "--data", data, "--id", "1", "--cluster", "c", "--members", "1=127.0.0.1:1",
         ])
-        #expect(try await Program.run(["serve", "--data", data, "--listen", "0.0.0.0:0"]).status == 1)
+        #expect(try await Program.run(["serve", "--data", data, "--listen", "192.0.2.99:0"]).status == 1)
         let file = scratch.path + "/node.yaml"
         try Data("data: \(data)\nlistn: x\n".utf8).write(to: URL(fileURLWithPath: file))
         let misspelt = try await Program.run(["serve", "--config", file])

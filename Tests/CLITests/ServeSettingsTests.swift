@@ -93,7 +93,8 @@ import Testing
         ]
         for (name, text, origin) in cases {
             let failure = #expect(throws: Failure.self) {
-                try ServeSettings(flags: [.data: "d", name: text], environment: [:]).configuration()
+                let settings = try ServeSettings(flags: [.data: "d", name: text], environment: [:])
+                _ = try (settings.configuration(), settings.diskKey())
             }
             #expect(failure?.error.message.contains(origin) == true)
         }
