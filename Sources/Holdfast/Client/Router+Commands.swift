@@ -55,7 +55,10 @@ extension Router {
     }
 
     private static func unnumbered(_ command: Command) -> Envelope {
-        Envelope(time: 0, command: command, sender: command.access == .members ? .cluster : Sender.ofCall ?? .cluster)
+        var sender: Sender = command.access == .members ? .cluster : Sender.ofCall ?? .cluster
+        // No member pushes by itself: the process that embeds it does.
+        if case .publish = command, Sender.ofCall?.isMember == true { sender = Sender(.owner, address: sender.address) }
+        return Envelope(time: 0, command: command, sender: sender)
     }
 
     private func propose(
