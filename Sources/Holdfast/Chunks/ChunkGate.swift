@@ -110,7 +110,7 @@ struct ChunkGate: Sendable {
         do throws(HoldfastError) {
             switch request {
             case .have(let id, let first, let count, _):
-                guard let upload = try await ownUpload(id, for: "upload.have") else { throw ChunkFault.noUpload(id) }
+                guard let upload = try await ownUpload(id) else { throw ChunkFault.noUpload(id) }
                 let listed = try await chunks(of: upload, from: first, limit: count).filter {
                     $0.ordinal - first < count
                 }
@@ -122,6 +122,8 @@ struct ChunkGate: Sendable {
                 throw HoldfastError(.permissionDenied, "Only members of the cluster may send this request.")
             }
         } catch {
+            // The connection takes this answer for a success.
+            parts.accessLog.answered(sender, with: error)
             return .refused(error)
         }
     }
@@ -173,7 +175,7 @@ struct ChunkGate: Sendable {
         try parts.chunks.publisher.collector.requireLeader()
         // A new leader may not have applied the end of the upload yet.
         try await parts.replica.barrier(deadline: deadline)
-        guard let upload = try await ownUpload(asked.upload, for: "model.publish") else { return try await body(0) }
+        guard let upload = try await ownUpload(asked.upload) else { return try await body(0) }
         try Publisher.check(upload, has: asked.chunks)
         for first in stride(from: 0, to: upload.count, by: ChunkLimits.surveyPage) {
             let ids = try await chunks(of: upload, from: first, limit: ChunkLimits.surveyPage).map(\.id)
@@ -198,12 +200,10 @@ struct ChunkGate: Sendable {
     // MARK: Rows
 
     /// Nil if the upload is not open. Throws if it is somebody else's.
-    private func ownUpload(_ id: UploadID, for action: String) async throws(HoldfastError) -> UploadInfo? {
+    private func ownUpload(_ id: UploadID) async throws(HoldfastError) -> UploadInfo? {
         let upload = try await read { _, _, rows in try ModelReader.upload(id, rows: rows) }
         guard let upload, !rights.mayUse(upload) else { return upload }
-        let error = HoldfastError(Refusal.foreignUpload(id))
-        parts.accessLog.refused(action, id.hex, by: sender, reason: error.message)
-        throw error
+        throw HoldfastError(Refusal.foreignUpload(id))
     }
 
     private func chunks(

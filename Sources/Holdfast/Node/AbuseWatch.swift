@@ -43,19 +43,11 @@ final class AbuseWatch: Sendable {
 
     // MARK: Alarms
 
-    /// One for each sign. It names the first token that still works, and counts the others.
+    /// At most one for each sign.
     var conditions: [Condition] {
         let (alarms, table) = (tally.withLock { $0.alarms }, state.access)
         return AbuseTally.Sign.allCases.compactMap { sign in
-            let tokens = alarms.filter { $0.sign == sign }.compactMap { table[$0.token] }
-            guard let token = tokens.first(where: { $0.state == .active }) ?? tokens.first else { return nil }
-            let others = tokens.count > 1 ? " The same is true of \(tokens.count - 1) more." : ""
-            let (advice, command) =
-                token.state == .suspended
-                ? ("It is suspended. Resume it if this was no attack.", "holdfast access token resume \(token.id)")
-                : ("Revoke it if it may be stolen.", "holdfast access token revoke \(token.id)")
-            return Condition(
-                sign.kind, node: node, "\(sign.sentence(token.id)) \(advice)\(others)", command)
+            sign.condition(of: alarms.filter { $0.sign == sign }.compactMap { table[$0.token] }, at: node)
         }
     }
 
@@ -124,7 +116,18 @@ final class AbuseWatch: Sendable {
 }
 
 extension AbuseTally.Sign {
-    fileprivate var kind: ConditionFacts.Kind {
+    /// Names the first of the tokens that still works, and counts the others. Nil without tokens.
+    func condition(of tokens: [TokenRecord], at node: UInt64) -> Condition? {
+        guard let token = tokens.first(where: { $0.state == .active }) ?? tokens.first else { return nil }
+        let others = tokens.count > 1 ? " The same is true of \(tokens.count - 1) more." : ""
+        let (advice, command) =
+            token.state == .suspended
+            ? ("It is suspended. Resume it if this was no attack.", "holdfast access token resume \(token.id)")
+            : ("Revoke it if it may be stolen.", "holdfast access token revoke \(token.id)")
+        return Condition(kind, node: node, "\(sentence(token.id)) \(advice)\(others)", command)
+    }
+
+    private var kind: ConditionFacts.Kind {
         switch self {
         case .manyRefusals: .manyRefusals
         case .massDeletion: .massDeletion

@@ -39,6 +39,9 @@ import Transport
         found +=
             ConditionFacts(node: 2, claims: claims, waitsForPartnerAt: "h:2", cluster: .init(joining: [3])).conditions
         found += ConditionFacts(node: 2, failedRenewal: ("The key is missing.", 9)).conditions
+        let token = TokenRecord.first(id: try #require(TokenID("aaaaaaaa")), secretHash: .zero)
+        let abuse = AbuseTally.Sign.allCases.compactMap { $0.condition(of: [token], at: 2) }
+        found += ConditionFacts(node: 2, trailComplaint: "They differ.", abuse: abuse, cluster: .init()).conditions
         for link in SiteStatus.Link.allCases { found += site { $0.link = link }.conditions }
         found += site { $0.isReplaced = true }.conditions + site { $0.role = .standby }.conditions
         found += site { $0.peerRole = .fenced }.conditions
