@@ -14,6 +14,8 @@ final class TokenGate: Sendable {
         let sender: Sender
         /// The last sweep found the sender without rights.
         var isDue = false
+        /// The versions of the keys and of the members by which a node's certificates were last judged.
+        var judged: (trust: UInt64, roster: UInt64) = (.max, .max)
     }
 
     /// How long a hello or a refusal waits for the leader's newest tokens.
@@ -105,6 +107,28 @@ final class TokenGate: Sendable {
         admitted.withLock { $0.append(Admitted(connection: connection, sender: sender)) }
     }
 
+    /// Judges the certificates of connected nodes again if keys or members have changed; about once a second. So a node
+    /// that a member has invented ends with that member, also if a real node has got its ID since.
+    func closeUnproven(by keys: NodeKeys) {
+        let now = state.now
+        let versions = (keys.trust.version, now.roster.index)
+        var due: [(node: UInt64, connection: Connection)] = []
+        admitted.withLock { admitted in
+            for place in admitted.indices where admitted[place].judged != versions {
+                admitted[place].judged = versions
+                let entry = admitted[place]
+                // A removed member gets its last answers: see `sweep`.
+                guard case .node(let node) = entry.sender.who, !now.isRemoved(entry.sender),
+                    let connection = entry.connection
+                else { continue }
+                due.append((node, connection))
+            }
+        }
+        for (node, connection) in due where keys.proof(in: connection.peerChain, now.roster).node != node {
+            connection.close(.local("its certificate no longer counts"))
+        }
+    }
+
     /// Closes the connections of ended tokens and removed members; about once a second. Their requests are refused
     /// already. They stay for one more sweep, so that they get their last answers.
     func sweep() {
@@ -115,7 +139,7 @@ final class TokenGate: Sendable {
                 guard let connection = entry.connection else { return nil }
                 let isOut = now.isRemoved(entry.sender) || table.rights(of: entry.sender.who, at: time) == .nothing
                 guard isOut, entry.isDue else {
-                    return Admitted(connection: connection, sender: entry.sender, isDue: isOut)
+                    return Admitted(connection: connection, sender: entry.sender, isDue: isOut, judged: entry.judged)
                 }
                 due.append(connection)
                 return nil

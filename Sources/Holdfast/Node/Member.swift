@@ -349,6 +349,7 @@ final class Member: Sendable {
                 parts.lookForConditions()
                 watches.endForbidden()
                 service.gate.sweep()
+                service.gate.closeUnproven(by: keyring.keys)
             }
             running.withLock {
                 $0.clocks = [clock, care]

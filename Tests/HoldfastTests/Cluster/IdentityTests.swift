@@ -42,9 +42,21 @@ extension ClusterTests {
                         try await refusedHello(hello, at: endpoint, as: cluster.secret.keys(3)) == .otherIncarnation)
                     open.append(try await dial(hello, at: endpoint, as: keys))
                 }
+                var invented = identity
+                (invented.nodeID, invented.configurationIndex) = (77, 1 << 40)
+                let honest = try #require(try cluster.node(2).member).identity
+                var kept: [RequestChannel] = []
+                defer { for channel in kept { channel.close() } }
+                for purpose in Purpose.allCases {
+                    let hello = Hello(purpose: purpose, identity: invented)
+                    open.append(try await dial(hello, at: endpoint, as: keys.inventing(77)))
+                    guard purpose != .consensus else { continue }
+                    kept.append(try await dial(Hello(purpose: purpose, identity: honest), at: endpoint, as: cluster.keys(2)))
+                }
                 try await client.removeMember(3)
                 #expect(try await !keys.authorities.contains(client.createJoinToken().authority))
                 for channel in open { try await eventually("its connection is closed") { try await !isOpen(channel) } }
+                for channel in kept { #expect(try await isOpen(channel)) }
                 try await cluster.stop(1)
                 try await cluster.start(1)
                 for hello in hellos { #expect(try await refusedHello(hello, at: endpoint, as: keys) == .removed) }
@@ -77,6 +89,22 @@ extension ClusterTests {
                 let late = try await cluster.client(as: try await client.createJoinToken(validMilliseconds: 0))
                 #expect(await ask(late, 3, Base64(PrivateKey().publicKey.der)) == .unauthenticated)
                 #expect(try await client.put("k", "v").revision == 1)
+            }
+        }
+
+        @Test func `a key that was certified and never added ends when its ID is added and removed`() async throws {
+            try await withCluster(1) { cluster in
+                let (client, key) = (try await cluster.client(), PrivateKey())
+                let joining = try await cluster.client(as: try await client.createJoinToken())
+                _ = try await joining.carryOut(JoinRequests.certify, NodeKey(node: 2, key: Base64(key.publicKey.der)))
+                let keys = try NodeKeys(node: 2, key: key, trust: cluster.keys(1).trust)
+                var identity = try #require(try cluster.node(1).member).identity
+                (identity.nodeID, identity.configurationIndex) = (2, 1 << 40)
+                let hello = Hello(purpose: .request, identity: identity)
+                let endpoint = try #require(cluster.members[1])
+                _ = try await client.addLearner(2, endpoint: "127.0.0.1:1")
+                try await client.removeMember(2)
+                #expect(try await refusedHello(hello, at: endpoint, as: keys) == .removed)
             }
         }
 
