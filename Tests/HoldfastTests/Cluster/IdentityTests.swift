@@ -51,7 +51,8 @@ extension ClusterTests {
                     let hello = Hello(purpose: purpose, identity: invented)
                     open.append(try await dial(hello, at: endpoint, as: keys.inventing(77)))
                     guard purpose != .consensus else { continue }
-                    kept.append(try await dial(Hello(purpose: purpose, identity: honest), at: endpoint, as: cluster.keys(2)))
+                    kept.append(
+                        try await dial(Hello(purpose: purpose, identity: honest), at: endpoint, as: cluster.keys(2)))
                 }
                 try await client.removeMember(3)
                 #expect(try await !keys.authorities.contains(client.createJoinToken().authority))
