@@ -58,7 +58,9 @@ extension Member {
 
     /// A token has lost rights.
     func withdrew(_ access: AccessTable) {
+        let before = state.now.replicated.access
         state.update { $0.take(access) }
+        service.parts.abuse.changed(from: before, to: access)
         inbox.post { $0.watches.endForbidden() }
     }
 
