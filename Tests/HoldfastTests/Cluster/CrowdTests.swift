@@ -11,10 +11,13 @@ import Transport
 extension ClusterTests {
     /// One client takes as much as it can, and another client wants something too.
     @Suite struct Crowd {
-        private func channel(_ endpoint: String, _ loops: MultiThreadedEventLoopGroup) async throws -> RequestChannel {
+        private func channel(_ endpoint: String, _ token: Token, _ loops: MultiThreadedEventLoopGroup) async throws
+            -> RequestChannel
+        {
             try await RequestChannel.dial(
                 try #require(Endpoint(endpoint)),
-                hello: Hello(purpose: .request, identity: PeerIdentity(role: .client)), on: loops.next(),
+                hello: Hello(purpose: .request, identity: PeerIdentity(role: .client), token: token.text),
+                on: loops.next(),
                 settings: TransportSettings(logger: quiet), deadline: .seconds(5))
         }
 
@@ -22,7 +25,8 @@ extension ClusterTests {
             try await withCluster(1) { cluster in
                 let client = try await cluster.client()
                 let loops = MultiThreadedEventLoopGroup(numberOfThreads: 1)
-                let greedy = try await channel(try #require(cluster.members[1]), loops)
+                let greedy = try await channel(
+                    try #require(cluster.members[1]), cluster.secret.administratorToken, loops)
                 let begun = Atomic<Int>(0)
                 let refused = Shared<[HoldfastError]>([])
                 let request = ByteBuffer.written {
