@@ -29,10 +29,8 @@ struct Material: Sendable {
     var upload: UploadID
     var ids: [ChunkID] = []
     var chunks: [ByteBuffer] = []
+    var totals: UploadTotals
 
-    var totals: UploadTotals {
-        UploadTotals(bytes: UInt64(chunks.reduce(0) { $0 + $1.readableBytes }), files: 1, chunks: ids.count)
-    }
     var root: ChunkID { ids[ids.count - 1] }
 
     init(seed: UInt64, count: Int, bytes: Int = 20_000) {
@@ -44,6 +42,23 @@ struct Material: Sendable {
             chunks.append(buffer)
             ids.append(buffer.withUnsafeReadableBytes { SHA256.digest(of: $0) })
         }
+        totals = UploadTotals(bytes: UInt64(chunks.reduce(0) { $0 + $1.readableBytes }), files: 1, chunks: count)
+    }
+
+    /// The same chunks as one file, followed by the two chunks of its manifest. A real leader publishes nothing else.
+    var withManifest: Material {
+        let file = Manifest.File(
+            path: "weights", bytes: totals.bytes, sha256: SHA256.digest(of: chunks.flatMap { Array(buffer: $0) }),
+            kind: .plain, firstChunk: 0, chunkCount: ids.count, notes: [])
+        let list = zip(ids, chunks).map { Manifest.Chunk(id: $0, bytes: UInt32($1.readableBytes)) }
+        let tail = ManifestChunks(Manifest(files: [file], tensors: [], chunks: list).encoded())
+        var whole = self
+        for (id, bytes) in tail.parts + [tail.root] {
+            whole.ids.append(id)
+            whole.chunks.append(bytes)
+        }
+        whole.totals.chunks = whole.ids.count
+        return whole
     }
 }
 

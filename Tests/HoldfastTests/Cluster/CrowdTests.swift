@@ -69,10 +69,14 @@ extension ClusterTests {
         {
             try await withCluster(1) { cluster in
                 let lane = try #require(try cluster.node(1).replica).readLane
+                // A node's first client needs the read thread to get in.
+                let client = try await cluster.client()
+                try await client.put("k", "first")
                 let greedy = WaitingSide()
                 let modest = WaitingSide()
                 let order = Shared<[String]>([])
                 let mayBegin = DispatchSemaphore(value: 0)
+                defer { mayBegin.signal() }
                 lane.submit(of: ObjectIdentifier(greedy)) { _, _ in mayBegin.wait() }
                 for _ in 0..<50 {
                     lane.submit(of: ObjectIdentifier(greedy)) { _, _ in
@@ -82,7 +86,7 @@ extension ClusterTests {
                         order.withLock { $0.append("greedy") }
                     }
                 }
-                let revision = try await cluster.client().put("k", "v").revision
+                let revision = try await client.put("k", "v").revision
                 for _ in 0..<3 {
                     lane.submit(of: ObjectIdentifier(modest)) { view, _ in
                         #expect(view.state.revision == revision)

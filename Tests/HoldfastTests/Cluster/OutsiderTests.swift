@@ -329,22 +329,23 @@ extension ClusterTests {
         @Test func `a version cannot be published with more bytes than a manifest can name`() async throws {
             try await withCluster(1) { cluster in
                 let uploads = RoutedUploads(store: try await cluster.client())
-                let chunk = ByteBuffer(string: "chunk")
-                let id = SHA256.digest(of: chunk)
-                let upload = UploadID(1, 2)
+                let material = Material(seed: 1, count: 1).withManifest
+                let (upload, id) = (material.upload, material.root)
                 try await uploads.begin(upload, name: "m", version: nil)
-                try await uploads.add(upload, firstOrdinal: 0, ids: [id])
-                try await uploads.send(upload, ordinal: 0, id: id, bytes: chunk)
+                try await uploads.add(upload, firstOrdinal: 0, ids: material.ids)
+                for (place, chunk) in material.chunks.enumerated() {
+                    try await uploads.send(upload, ordinal: place, id: material.ids[place], bytes: chunk)
+                }
                 for bytes in [UInt64.max, 1 << 51] {
                     let error = await refusal {
                         _ = try await uploads.publish(
                             upload, name: "m", version: nil, root: id,
-                            totals: UploadTotals(bytes: bytes, files: 1, chunks: 1))
+                            totals: UploadTotals(bytes: bytes, files: 1, chunks: 3))
                     }
                     #expect(error?.code == .invalidArgument)
                 }
                 _ = try await uploads.publish(
-                    upload, name: "m", version: nil, root: id, totals: UploadTotals(bytes: 5, files: 1, chunks: 1))
+                    upload, name: "m", version: nil, root: id, totals: material.totals)
             }
         }
 

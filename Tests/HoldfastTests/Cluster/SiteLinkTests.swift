@@ -183,7 +183,7 @@ extension ClusterTests.SiteTests {
     @Test func `what is pushed crosses before it is published, and rows do not wait for it`() async throws {
         try await withSites(3) { primary, standby, here, there in
             let uploads = RoutedUploads(store: here)
-            let material = Material(seed: 1, count: 40)
+            let material = Material(seed: 1, count: 38).withManifest
             try await uploads.begin(material.upload, name: "m", version: nil)
             try await uploads.add(material.upload, firstOrdinal: 0, ids: material.ids)
             for place in 0..<36 {
