@@ -1,9 +1,12 @@
 """Clients that do not read their answers. They may use up their own share of the memory and the time, but no more."""
 
 import hashlib
+import re
 
 from attacks import attack
 from kinds import envelope
+from node import until
+from silence import Crowd, unfinished
 from wire import BULK, CALL, REQUEST, Closed, Silence, call, frame, text, u8, u32, v
 
 FOREVER = u32(60_000)
@@ -86,6 +89,28 @@ def chunks_that_nobody_reads(cluster):
         finally:
             for connection in crowd:
                 connection.close()
+
+
+@attack(members=1, files=1024)
+def all_clients_together(cluster):
+    """Greedy clients of all kinds together take no more memory than the node's log says, and others are served."""
+    node = cluster.nodes[0]
+    fill(cluster)
+    bound = int(re.search(r"megabytes=(\d+)", node.log.read_text())[1])
+    before = node.memory_mib()
+    readers = flood(cluster, [(40, FOREVER + STALE + query("big/"))] * 100, 40)
+    readers += flood(cluster, [(CALL, FOREVER + call("cluster.status"))] * 5_000, 20)
+
+    def given_up():
+        found = re.search(rb"\nholdfast_connections_given_up (\d+)", cluster.run("node", "metrics", check=False).stdout)
+        return found and int(found[1]) >= 40
+
+    with Crowd([node], 40, unfinished):
+        until("the node had closed many connections", given_up, 120)
+        cluster.put("other", "write", seconds=60)
+    for connection in readers:
+        connection.close()
+    cluster.check_memory(before + bound)
 
 
 @attack
