@@ -123,21 +123,21 @@ final class Entrance: @unchecked Sendable {
             let next = strangers.next(hasTime: (times.withPass.next <= now, times.without.next <= now), isLate: isLate)
         else {
             // This looks again soon, because time may be given back at any moment.
-            loop.scheduleTask(in: TransportLimits.handshakeTurn) {
-                self.isNextDue = false
-                self.beginSoon()
-            }
+            loop.scheduleTask(in: TransportLimits.handshakeTurn) { self.allowNext() }
             return
         }
         makeRoom(next.closing)
         begin(next.id, time: next.hasPass ? times.withPass : times.without)
+    }
+
+    private func allowNext() {
         isNextDue = false
         beginSoon()
     }
 
-    /// Begins the handshake on the loop where the socket will stay.
+    /// Begins the handshake on the loop where the socket will stay, and then allows the next one.
     private func begin(_ id: UInt64, time: HandshakeTime) {
-        guard let opening = entries[id]?.opening.take(), let (purpose, bytes) = opening.finish() else { return }
+        guard let opening = entries[id]?.opening.take(), let (purpose, bytes) = opening.finish() else { return allowNext() }
         let channel = opening.channel
         let staysHere = purpose == .request && !channel.isUnixSocket
         let turns = staysHere ? turns.clients : purpose == .bulk ? turns.bulk : turns.control
@@ -154,6 +154,12 @@ final class Entrance: @unchecked Sendable {
             channel.close(promise: nil)
             self.noteFailure(.failed("\(error)"))
             self.left(id, isAdmitted: false)
+        }
+        guard !staysHere else { return allowNext() }
+        // The next one waits until the other loop has done the first step. Otherwise a flood hands that loop sockets
+        // faster than it can close them, and it sends no more heartbeats.
+        prepared.hop(to: turns.loop).whenComplete { _ in
+            turns.wait { self.loop.execute { self.allowNext() } }
         }
     }
 

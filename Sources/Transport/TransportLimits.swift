@@ -61,7 +61,7 @@ package enum TransportLimits {
     /// For how long strangers can save their share up, or spend it in advance.
     static let handshakeSpan = TimeAmount.milliseconds(200)
     /// What each handshake costs beyond the steps that are measured: making it and ending it.
-    static let handshakeBaseCost = TimeAmount.microseconds(100)
+    static let handshakeBaseCost = TimeAmount.microseconds(300)
     /// How long a loop works on handshakes without a pause.
     static let handshakeTurn = TimeAmount.milliseconds(2)
     /// How long somebody without a valid token or certificate waits for the refusal. A connection has one attempt.

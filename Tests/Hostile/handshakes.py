@@ -67,12 +67,13 @@ def handshakes_without_end(cluster):
 
     def begin(node):
         connection = plain(node)
-        connection.sendall(preamble(cluster.random.choice(list(PURPOSES))) + first)
+        connection.sendall(preamble(purpose) + first)
         return connection
 
-    with undisturbed(cluster) as leader, Crowd([leader], 1500, begin):
-        cluster.serves_users()
-        cluster.push("under-siege")
+    for purpose in PURPOSES:
+        with undisturbed(cluster) as leader, Crowd([leader], 1500, begin):
+            cluster.serves_users(5)
+            cluster.push(f"siege-{purpose}")
 
 
 @attack
