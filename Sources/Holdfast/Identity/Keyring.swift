@@ -146,14 +146,16 @@ final class Keyring: Sendable {
 
     private func issue(_ content: Content, _ keys: NodeKeys, _ work: inout Work) throws {
         let (now, key) = (WallClock.milliseconds, PrivateKey())
+        // If the clock jumps back, clients must not find the new certificate expired.
+        let end = max(now + lifetime, facts.withLock { $0.endMilliseconds })
         let chain = try keys.chain(
             for: key.publicKey, as: .node(keys.node), hosts: content.hosts,
-            validity: Int64(now / 1_000) - Self.leadSeconds...Int64((now + lifetime) / 1_000))
+            validity: Int64(now / 1_000) - Self.leadSeconds...Int64(end / 1_000))
         // HTTPS clients stop at a certificate that has signed itself, so such a one must come last.
         let all = chain.dropLast() + content.otherSite + chain.suffix(1)
         try work.tls?.replace(chain: Array(all), key: key.der)
         work.shown = content
         work.fresh = now..<now + UInt64.random(in: lifetime / 2...lifetime * 2 / 3)
-        facts.withLock { $0.endMilliseconds = now + lifetime }
+        facts.withLock { $0.endMilliseconds = end }
     }
 }
