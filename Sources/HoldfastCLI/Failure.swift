@@ -66,6 +66,8 @@ struct Failure: Error, Equatable {
         // Other verbs need no store. A command for the other site names that site itself.
         let verbs = ["access", "key", "model", "tensor", "cluster", "snapshot save", "site"]
         guard verbs.contains(where: { command.hasPrefix("holdfast " + $0) }),
+            // Somebody else must resume a token, with another token.
+            !command.hasPrefix("holdfast access token resume"),
             GlobalOptions.placeWords(in: words).isEmpty,
             !words.contains(where: ["--help", "--data", "--"].contains)
         else { return command }

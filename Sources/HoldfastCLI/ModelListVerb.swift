@@ -16,7 +16,7 @@ struct ModelListVerb: AsyncParsableCommand {
             """)
 
     /// What a list says instead of an empty table.
-    static let emptyStore = "There are no models yet. Push one with: holdfast model push NAME DIR"
+    static let emptyStore = "You have no models yet. Push one with: holdfast model push NAME DIR"
 
     @Argument(help: "Only this model, as NAME or NAME@VERSION.")
     var model: String?

@@ -112,7 +112,7 @@ extension SiteCommand {
             }
             if let keepBytes, let keepHours {
                 words.append(
-                    "The primary keeps at most \(Units.bytes(keepBytes)) of changes for the standby, for "
+                    "While this site is the primary, it keeps at most \(Units.bytes(keepBytes)) of changes for the standby, for "
                         + "\(Report.count(keepHours, "hour")).")
             }
             try await global.showSite(words.joined(separator: " "))

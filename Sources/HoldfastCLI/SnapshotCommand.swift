@@ -212,6 +212,7 @@ struct SnapshotCommand: ParsableCommand {
                     "Start the new cluster:", "  " + Invitation.serve(data),
                     "The new administrator's token is in \(data)/admin.token. Old tokens work again once their users "
                         + "have converted them with \(data)/ca.pem. See: holdfast access token convert --help",
+                    "If you revoked a token after this backup, revoke it again.",
                 ])
             }
             SnapshotCommand.warn(

@@ -137,7 +137,9 @@ final class Entrance: @unchecked Sendable {
 
     /// Begins the handshake on the loop where the socket will stay, and then allows the next one.
     private func begin(_ id: UInt64, time: HandshakeTime) {
-        guard let opening = entries[id]?.opening.take(), let (purpose, bytes) = opening.finish() else { return allowNext() }
+        guard let opening = entries[id]?.opening.take(), let (purpose, bytes) = opening.finish() else {
+            return allowNext()
+        }
         let channel = opening.channel
         let staysHere = purpose == .request && !channel.isUnixSocket
         let turns = staysHere ? turns.clients : purpose == .bulk ? turns.bulk : turns.control
