@@ -11,12 +11,10 @@ extension FaultTests {
 
         init() throws { keys = try ScratchDirectory() }
 
-        @discardableResult
-        private func run(_ arguments: String..., status: Int32 = 0, says words: String = "") async throws -> String {
+        private func run(_ arguments: String..., status: Int32 = 0, says words: String = "") async throws {
             let outcome = try await Program.run(arguments, environment: environment)
             let said = (outcome.text + outcome.error).split(whereSeparator: \.isWhitespace).joined(separator: " ")
             #expect(outcome.status == status && (words.isEmpty || said.contains(words)), "\(arguments): \(said)")
-            return said
         }
 
         private func serving(_ data: String, _ options: String..., body: () async throws -> Void) async throws {
@@ -72,11 +70,9 @@ extension FaultTests {
         @Test func `where nothing can be encrypted, the node says what to do and stores nothing`() async throws {
             let disk = try SmallDisk(mebibytes: 32)
             let data = disk.path + "/data"
-            let said = try await run("serve", "--data", data, "--encrypt", status: 64, says: "tune2fs -O encrypt /dev/")
+            try await run("serve", "--data", data, "--encrypt", status: 64, says: "tune2fs -O encrypt /dev/")
             #expect(try tree(disk.path).isEmpty)
-            #expect(
-                try runTool("tune2fs", said.split(separator: "'")[1].split(separator: " ").dropFirst().map(String.init))
-                    == 0)
+            try disk.remount { _ = try runTool("tune2fs", ["-O", "encrypt", $0]) }
             try await run("node", "unlock", "--encrypt", "--data", data)
             try await run("serve", "--data", disk.path, "--encrypt", status: 64, says: "is not empty")
             try await run("node", "unlock", "--data", "/proc", status: 64, says: "LUKS")

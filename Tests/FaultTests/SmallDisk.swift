@@ -35,11 +35,14 @@ final class SmallDisk: Sendable {
         }
     }
 
-    /// Unmounts and mounts it, as a reboot does.
-    func remount() throws {
-        guard try runTool("umount", [path]) == 0,
-            try runTool("mount", ["-o", "loop", scratch.path + "/image", path]) == 0
-        else { throw Unexpected("\(path) could not be mounted again") }
+    /// Unmounts and mounts it, as a reboot does. `between` gets the path of the device's image.
+    func remount(between: (String) throws -> Void = { _ in }) throws {
+        let image = scratch.path + "/image"
+        guard try runTool("umount", [path]) == 0 else { throw Unexpected("\(path) could not be unmounted") }
+        try between(image)
+        guard try runTool("mount", ["-o", "loop", image, path]) == 0 else {
+            throw Unexpected("\(path) could not be mounted again")
+        }
     }
 
     /// Whether this text stands anywhere on the device.

@@ -131,8 +131,8 @@ package final class EncryptedDirectory {
         let mount = mount
         if let mount, let tool = ["ext4": "tune2fs", "f2fs": "fsck.f2fs"][mount.type] {
             // The command stands at the front, where no terminal breaks the line.
-            return "Run '\(tool) -O encrypt \(mount.device)' as root: the file system of \(path) has encryption "
-                + "turned off. Or use a disk with LUKS."
+            return "Run '\(tool) -O encrypt \(mount.device)' as root, with the disk unmounted: the file system of "
+                + "\(path) has encryption turned off. Or use a disk with LUKS."
         }
         return "The file system of \(path) (\(mount?.type ?? "unknown")) cannot encrypt files. Use ext4, or encrypt "
             + "the whole disk with LUKS (cryptsetup) and leave out --encrypt."
