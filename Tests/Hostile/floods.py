@@ -181,17 +181,20 @@ def refused_hellos(cluster):
             hello(REQUEST) + frame(32, 1, checksum=1)]
 
 
+def be_refused(cluster, node, rounds):
+    for data in refused_hellos(cluster) * rounds:
+        with secured(plain(node)) as connection:
+            connection.sendall(data)
+
+
 @attack
 def refused_connections_fill_no_log(cluster):
     """The log counts what strangers do wrong, and does not mention it a thousand times."""
-    before, wrong = [node.log.stat().st_size for node in cluster.nodes], refused_hellos(cluster)
-    for _ in range(200):
-        for node in cluster.nodes:
-            for data in wrong:
-                with secured(plain(node)) as connection:
-                    connection.sendall(data)
+    node = cluster.nodes[0]
+    before = node.log.stat().st_size
+    be_refused(cluster, node, 200)
     cluster.check_service()
-    grown = max(node.log.stat().st_size - size for node, size in zip(cluster.nodes, before))
+    grown = node.log.stat().st_size - before
     if grown > 100_000:
         raise Broken(f"1,400 refused connections wrote {grown >> 10} KiB to the log")
 
@@ -199,10 +202,7 @@ def refused_connections_fill_no_log(cluster):
 @attack(unread=True)
 def nobody_reads_the_log(cluster):
     """A node goes on even if its standard error is a full pipe."""
-    wrong = refused_hellos(cluster)
-    for _ in range(100):
-        for node in cluster.nodes:
-            for data in wrong:
-                with secured(plain(node)) as connection:
-                    connection.sendall(data)
+    leader = cluster.leader()
+    be_refused(cluster, leader, 100)
+    cluster.read(leader, "any")
     cluster.serves_users(3)

@@ -75,7 +75,7 @@ package final class RunningProgram: Sendable {
         var variables = ProcessInfo.processInfo.environment.filter { !$0.key.hasPrefix("HOLDFAST_") }
         // A test machine can stand still for seconds. Tests of quick failures set this to "".
         variables["HOLDFAST_TIMEOUT"] = "30"
-        let words = arguments.flatMap { $0.split(separator: " ").map(String.init) } + environment.keys
+        let words = arguments.flatMap { $0.split(whereSeparator: " '".contains).map(String.init) } + environment.keys
         let usesCluster = words.contains(where: ["serve", "--endpoint", "--join", "HOLDFAST_ENDPOINT"].contains)
         variables["XDG_CONFIG_HOME"] = usesCluster ? Program.configDirectory : directory.path
         variables.merge(environment) { $1 }

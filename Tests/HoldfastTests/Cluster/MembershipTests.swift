@@ -31,17 +31,27 @@ final class ElasticCluster: Sendable {
     }
 
     /// Formats a node that joins, with small segments as `TestCluster.format` has them; `source` is a node of the cluster.
-    func format(joining id: UInt64, at endpoint: String, from source: String? = nil) async throws {
+    func format(joining id: UInt64, at endpoint: String, from source: String? = nil, keys kept: NodeKeys? = nil)
+        async throws
+    {
         var configuration = NodeConfiguration.client([try source ?? self.endpoint(1)], try base.tokens)
         configuration.timeoutMilliseconds = 10_000
         let client = try HoldfastNode(configuration, logger: quiet)
         try await client.start()
-        let key = PrivateKey()
-        let answer = try await client.store.carryOut(
-            JoinRequests.certify, NodeKey(node: id, key: Base64(key.publicKey.der)))
+        let keys: NodeKeys
+        if let kept {
+            keys = kept
+        } else {
+            let key = PrivateKey()
+            let answer = try await client.store.carryOut(
+                JoinRequests.certify, NodeKey(node: id, key: Base64(key.publicKey.der)))
+            keys = try NodeKeys(node: id, key: key, trust: try Trust(decoding: answer.trust.bytes))
+        }
+        let request = try await client.store.router.call(
+            ClusterRequests.members, Nothing(), deadline: client.store.deadline
+        )
+        .joinRequest(of: id, at: endpoint)
         await client.stop()
-        let keys = try NodeKeys(node: id, key: key, trust: try Trust(decoding: answer.trust.bytes))
-        let request = answer.cluster.joinRequest(of: id, at: endpoint)
         _ = try DataDirectory.join(at: base.directory(id), request) { layout, identity throws(DirectoryError) in
             try keys.write(to: layout)
             do throws(LogError) {
@@ -98,7 +108,7 @@ final class Writers: Sendable {
 
     func run(_ store: Store, writer: Int) async {
         var number = 0
-        while !isOver.withLock({ $0 }) {
+        while !isOver.withLock({ $0 }), !Task.isCancelled {
             number += 1
             let key = "w\(writer)/\(number % 50)"
             do {
@@ -264,7 +274,7 @@ extension ClusterTests {
                         group.addTask { await writers.run(store, writer: writer) }
                     }
                     group.addTask {
-                        while !isOver.withLock({ $0 }) {
+                        while !isOver.withLock({ $0 }), !Task.isCancelled {
                             do {
                                 _ = try await reader.get("w0/1")
                             } catch {
@@ -312,11 +322,12 @@ extension ClusterTests {
                 let writers = Writers()
                 let store = try await cluster.base.client([1])
                 async let writing: Void = writers.run(store, writer: 0)
+                let keys = try #require(cluster.node(3).member).keyring.keys
                 try await cluster.stop(3)
-                // The same directory made anew under the old ID, as somebody would who does not know better.
+                // The same directory made anew with the old ID and key, as somebody would who does not know better.
                 try FileManager.default.removeItem(atPath: cluster.base.directory(3))
                 let place = try cluster.endpoint(3)
-                try await cluster.format(joining: 3, at: place)
+                try await cluster.format(joining: 3, at: place, keys: keys)
                 try await cluster.restart(3)
                 let told = await (try cluster.node(3)).failure()
                 #expect(told?.code == .incompatible)
