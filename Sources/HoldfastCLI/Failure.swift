@@ -67,7 +67,7 @@ struct Failure: Error, Equatable {
         let verbs = ["access", "key", "model", "tensor", "cluster", "snapshot save", "site"]
         guard verbs.contains(where: { command.hasPrefix("holdfast " + $0) }),
             // Somebody else must resume a token, with another token.
-            !command.hasPrefix("holdfast access token resume"),
+            !words.starts(with: ["access", "token", "resume"]),
             GlobalOptions.placeWords(in: words).isEmpty,
             !words.contains(where: ["--help", "--data", "--"].contains)
         else { return command }
