@@ -6,13 +6,18 @@ extension EndToEndTests {
     /// What needs no cluster: options, help, directories and addresses.
     @Suite(.serialized) struct Usage {
         private let scratch: ScratchDirectory
+        private let secret: String
 
-        init() throws { scratch = try ScratchDirectory() }
+        init() throws {
+            scratch = try ScratchDirectory()
+            secret = try scratch.write("secret", Array(UUID().uuidString.utf8))
+        }
 
         private func formatted(_ name: String, id: Int = 1, members: String = "1=127.0.0.1:1") async throws -> String {
             let data = scratch.path + "/" + name
             let outcome = try await Program.run([
                 "node", "format", "--data", data, "--id", "\(id)", "--cluster", "c", "--members", members,
+                "--secret-file", secret,
             ])
             #expect(outcome.status == 0, "\(outcome.error)")
             return data
@@ -140,7 +145,10 @@ extension EndToEndTests {
 
         @Test func formattingAgainIsStatusTwoAndTouchesNothing() async throws {
             let data = scratch.path + "/n1"
-            let line = ["node", "format", "--data", data, "--id", "2", "--cluster", "c", "--members", "1=h:1,2=h:2"]
+            let line = [
+                "node", "format", "--data", data, "--id", "2", "--cluster", "c", "--members", "1=h:1,2=h:2",
+                "--secret-file", secret,
+            ]
             let first = try await Program.run(line)
             #expect(first.status == 0, "\(first.error)")
             let bootstrapID = try #require(first.text.firstMatch(of: /[0-9a-f]{64}/)).output
@@ -152,7 +160,7 @@ extension EndToEndTests {
             // All first members share the bootstrap ID.
             let other = try await Program.run([
                 "node", "format", "--data", scratch.path + "/n2", "--id", "1", "--cluster", "c", "--members",
-                "2=h:2,1=h:1",
+                "2=h:2,1=h:1", "--secret-file", secret,
             ])
             #expect(other.text.contains(bootstrapID))
         }
@@ -257,12 +265,11 @@ extension EndToEndTests {
 
         @Test func theFileGivesWhatNeitherFlagNorEnvironmentSays() async throws {
             let data = try await formatted("n1")
-            let file = try scratch.write("node.yaml", Array("data: \(data)\nlisten: 0.0.0.0:0\n".utf8))
-            let fromFile = try await Program.run(["serve", "--config", file, "--json"])
-            #expect(try fromFile.failure.text("code") == "permissionDenied", "the file's address is beyond loopback")
+            let file = try scratch.write("node.yaml", Array("data: \(data)\nlisten: 127.0.0.4:0\n".utf8))
             let flags = ["serve", "--config", file]
             let environment = ["HOLDFAST_LISTEN": "127.0.0.2:0"]
             for (line, variables, host) in [
+                (flags, [:], "127.0.0.4"),
                 (flags, environment, "127.0.0.2"), (flags + ["--listen", "127.0.0.3:0"], environment, "127.0.0.3"),
             ] {
                 let node = try RunningProgram(line, environment: variables)
