@@ -16,7 +16,7 @@ struct VersionCommand: ParsableCommand {
     private struct Document: Encodable {
         var version = HoldfastVersion.number
         var commit = buildCommit
-        var libraries = HoldfastVersion.libraries
+        var libraries = HoldfastVersion.libraries.merging(["swift-nio-ssl": tlsVersion]) { $1 }
     }
 
     func run() {
