@@ -61,7 +61,7 @@ need_build_packages() {
 
 # Builds the program in release mode and sets $holdfast.
 build_release() {
-    step "compiling (5 to 10 minutes the first time)" \
+    step "compiling (10 to 20 minutes the first time)" \
         swift build --package-path "$repository" -c release -debug-info-format none --product holdfast
     holdfast=$repository/.build/release/holdfast
 }

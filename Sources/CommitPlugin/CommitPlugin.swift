@@ -18,7 +18,8 @@ struct CommitPlugin: BuildToolPlugin {
             .prebuildCommand(
                 displayName: "Name the commit", executable: URL(filePath: "/bin/sh"),
                 arguments: [
-                    "-c", script, "sh", context.package.directoryURL.path, context.pluginWorkDirectoryURL.path, tlsVersion,
+                    "-c", script, "sh", context.package.directoryURL.path, context.pluginWorkDirectoryURL.path,
+                    tlsVersion,
                 ],
                 outputFilesDirectory: context.pluginWorkDirectoryURL)
         ]
