@@ -106,7 +106,7 @@ let package = Package(
                 "Holdfast", "Linearizability", "Processes", logging,
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
             ], path: "Tests/Campaign"),
-        .testTarget(name: "EndToEndTests", dependencies: ["HoldfastCLI", "Processes", "Transport"] + nio),
+        .testTarget(name: "EndToEndTests", dependencies: ["HoldfastCLI", "Processes"]),
         .testTarget(
             name: "RepairTests", dependencies: ["HoldfastCLI", "Processes", "Storage", "ReplicaCore"]),
         .testTarget(

@@ -29,8 +29,13 @@ struct Material: Sendable {
     var upload: UploadID
     var ids: [ChunkID] = []
     var chunks: [ByteBuffer] = []
-    var totals: UploadTotals
+    /// How many chunks at the end belong to the manifest.
+    private var manifestChunks = 0
 
+    var totals: UploadTotals {
+        let bytes = chunks.dropLast(manifestChunks).reduce(0) { $0 + $1.readableBytes }
+        return UploadTotals(bytes: UInt64(bytes), files: 1, chunks: ids.count)
+    }
     var root: ChunkID { ids[ids.count - 1] }
 
     init(seed: UInt64, count: Int, bytes: Int = 20_000) {
@@ -42,7 +47,6 @@ struct Material: Sendable {
             chunks.append(buffer)
             ids.append(buffer.withUnsafeReadableBytes { SHA256.digest(of: $0) })
         }
-        totals = UploadTotals(bytes: UInt64(chunks.reduce(0) { $0 + $1.readableBytes }), files: 1, chunks: count)
     }
 
     /// The same chunks as one file, followed by the two chunks of its manifest. A real leader publishes nothing else.
@@ -57,7 +61,7 @@ struct Material: Sendable {
             whole.ids.append(id)
             whole.chunks.append(bytes)
         }
-        whole.totals.chunks = whole.ids.count
+        whole.manifestChunks = whole.ids.count - ids.count
         return whole
     }
 }
