@@ -4,7 +4,7 @@ package import ReplicaCore
 ///
 /// ```
 /// node ◀─ deputy ◀─ authority 2 ◀─ a deputy ◀─ authority 1          "◀─" is "signed by"
-///                   the same key, as "other site" ◀─ a deputy there ◀─ the authority there
+///                   authority 2 of a standby ◀─ a deputy of the primary ◀─ the primary's authority
 /// ```
 package struct CertificateChain: Sendable {
     package let first: Certificate

@@ -65,7 +65,7 @@ package final class Connection: @unchecked Sendable {
     private var isFlushDue = false
     /// Whether the unsent bytes have passed the high mark, and are not yet down to half of it.
     private var isFull = false
-    /// What to call once the kernel has taken so many bytes.
+    /// Callbacks. Each one runs when the kernel has taken its number of bytes.
     private var marks: [(bytes: UInt64, body: () -> Void)] = []
     /// Whether the handler wants no more frames for now.
     private(set) var isPaused = false

@@ -135,7 +135,7 @@ final class Entrance: @unchecked Sendable {
         beginSoon()
     }
 
-    /// Begins the handshake on the loop where the socket will stay, and then allows the next one.
+    /// Begins a handshake on its socket's final loop. After that, the next handshake may begin.
     private func begin(_ id: UInt64, time: HandshakeTime) {
         guard let opening = entries[id]?.opening.take(), let (purpose, bytes) = opening.finish() else {
             return allowNext()

@@ -50,7 +50,7 @@ public struct HoldfastError: Error, Sendable, Equatable, CustomStringConvertible
     public var message: String
     /// Facts that programs may use: `leader`, `earliest`, `upload`, …
     public var details: [String: String]
-    /// What was refused, for the log of the node that refuses. It does not travel.
+    /// What was refused. The node logs this, and does not send it to the client.
     var attempt: AuditAction?
 
     /// Makes an error of `code` that says `message`.

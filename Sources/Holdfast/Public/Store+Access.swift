@@ -167,7 +167,7 @@ extension Store {
         guard case .done = outcome else { throw Self.unexpected(outcome) }
     }
 
-    /// Whoever has found a leaked token may name it by its whole text.
+    /// The whole token works as a name too, so that its finder can revoke it.
     private static func withoutSecret(_ name: String) -> String { (try? Token(name))?.id ?? name }
 
     private static func tokenID(_ text: String) throws(HoldfastError) -> TokenID {

@@ -20,7 +20,7 @@ package struct ChunkRights: Sendable {
         rights = table.rights(of: sender.who, at: time)
     }
 
-    /// Whether the sender may take snapshots, which hold every chunk anyway.
+    /// Whether the sender may read every chunk. Whoever may take snapshots may do that.
     package var seesEveryChunk: Bool { rights.allows(.either([.cluster(.snapshot), .otherSite])) }
 
     /// Whether the sender is a member or an administrator.
