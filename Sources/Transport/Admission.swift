@@ -5,7 +5,7 @@ package typealias Admit = @Sendable (Hello, Origin) -> Admission
 package enum Admission: Sendable {
     /// Let the node in. The values are the welcome, the holder of the connection, and a closure that makes the handler.
     /// The closure runs on the connection's own loop.
-    case accept(Welcome, for: ConnectionHolder = .client, @Sendable (Connection) -> any ConnectionHandler)
+    case accept(Welcome, for: ConnectionHolder = .client(name: ""), @Sendable (Connection) -> any ConnectionHandler)
     /// Not let in: the code and the sentence that the dialler is shown.
     case refuse(RefusalCode, String)
     /// The closure decides, in a task. The task is cancelled if the connection ends first.

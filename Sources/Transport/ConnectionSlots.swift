@@ -1,7 +1,7 @@
 /// Who an accepted connection belongs to.
 package enum ConnectionHolder: Sendable, Hashable {
-    /// A client, or a node of another site.
-    case client
+    /// A client, or a node of another site. Connections with the same name have shown the same credential.
+    case client(name: String)
     /// A member of the cluster, by its node ID.
     case member(UInt64)
 }
@@ -29,7 +29,7 @@ package struct SlotLimits: Sendable, Hashable {
 ///    back at once could keep the members of a restarted cluster apart, and there would be no leader.
 /// 2. One member has at most `perMember` connections for each purpose.
 /// 3. A client's connection is closed for another client only if it has done nothing for `idleLooksMin` looks, or if
-///    its address holds more than twice as many connections as the new one's.
+///    its holder has more than twice its share: see `ConnectionShares`.
 package struct ConnectionSlots: Sendable {
     /// The answer to a hello.
     package enum Verdict: Sendable, Hashable {
@@ -43,6 +43,8 @@ package struct ConnectionSlots: Sendable {
         var address: String
         var holder: ConnectionHolder
         var purpose: Purpose
+
+        var isOfClient: Bool { if case .client = holder { true } else { false } }
     }
 
     /// Connections of one member for each purpose. A node dials up to two, and the ones that they replace may not have
@@ -53,14 +55,11 @@ package struct ConnectionSlots: Sendable {
     private var slots: [UInt64: Slot] = [:]
     /// Client connections that may be closed for others, as of the last look. The one to close first is at the end.
     private var idle: [UInt64] = []
-    /// The address with the most client connections, and these connections in the same order; as of the last look.
-    private var largestAddress = ""
-    private var largest: [UInt64] = []
-    /// The number of client connections for each address.
-    private var heldByAddress: [String: Int] = [:]
+    /// Who has the client connections, and who has the bulk ones among them.
+    private var shares = (all: ConnectionShares(), bulk: ConnectionShares())
     /// Client connections, the bulk ones among them, and connections of members.
-    package private(set) var clients = 0
-    package private(set) var clientsBulk = 0
+    package var clients: Int { shares.all.count }
+    package var clientsBulk: Int { shares.bulk.count }
     package private(set) var members = 0
 
     package init(_ limits: SlotLimits) { self.limits = limits }
@@ -69,48 +68,40 @@ package struct ConnectionSlots: Sendable {
     package mutating func greeted(_ id: UInt64, from address: String, by holder: ConnectionHolder, _ purpose: Purpose)
         -> Verdict
     {
-        let verdict = holder == .client ? client(purpose, address) : member(holder, purpose)
+        let verdict =
+            if case .client(let name) = holder { client(name, purpose, address) } else { member(holder, purpose) }
         guard case .admitted(let closing) = verdict else { return .refused }
         if let closing { ended(closing) }
-        let taken = Slot(address: address, holder: holder, purpose: purpose)
-        slots[id] = taken
-        count(taken, 1)
+        slots[id] = Slot(address: address, holder: holder, purpose: purpose)
+        guard case .client(let name) = holder else {
+            members += 1
+            return verdict
+        }
+        shares.all.add(id, of: name, at: address)
+        if purpose == .bulk { shares.bulk.add(id, of: name, at: address) }
         return verdict
     }
 
     /// A connection has ended, or is about to.
     package mutating func ended(_ id: UInt64) {
         guard let slot = slots.removeValue(forKey: id) else { return }
-        count(slot, -1)
+        guard case .client(let name) = slot.holder else { return members -= 1 }
+        shares.all.remove(id, of: name, at: slot.address)
+        shares.bulk.remove(id, of: name, at: slot.address)
     }
 
     /// Finds out which connections may be closed until the next look. `idleLooks` says for how many looks a connection
     /// has done nothing.
     package mutating func look(idleLooks: (UInt64) -> Int) {
         idle = []
-        largest = []
-        largestAddress = heldByAddress.max { ($0.value, $0.key) < ($1.value, $1.key) }?.key ?? ""
         // Usually there is room for everybody.
         guard clients >= limits.clients || clientsBulk >= limits.clientsBulk else { return }
-        var looks: [UInt64: Int] = [:]
-        for (id, slot) in slots where slot.holder == .client { looks[id] = idleLooks(id) }
-        let ordered = looks.sorted { ($0.value, $1.key) < ($1.value, $0.key) }
-        idle = ordered.filter { $0.value >= TransportLimits.idleLooksMin }.map(\.key)
-        largest = ordered.map(\.key).filter { slots[$0]?.address == largestAddress }
+        idle = slots.filter(\.value.isOfClient).map { (id: $0.key, looks: idleLooks($0.key)) }
+            .filter { $0.looks >= TransportLimits.idleLooksMin }
+            .sorted { ($0.looks, $1.id) < ($1.looks, $0.id) }.map(\.id)
     }
 
     // MARK: Within
-
-    private mutating func count(_ slot: Slot, _ change: Int) {
-        guard slot.holder == .client else {
-            members += change
-            return
-        }
-        clients += change
-        if slot.purpose == .bulk { clientsBulk += change }
-        let held = heldByAddress[slot.address, default: 0] + change
-        heldByAddress[slot.address] = held == 0 ? nil : held
-    }
 
     /// Keeps (1) and (2).
     private mutating func member(_ holder: ConnectionHolder, _ purpose: Purpose) -> Verdict {
@@ -119,29 +110,21 @@ package struct ConnectionSlots: Sendable {
         // the loss yet.
         if own.count >= Self.perMember { return .admitted(closing: own.keys.min()) }
         guard clients + members >= limits.clients + limits.members else { return .admitted(closing: nil) }
-        let newest = slots.filter { $0.value.holder == .client }.keys.max()
-        return .admitted(closing: Self.take(from: &idle, slots, needsBulk: false) ?? newest)
+        return .admitted(closing: takeIdle(needsBulk: false) ?? slots.filter(\.value.isOfClient).keys.max())
     }
 
     /// Keeps (3).
-    private mutating func client(_ purpose: Purpose, _ address: String) -> Verdict {
+    private mutating func client(_ name: String, _ purpose: Purpose, _ address: String) -> Verdict {
         let needsBulk = purpose == .bulk && clientsBulk >= limits.clientsBulk
         guard needsBulk || clients >= limits.clients else { return .admitted(closing: nil) }
-        if let closing = Self.take(from: &idle, slots, needsBulk: needsBulk) { return .admitted(closing: closing) }
-        let own = heldByAddress[address, default: 0] + 1
-        guard 2 * own < heldByAddress[largestAddress, default: 0],
-            let closing = Self.take(from: &largest, slots, needsBulk: needsBulk)
-        else { return .refused }
-        return .admitted(closing: closing)
+        let scarce = needsBulk ? shares.bulk : shares.all
+        let closing = takeIdle(needsBulk: needsBulk) ?? scarce.givingWay(to: name, at: address)
+        return closing.map { .admitted(closing: $0) } ?? .refused
     }
 
-    /// Takes the last connection from a list that still belongs to a client. With `needsBulk`, it must be a bulk
-    /// connection.
-    private static func take(from list: inout [UInt64], _ slots: [UInt64: Slot], needsBulk: Bool) -> UInt64? {
-        let place = list.lastIndex { id in
-            guard let slot = slots[id], slot.holder == .client else { return false }
-            return !needsBulk || slot.purpose == .bulk
-        }
-        return place.map { list.remove(at: $0) }
+    /// Takes the connection that has been idle longest. With `needsBulk`, it must be a bulk connection.
+    private mutating func takeIdle(needsBulk: Bool) -> UInt64? {
+        let place = idle.lastIndex { id in slots[id].map { !needsBulk || $0.purpose == .bulk } ?? false }
+        return place.map { idle.remove(at: $0) }
     }
 }

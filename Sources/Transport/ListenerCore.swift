@@ -55,7 +55,7 @@ final class ListenerCore: @unchecked Sendable {
         guard !isClosed, case .admitted(let closing) = slots.greeted(id, from: address, by: holder, purpose) else {
             return nil
         }
-        if let closing { close(closing, .local("it was idle, and others wait for a connection")) }
+        if let closing { close(closing, .local("others wait for a connection")) }
         let budget = if case .member = holder { settings.memberBudget } else { settings.clientBudget }
         let account = ConnectionAccount(budget, turns: purpose == .request ? turns : nil) { self.askForRelief() }
         entries[id] = Entry(channel: channel, account: account)

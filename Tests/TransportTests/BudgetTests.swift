@@ -223,7 +223,7 @@ import Testing
             let listener = try await loops.listen(settings: settings) { hello, _ in
                 .accept(
                     Welcome(identity: Loops.node),
-                    for: hello.identity.role == .member ? .member(hello.identity.nodeID) : .client
+                    for: hello.identity.role == .member ? .member(hello.identity.nodeID) : .client(name: "")
                 ) { _ in Recorder(Board(Heard())) }
             }
             for _ in 0..<3 { _ = try await loops.dial(listener.endpoint, .request, Board(Heard())) }

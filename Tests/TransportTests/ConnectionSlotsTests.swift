@@ -2,12 +2,16 @@ import Testing
 
 @testable import Transport
 
+extension ConnectionHolder {
+    fileprivate static let anybody = client(name: "anybody")
+}
+
 @Suite("Connection slots") struct ConnectionSlotsTests {
     private static let limits = SlotLimits(clients: 4, clientsBulk: 2, members: 3)
 
     /// Opens a connection and says hello.
     private func enter(
-        _ slots: inout ConnectionSlots, _ id: UInt64, _ holder: ConnectionHolder = .client,
+        _ slots: inout ConnectionSlots, _ id: UInt64, _ holder: ConnectionHolder = .anybody,
         _ purpose: Purpose = .request,
         from address: String = "a"
     ) -> ConnectionSlots.Verdict {
@@ -57,11 +61,11 @@ import Testing
 
     @Test("for a bulk connection an idle bulk connection gives way") func idleBulkOnesGo() {
         var slots = ConnectionSlots(Self.limits)
-        for id in 1...2 as ClosedRange<UInt64> { _ = enter(&slots, id, .client, .bulk) }
+        for id in 1...2 as ClosedRange<UInt64> { _ = enter(&slots, id, .anybody, .bulk) }
         _ = enter(&slots, 3)
-        #expect(enter(&slots, 4, .client, .bulk) == .refused)
+        #expect(enter(&slots, 4, .anybody, .bulk) == .refused)
         slots.look { _ in TransportLimits.idleLooksMin }
-        #expect(enter(&slots, 5, .client, .bulk) == .admitted(closing: 1))
+        #expect(enter(&slots, 5, .anybody, .bulk) == .admitted(closing: 1))
         #expect(slots.clientsBulk == 2)
     }
 
@@ -78,6 +82,19 @@ import Testing
         #expect(enter(&slots, 16, from: "third") == .admitted(closing: 4))
     }
 
+    @Test(
+        "one token cannot keep another out, from its address or from many", arguments: [Purpose.request, .bulk], [1, 9])
+    func tokensShare(purpose: Purpose, addresses: UInt64) {
+        var slots = ConnectionSlots(SlotLimits(clients: purpose == .bulk ? 99 : 9, clientsBulk: 9, members: 3))
+        let (greedy, modest) = (ConnectionHolder.client(name: "greedy"), ConnectionHolder.client(name: "modest"))
+        for id in 1...9 as ClosedRange<UInt64> { _ = enter(&slots, id, greedy, purpose, from: "\(id % addresses)") }
+        // These connections are not scarce, so they must not count.
+        if purpose == .bulk { for id in 50...70 as ClosedRange<UInt64> { _ = enter(&slots, id, modest, from: "0") } }
+        let verdicts = (10...13).map { enter(&slots, $0, modest, purpose, from: "0") }
+        #expect(verdicts.map { $0 == .refused } == [false, false, false, true])
+        #expect(enter(&slots, 14, greedy, purpose, from: "0") == .refused)
+    }
+
     @Test("whatever comes and goes, the limits hold", arguments: 1...20 as ClosedRange<UInt64>) func limitsHold(
         _ seed: UInt64
     ) {
@@ -87,11 +104,11 @@ import Testing
         for id in 1...2_000 as ClosedRange<UInt64> {
             if Bool.random(using: &dice) {
                 let holder: ConnectionHolder =
-                    [.client, .client, .member(1), .member(2), .member(3)].randomElement(using: &dice) ?? .client
+                    [.anybody, .anybody, .member(1), .member(2), .member(3)].randomElement(using: &dice) ?? .anybody
                 let purpose = Purpose.allCases.randomElement(using: &dice) ?? .request
                 let verdict = slots.greeted(id, from: "\(UInt8.random(in: 0...3, using: &dice))", by: holder, purpose)
                 if case .admitted(let closing?) = verdict { #expect(open.remove(closing) != nil, "seed \(seed)") }
-                #expect(holder == .client || verdict != .refused, "seed \(seed)")
+                #expect(holder == .anybody || verdict != .refused, "seed \(seed)")
                 if verdict != .refused { open.insert(id) }
             }
             if let one = open.randomElement(using: &dice), UInt8.random(in: 0...3, using: &dice) == 0 {

@@ -23,7 +23,14 @@ extension Member {
 
     /// Serves the connection of a sender who has proved who it is.
     func accept(_ sender: Sender, _ purpose: Purpose, with welcome: Welcome) -> Admission {
-        let holder: ConnectionHolder = if case .node(let node) = sender.who { .member(node) } else { .client }
+        let holder: ConnectionHolder =
+            switch sender.who {
+            case .node(let node): .member(node)
+            case .token(let id): .client(name: id.description)
+            case .owner: .client(name: "owner")
+            case .otherSite: .client(name: "other site")
+            case .replacedSite, .stranger: .client(name: "")
+            }
         return .accept(welcome, for: holder) { [service] connection in
             service.gate.admit(connection, of: sender)
             guard purpose == .bulk else {
