@@ -17,7 +17,9 @@ package struct CertificateChain: Sendable {
     package init?(_ der: some Collection<[UInt8]>) {
         guard der.count <= Self.countMax else { return nil }
         var all: [Certificate] = []
-        for bytes in der {
+        var seen: Set<[UInt8]> = []
+        // A stranger can repeat a true certificate, and each copy would cost a check.
+        for bytes in der where seen.insert(bytes).inserted {
             guard let certificate = Certificate(der: bytes) else { return nil }
             all.append(certificate)
         }
@@ -56,9 +58,10 @@ package struct CertificateChain: Sendable {
                 let path = [certificate] + signer.path
                 let before = signer.path.lazy.compactMap(\.role.epoch).first ?? 0
                 guard seconds ?? 0 <= certificate.validity.upperBound,
-                    certificate.role.epoch.map({ mayCross && $0 > before }) ?? true,
-                    certificate.isSigned(by: signer.key)
+                    certificate.role.epoch.map({ mayCross && $0 > before }) ?? true
                 else { continue }
+                // No honest node shows a forged certificate, and each check costs time.
+                guard certificate.isSigned(by: signer.key) else { return nil }
                 if certificate == first { return path }
                 if certificate.role.maySign { signers.append((certificate.subject, certificate.key, path)) }
             }

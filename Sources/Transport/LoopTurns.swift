@@ -39,18 +39,23 @@ final class LoopTurns: @unchecked Sendable {
         resumeSoon()
     }
 
-    private func resumeSoon() {
+    private func resumeSoon(after pause: TimeAmount = TransportLimits.requestPause) {
         guard !isResumeDue, !waiting.isEmpty else { return }
         isResumeDue = true
         // Not at once: the loop reads its sockets only when no task is due.
-        loop.assumeIsolated().scheduleTask(in: TransportLimits.requestPause) {
+        loop.assumeIsolated().scheduleTask(in: pause) {
             // Those that wait get time of their own. Else connections with fresh input could take all of it.
             self.begun = nil
+            let end = self.loop.now + self.turn
             // Whoever uses the time up waits again, behind those that had no turn.
             while !self.waiting.isEmpty, self.hasTime() { self.waiting.removeFirst()() }
-            // Only now, so that the pause begins when the turn has ended.
-            self.isResumeDue = false
-            self.resumeSoon()
+            // The pause begins after the tasks that the turn has left, such as the second half of a TLS handshake. They
+            // may leave more tasks, so a turn that ran over gets a longer pause.
+            self.loop.execute {
+                self.isResumeDue = false
+                let over = min(max(self.loop.now - end, .zero), TransportLimits.overrunPauseMax)
+                self.resumeSoon(after: TransportLimits.requestPause + over)
+            }
         }
     }
 }

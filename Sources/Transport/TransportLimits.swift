@@ -78,6 +78,8 @@ package enum TransportLimits {
     /// usual election timeout.
     static let requestTurn = TimeAmount.milliseconds(20)
     static let requestPause = TimeAmount.microseconds(200)
+    /// The most that is added to that pause after a turn that ran over: about one handshake with the longest chain.
+    static let overrunPauseMax = TimeAmount.milliseconds(10)
     /// How many requests are read before the clock is looked at again.
     static let requestsPerLook = 32
 

@@ -7,9 +7,10 @@ import ssl
 import threading
 
 from attacks import attack
+from keys import Keys
 from node import Broken, until
 from silence import Crowd, closed, plain
-from wire import PURPOSES, Closed, Silence, preamble, tls
+from wire import PURPOSES, Closed, Silence, hello, preamble, tls
 
 
 def client_hello():
@@ -74,6 +75,41 @@ def handshakes_without_end(cluster):
         with undisturbed(cluster) as leader, Crowd([leader], 1500, begin):
             cluster.serves_users(5)
             cluster.push(f"siege-{purpose}")
+
+
+def held_back(node, purpose, identity):
+    """A connection whose handshake lacks only the stranger's last message, and the bytes of that message with a hello."""
+    connection, received, sent = plain(node), ssl.MemoryBIO(), ssl.MemoryBIO()
+    session = identity.keys.client.wrap_bio(received, sent)
+    first = preamble(purpose)
+    while True:
+        with contextlib.suppress(ssl.SSLWantReadError):
+            session.do_handshake()
+            session.write(hello(purpose, identity))
+            return connection, sent.read()
+        with contextlib.suppress(OSError):
+            connection.sendall(first + sent.read())
+            first, answer = b"", connection.recv(1 << 16)
+            if received.write(answer):
+                continue
+        return connection, b""
+
+
+@attack
+def long_chains_at_the_same_moment(cluster):
+    """Strangers who end their handshakes together, each with the longest chain of certificates, delay no heartbeat."""
+    for purpose in PURPOSES:
+        with undisturbed(cluster) as leader:
+            stranger = cluster.identity(leader).but(node=77, keys=Keys(leader, stolen=False, number=77, length=126))
+            wave = [held_back(leader, purpose, stranger) for _ in range(128)]
+            if not any(last for _, last in wave):
+                raise Broken("no handshake came to its last message")
+            for connection, last in wave:
+                with contextlib.suppress(OSError):
+                    connection.sendall(last)
+            cluster.serves_users(5)
+            for connection, _ in wave:
+                connection.close()
 
 
 @attack

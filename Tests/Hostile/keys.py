@@ -27,11 +27,13 @@ def chain_of(node):
 class Keys:
     """A certificate in the name of node `number`, followed by the real chain of `node`.
 
-    With `stolen`, the key in the node's directory signs it. Otherwise it signs itself.
+    With `stolen`, the key in the node's directory signs it. Otherwise it signs itself. The last certificate is repeated
+    until the chain has `length`.
     """
 
-    def __init__(self, node, stolen, number=None, name=None):
+    def __init__(self, node, stolen, number=None, name=None, length=0):
         chain = chain_of(node)
+        chain += chain[-1:] * (length - len(chain))
         with tempfile.TemporaryDirectory() as scratch:
             deputy, secret, own = (pathlib.Path(scratch, each) for each in ("deputy", "secret", "own"))
             signer = []
