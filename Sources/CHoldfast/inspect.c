@@ -116,5 +116,7 @@ ssize_t chf_inflate(uint8_t *to, uint32_t capacity, const uint8_t *from, uint32_
     if (status == Z_MEM_ERROR) return -1;
     // Python's gzip accepts headers that zlib refuses, and reads on. So nobody knows what is inside.
     if (status == Z_DATA_ERROR && !is_raw && count > 2 && from[0] == 0x1F && from[2] == Z_DEFLATED) return -1;
+    // PyTorch's reader of zip files accepts blocks that zlib refuses.
+    if (status == Z_DATA_ERROR && is_raw) return -1;
     return status == Z_DATA_ERROR && stream.avail_out == capacity ? CHF_NOT_DEFLATED : (ssize_t)(capacity - stream.avail_out);
 }

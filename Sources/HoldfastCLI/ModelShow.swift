@@ -29,7 +29,7 @@ struct ModelShow: AsyncParsableCommand {
             ("message", version.message),
             ("labels", version.labelWords.joined(separator: ", ")),
             ("published", Units.time(milliseconds: version.publishedMilliseconds)),
-            ("signed by", version.signers == [] ? "none of the policy's signers" : version.signerWords),
+            ("signed by", version.signers == [] ? "no key that the policy trusts now" : version.signerWords),
             ("revision", "\(version.revision)"),
             ("size", Units.bytes(version.bytes)),
             ("own", own.map { "\(Units.bytes($0)) on each node that no other version shares" } ?? "unknown"),

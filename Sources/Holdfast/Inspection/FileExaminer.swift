@@ -159,7 +159,7 @@ final class FileExaminer {
                 status = chf_inflate(buffer.baseAddress, UInt32(limit), packed, UInt32(packed.count), isRaw ? 1 : 0)
                 count = max(status, 0)
             }
-            guard status >= 0 else { return status == CHF_NOT_DEFLATED && !isRaw ? .unknown : .unchecked }
+            guard status >= 0 else { return status == CHF_NOT_DEFLATED ? .unknown : .unchecked }
             try spend(bytes.count)
             let unpacked = FileBytes(bytes, isWhole: bytes.count < limit && packed.count < limit)
             let mark = try mark(of: counted(unpacked), named: path, depth: depth)

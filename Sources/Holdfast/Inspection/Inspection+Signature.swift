@@ -16,8 +16,9 @@ struct SignatureQuestion: Sendable {
 }
 
 extension Inspection {
-    /// What `model_signing` leaves out unless it is told otherwise.
-    private static let gitPaths = [".git", ".gitattributes", ".github", ".gitignore"]
+    /// What `model_signing` leaves out unless it is told otherwise. It leaves out `.git` too, but a setting in there makes
+    /// `git status` run any program.
+    private static let gitPaths = [".gitattributes", ".github", ".gitignore"]
 
     /// Who has signed exactly these files. It hashes them last, when all else holds, so a stranger's signature costs little.
     func endorsement(
@@ -35,9 +36,12 @@ extension Inspection {
                     || !mark.isCode && file.kind == .plain && (isSignature || Self.gitPaths.contains(where: lies))
             }
             let signed = try SignedFiles(bundle.payload)
+            var repeats = Repeats()
             for (file, digests) in try match(signed, optional: optional) {
                 if signed.shardBytes == nil, asked.hasHashedFiles { continue }
-                guard try hashes(of: file, shardBytes: signed.shardBytes) == digests else { throw Self.changed(file) }
+                guard try hashes(of: file, shardBytes: signed.shardBytes, &repeats) == digests else {
+                    throw Self.changed(file)
+                }
             }
             return .success(endorsement)
         } catch let fault as SignatureFault {
@@ -89,10 +93,11 @@ extension Inspection {
     }
 
     /// The SHA-256 of the file, or of each of its shards. A pull goes by the manifest's hash, so that must be true too.
-    private func hashes(of file: Manifest.File, shardBytes: UInt64?) throws(HoldfastError) -> [Digest] {
+    private func hashes(of file: Manifest.File, shardBytes: UInt64?, _ repeats: inout Repeats) throws -> [Digest] {
         var (whole, shard, position) = (SHA256(), SHA256(), UInt64(0))
         var shards: [Digest] = []
         for chunk in manifest.chunks(of: file) {
+            try repeats.count(chunk)
             var bytes = try read(chunk, of: file)
             bytes.withUnsafeReadableBytes { whole.update($0) }
             while let shardBytes, bytes.readableBytes > 0,
@@ -112,5 +117,18 @@ extension Inspection {
 
     private static func changed(_ file: Manifest.File) -> SignatureFault {
         SignatureFault("'\(file.path)' was changed after it was signed")
+    }
+}
+
+/// Limits how often the same chunks are hashed. With a borrowed signature, a manifest could name one chunk for terabytes.
+struct Repeats {
+    private var seen: Set<ChunkID> = []
+    private var bytesLeft = InspectionLimits.repeatedBytes
+
+    /// Throws if the chunk must not be hashed.
+    mutating func count(_ chunk: Manifest.Chunk) throws(SignatureFault) {
+        let bytes = max(Int(chunk.bytes), InspectionLimits.headBytes)
+        bytesLeft += seen.insert(chunk.id).inserted ? InspectionLimits.repeatsOfChunk * bytes : -bytes
+        guard bytesLeft >= 0 else { throw SignatureFault("its files repeat the same bytes too often to be checked") }
     }
 }

@@ -11,6 +11,8 @@ struct PickleWalk {
 
     /// Python reads a frame into memory whole.
     private static let frameBytesMax: UInt64 = 1 << 40
+    /// PyTorch's longest name of a storage has 20 bytes.
+    private static let storageNameBytesMax = 64
 
     /// Whether the file states a protocol, has a frame, calls something, or is a pickle to its last byte.
     static func isPickle(_ file: FileBytes) throws(HoldfastError) -> Bool {
@@ -103,9 +105,21 @@ struct PickleWalk {
         }
     }
 
-    /// Passes a module and a name in it.
+    /// Passes a module and a name in it. PyTorch does not look at the module of a name like `FloatStorage`.
     private mutating func passName() throws(HoldfastError) -> Bool {
-        try passLine { $0 >= UInt8(ascii: "-") } ? passLine { _ in true } : false
+        let storage = "Storage".utf8
+        var (isModule, end) = (true, [UInt8]())
+        let hasModule = try passLine { byte in
+            isModule = isModule && byte >= UInt8(ascii: "-")
+            return true
+        }
+        guard hasModule else { return false }
+        if isModule { return try passLine { _ in true } }
+        let hasName = try passLine { byte in
+            end.append(byte)
+            return end.count <= Self.storageNameBytesMax
+        }
+        return hasName && end.suffix(storage.count).elementsEqual(storage)
     }
 
     private mutating func passLine(allowing isAllowed: (UInt8) -> Bool) throws(HoldfastError) -> Bool {

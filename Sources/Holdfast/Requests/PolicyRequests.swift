@@ -77,6 +77,7 @@ extension Call {
                 + "Remove the file, or convert it to safetensors."
         }
         error.details[Store.policyDetail] = name
+        parts.accessLog.refused("model.publish", name, by: sender, reason: error.message)
         throw error
     }
 
@@ -139,7 +140,9 @@ extension SignatureFault {
     func refusal(byPolicyFor models: String) -> HoldfastError {
         HoldfastError(
             .preconditionFailed,
-            "The policy for '\(models)' needs this version to be signed, but \(reason). \(Self.advice)")
+            "The policy for '\(models)' needs this version to be signed, but \(reason). "
+                + (self == .missing
+                    ? Self.advice : "Sign these files again, with a key that is in: holdfast model policy list"))
     }
 
     /// The error for a published version.

@@ -42,8 +42,12 @@ extension TestCluster {
     @discardableResult
     fileprivate func push(_ files: [String: String], as name: String, _ store: Store) async throws -> PushResult {
         let directory = scratch(UUID().uuidString)
-        try FileManager.default.createDirectory(atPath: directory, withIntermediateDirectories: true)
-        for (path, text) in files { try Data(text.utf8).write(to: URL(fileURLWithPath: "\(directory)/\(path)")) }
+        for (path, text) in files {
+            let file = URL(fileURLWithPath: "\(directory)/\(path)")
+            try FileManager.default.createDirectory(
+                at: file.deletingLastPathComponent(), withIntermediateDirectories: true)
+            try Data(text.utf8).write(to: file)
+        }
         return try await store.push(directory, as: name)
     }
 }
@@ -75,6 +79,7 @@ extension ClusterTests {
                     (["model.sig": author.signature(of: files, hash: "blake2b")], "blake2b"),
                     (["one": "other"], "'one' was changed"), (["two": nil], "'two' is missing"),
                     (["more": ""], "cover 'more'"), ([".gitignore": pickle], "cover '.gitignore'"),
+                    ([".git/config": "[core]\nfsmonitor = id\n"], "cover '.git/config'"),
                     (["model.sig": shards, "one": "12346"], "'one' was changed"),
                     ([".gitignore": "*.tmp"], ""), (["model.sig": shards], ""),
                 ]
@@ -84,6 +89,12 @@ extension ClusterTests {
                     let push = { try await cluster.push(changed, as: "a/m", store) }
                     if words.isEmpty { _ = try await push() } else { await expectRefusal(words, push) }
                 }
+                var reasons: [String] = []
+                _ = try await store.audit(AuditFilter(kind: .refusal)) { event in
+                    reasons.append(event.detail)
+                    return true
+                }
+                #expect(reasons.contains { $0.contains("'one' was changed") })
                 let signed = ModelReference(name: "a/m")
                 #expect(try await store.resolve(signed).signers == ["ci"])
                 #expect(try await store.verifySignature(of: signed).model.signers == ["ci"])
@@ -102,6 +113,13 @@ extension ClusterTests {
                 try await store.checkSignature(of: ModelReference(name: "b"))
                 try await store.setAlias("prod", of: "b", to: "2")
             }
+        }
+
+        @Test func `a manifest that names one chunk for terabytes is not hashed to its end`() throws {
+            var repeats = Repeats()
+            let chunk = Manifest.Chunk(id: .zero, bytes: 4 << 20)
+            for _ in 0..<2_000 { try repeats.count(chunk) }
+            #expect(throws: SignatureFault.self) { for _ in 0..<100 { try repeats.count(chunk) } }
         }
 
         @Test func `loaders see marks, and a policy allows or refuses code`() async throws {
