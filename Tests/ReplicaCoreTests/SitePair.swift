@@ -106,9 +106,9 @@ struct SitePair {
     var receipts: [UInt64] = [1, 2]
 
     /// Site 0 is the primary, site 1 follows it.
-    init() throws {
-        sites = [try TestSite(1), try TestSite(2)]
-        #expect(try sites[0].run(.enroll(token: Digest(7, 7, 7, 7), expires: 5_000)).refusal == nil)
+    init(primary: TestSite? = nil) throws {
+        sites = [try primary ?? TestSite(1), try TestSite(primary == nil ? 2 : 3)]
+        #expect(try sites[0].run(.enroll(token: Digest(7, 7, 7, 7), expires: .max)).refusal == nil)
         #expect(try sites[0].run(.admit(token: Digest(7, 7, 7, 7), sites[1].peer)).refusal == nil)
         let report = try sites[0].report
         let follow = SiteFollow(

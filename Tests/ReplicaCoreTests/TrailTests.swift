@@ -151,6 +151,21 @@ import Testing
         #expect(try await pair.check().difference == nil)
     }
 
+    @Test("a site that took over with a gap in its trail gets a new standby that signs")
+    func promotedWithGap() throws {
+        var old = try signedPair()
+        try seed(&old)
+        try old.sites[1].run(.force(seen: 1))
+        var pair = try SitePair(primary: old.sites[1])
+        _ = try pair.sites[0].put("after", "")
+        try pair.giveUpFeed()
+        while try pair.seedOnce() {}
+        for place in [1, 0] { try pair.witness(at: place).get() }
+        let newest = pair.sites[0].position.revision
+        #expect(try pair.sites[1].signed == [newest] && pair.sites[0].signed == [2, 6, newest])
+        #expect(try Trail.gaps(rows: pair.sites[0].replica.rows).map(\.through.revision) == [12])
+    }
+
     @Test("a seed makes the standby neither forget nor sign", arguments: [false, true])
     func forcedSeed(claimsExpiry: Bool) async throws {
         var pair = try signedPair()

@@ -53,13 +53,20 @@ extension Store {
     private func verifyTrail(
         standby: (store: Store, head: TrailHead)? = nil, obstacle: String?
     ) async throws(HoldfastError) -> AuditVerification {
-        let head = try await trailHead()
+        var (head, obstacle) = (try await trailHead(), obstacle)
         // The standby's setting counts. A 24th of it allows for clocks that differ.
         let (now, kept) = (WallClock.milliseconds, (standby?.head.keptMilliseconds ?? 0) / 24 * 23)
+        var keptSince = now - min(now, kept)
+        // A gap is no sign of forgery. But a forger could claim one, so the check does not pass either.
+        if let revision = head.gapRevision, let hash = head.gapHash {
+            (head.baseRevision, head.baseHash, keptSince) = (revision, hash, .max)
+            obstacle =
+                "The site lacks records up to revision \(revision), because it has not copied them from the other site."
+        }
         let check: TrailCheck
         do throws(Refusal) {
             check = try await TrailCheck(
-                trail(head), witness: standby.map { $0.store.trail($0.head) }, keptSince: now - min(now, kept),
+                trail(head), witness: standby.map { $0.store.trail($0.head) }, keptSince: keptSince,
                 hash: SHA256.self, isValid: { $0.isValid })
         } catch {
             throw HoldfastError(error)

@@ -47,12 +47,14 @@ enum AuditRequests {
                 let endpoints = call.parts.services.endpoints
                 return try await read(call) { rows in
                     let (view, base) = (try SiteView(loading: rows), try Trail.base(rows: rows))
+                    let gap = try Trail.gaps(rows: rows).last?.through
                     return TrailHead(
                         site: view.site, isStandby: view.record.role == .standby, members: members,
                         endpoints: endpoints, otherSite: view.record.peer?.endpoints ?? [], keptMilliseconds: kept,
                         baseRevision: base.revision, baseHash: base.hash, revision: view.state.revision,
                         hash: view.state.feedHash,
-                        signedRevision: try Trail.lastSignature(rows: rows)?.position.revision ?? 0)
+                        signedRevision: try Trail.lastSignature(rows: rows)?.position.revision ?? 0,
+                        gapRevision: gap?.revision, gapHash: gap?.hash)
                 }
             },
             .siteLeader(sign) { (asked, site, deadline) async throws(HoldfastError) in
@@ -77,8 +79,10 @@ enum AuditRequests {
     private static func changes(_ asked: AuditQuestion, _ rows: borrowing any RowReader) throws -> AuditPage {
         var page = AuditPage(events: [])
         var newest: UInt64 = 0
+        // `--verify` checks nothing below the base, so a record there may be forged.
         for record in try Trail.records(
-            after: 0, through: max(asked.below ?? .max, 1) - 1, newestFirst: true, rows: rows)
+            after: try Trail.base(rows: rows).revision, through: max(asked.below ?? .max, 1) - 1, newestFirst: true,
+            rows: rows)
         where page.events.count < AuditLimits.pageRecordsMax {
             let events = try AuditEvent.all(in: record)
             page.events += events.reversed().filter(asked.filter.contains)
@@ -145,6 +149,9 @@ struct TrailHead: Codable, Sendable {
     var revision: Revision
     var hash: Digest
     var signedRevision: Revision
+    /// The end of the newest gap; nil if the site lacks no record.
+    var gapRevision: Revision?
+    var gapHash: Digest?
 }
 
 struct TrailRevision: Codable, Sendable {

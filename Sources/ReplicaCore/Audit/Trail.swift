@@ -33,17 +33,21 @@ package enum Trail {
         return records
     }
 
-    /// The same page in ascending order, with the position before it.
+    /// The same page in ascending order, with the position before it. Read from the end, the trail begins behind a gap.
+    /// So a new standby can follow a primary that took over before it had filled its gap.
     package static func page<Rows: RowReader & ~Copyable>(
         after: UInt64, through: UInt64, fromEnd: Bool = false, limit: Int = AuditLimits.pageRecordsMax,
         rows: borrowing Rows
     ) throws(RowError) -> TrailPage {
-        var page = TrailPage(
-            before: try base(rows: rows),
-            records: try records(after: after, through: through, newestFirst: fromEnd, limit: limit, rows: rows))
+        let gap = fromEnd ? try gaps(rows: rows).last { $0.after.revision < through } : nil
+        var page = TrailPage(before: try base(rows: rows), records: [])
+        if let gap { page.before = gap.through }
+        let start = page.before.revision
+        page.records = try records(
+            after: max(after, start), through: through, newestFirst: fromEnd, limit: limit, rows: rows)
         if fromEnd { page.records.reverse() }
         guard let first = page.records.first else { return page }
-        let earlier = try records(after: 0, through: first.revision - 1, newestFirst: true, limit: 1, rows: rows)
+        let earlier = try records(after: start, through: first.revision - 1, newestFirst: true, limit: 1, rows: rows)
         page.before = earlier.first?.position ?? page.before
         return page
     }

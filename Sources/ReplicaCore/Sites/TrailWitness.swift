@@ -50,8 +50,17 @@ package final class TrailWitness<Node: Services>: Sendable {
         while node.leads, !node.state.site.pace.isPaused,
             let gap = try await node.read({ rows in try Trail.gaps(rows: rows).last })
         {
-            try await propose(
-                .fill(other(peer).page(after: gap.after.revision, through: gap.through.revision, fromEnd: true)))
+            let page = try await other(peer).page(
+                after: gap.after.revision, through: gap.through.revision, fromEnd: true)
+            do throws(Refusal) {
+                try await propose(.fill(page))
+            } catch {
+                guard error.code == .corrupted, page.records.isEmpty, node.state.site.role == .primary else {
+                    throw error
+                }
+                // These records were lost with the old primary. The gap stays until it expires, and `--verify` names it.
+                break
+            }
         }
         let last = try await node.read { rows in
             try Trail.lastSignature(rows: rows)?.position.revision ?? Trail.base(rows: rows).revision
