@@ -7,6 +7,14 @@ extension Applier {
         var changed = members
         do throws(Refusal) {
             guard let change else { throw Refusal(.invalidArgument, "The configuration change cannot be read.") }
+            // A change may wait for days, and its token may have ended meanwhile. The first administrator's token works
+            // before the log has named it.
+            if let stamp = change.stamp, stamp.sender.token != nil, access.first != nil,
+                let refusal = self.refusal(
+                    of: .either([.cluster(.members), .joining]), for: stamp.sender.who, at: stamp.time)
+            {
+                throw refusal
+            }
             changed = try members.changed(by: change)
             try check(change, to: changed)
         } catch {

@@ -292,8 +292,8 @@ package struct Applier: Sendable {
             return try beginUpload(id, name: name, version: version, &group)
         case .uploadAdd(let id, let first, let ids): return try addToUpload(id, first: first, ids: ids, &group)
         case .uploadReserve(let id, let bytes): return try reserve(bytes, for: id, &group)
-        case .uploadReceived(let id, let chunk, let bytes, let token):
-            return try receive(chunk, bytes: bytes, in: id, from: token, &group)
+        case .uploadReceived(let id, let chunk, let ordinal, let bytes, let token):
+            return try receive(chunk, at: ordinal, bytes: bytes, in: id, from: token, &group)
         case .quota(let quota): return try set(quota, &group)
         case .uploadAbort(let id): return try abortUpload(id, &group)
         case .uploadExpire(let before):

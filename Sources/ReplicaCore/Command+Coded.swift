@@ -68,10 +68,11 @@ extension Command: Coded {
             writer.byte(Tag.uploadReserve)
             writer.identifier(id)
             writer.varint(bytes)
-        case .uploadReceived(let id, let chunk, let bytes, let token):
+        case .uploadReceived(let id, let chunk, let ordinal, let bytes, let token):
             writer.byte(Tag.uploadReceived)
             writer.identifier(id)
             writer.digest(chunk)
+            writer.varint(ordinal)
             writer.varint(bytes)
             token.encode(into: &writer)
         case .quota(let quota):
@@ -141,8 +142,8 @@ extension Command: Coded {
         case Tag.uploadReserve: return .uploadReserve(try reader.identifier(), bytes: try reader.varint())
         case Tag.uploadReceived:
             return .uploadReceived(
-                try reader.identifier(), try reader.digest(), bytes: try reader.varint(),
-                from: try .decode(from: &reader))
+                try reader.identifier(), try reader.digest(), ordinal: try reader.varint(),
+                bytes: try reader.varint(), from: try .decode(from: &reader))
         case Tag.quota: return .quota(try .decode(from: &reader))
         case Tag.uploadAbort: return .uploadAbort(try reader.identifier())
         case Tag.uploadExpire: return .uploadExpire(before: try reader.varint())

@@ -48,7 +48,7 @@ package enum Command: Sendable, Hashable {
     /// States the size of the files. Quotas hold so many bytes for the upload until it ends.
     case uploadReserve(UploadID, bytes: UInt64)
     /// A member's word that this token has sent the bytes of a chunk.
-    case uploadReceived(UploadID, ChunkID, bytes: UInt64, from: TokenID)
+    case uploadReceived(UploadID, ChunkID, ordinal: UInt64, bytes: UInt64, from: TokenID)
     case quota(QuotaRecord)
     case uploadAbort(UploadID)
     /// Aborts the uploads that nothing was added to since `before` (milliseconds since 1970).

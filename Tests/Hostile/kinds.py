@@ -129,7 +129,7 @@ COMMANDS = [
     command(20, "alias", name, string("alias", "prod"), varint("step", 1), string("version", "1"),
             varint("condition", 2), string("expected", "1")),
     command(22, "upload, reserve", upload, varint("bytes", 1)),
-    command(23, "upload, received", upload, chunk, varint("bytes", 1), token),
+    command(23, "upload, received", upload, chunk, varint("ordinal", 0), varint("bytes", 1), token),
     command(24, "quota", pattern, optional(varint("bytes", 1))),
     command(33, "access, create", tag(1), token, byte("kind"), name, fixed("secret", CHUNK), string("role", "reader"),
             many(pattern), many(pattern), optional(varint("expires", 2**42)), byte("local"), byte("state"),

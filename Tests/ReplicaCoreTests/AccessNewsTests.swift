@@ -57,6 +57,22 @@ import Testing
         #expect(try comeback.tokens.isEmpty)
     }
 
+    @Test mutating func `a token that the primary has withdrawn cannot promote the standby, nor read there`() throws {
+        try change(.setRole(role([.pull, .sites], ["a/*"])))
+        try pair.settle()
+        try change(.setState(ids[0], .revoked, isLocal: false))
+        try change(.setRole(role([.pull], ["a/*"])))
+        try hear()
+        let standby = pair.sites[1].replica.applier.replicated
+        let reads = ids.prefix(2).map { standby.withdrawal(of: .model(.pull, "a/m"), for: .token($0))?.code }
+        #expect(reads == [.unauthenticated, nil])
+        for (id, code) in [(ids[0], ErrorCode.unauthenticated), (ids[1], .permissionDenied)] {
+            let promotion = Envelope(time: 1, command: .site(.force(seen: 1)), sender: Sender(.token(id)))
+            #expect(try pair.sites[1].apply([promotion]).first?.refusal?.code == code)
+        }
+        #expect(pair.sites[1].record.role == .standby)
+    }
+
     @Test mutating func `of a role, the list has only what was withdrawn or narrowed`() throws {
         try change(.setRole(role([.pull, .push, .status, .alias], ["*"])))
         try hear()

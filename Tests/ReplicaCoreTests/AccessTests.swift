@@ -1,3 +1,4 @@
+import RaftCore
 import TestRows
 import Testing
 
@@ -193,30 +194,66 @@ extension TestReplica {
         )
     }
 
-    @Test func `neither a list of models nor its cursor has a hidden name (MLflow CVE-2026-2734)`() throws {
+    /// A replica that has version 1 of each of these models.
+    private func replica(withModels names: [String]) throws -> TestReplica {
         var replica = try TestReplica()
         let record = ModelRecord(root: .zero, bytes: 1, chunks: 1, files: 1, upload: .zero, uploadNumber: 1, time: 1)
         _ = try replica.put("k", "v")
         var batch = WriteBatch()
-        for name in ["a", "a/x", "ax", "b/1", "b/2", "bx", "cx", "dx", "e", "x"] {
+        for name in names {
             var (row, head) = (RowKey.versions(of: ModelName.key(name, "1"), in: .system), [UInt8]())
             RowKey.append(revision: 1, to: &row)
             VersionRecord.encodePut(time: 1, createRevision: 1, version: 1, lease: 0, into: &head)
             batch.put(row, head + record.encoded())
         }
         try replica.rows.write(batch)
+        return replica
+    }
+
+    @Test func `hidden models change no page of a list, wherever it begins (MLflow CVE-2026-2734)`() throws {
+        let names = ["a", "a/x", "ax", "b/1", "b/2", "bx", "cx", "dx", "e", "x"]
+        let visible = names.filter { !$0.contains("x") }
+        let (with, without) = (try replica(withModels: names), try replica(withModels: visible))
         let rights = Rights(try .test("t", models: ["a", "b/*", "e"]), role: .administrator)
-        for (name, limit) in [(String?.none, UInt64(1)), (nil, 2), (nil, 3), ("a", 1)] {
-            var (names, after) = ([String](), String?.none)
-            repeat {
+        for (name, limit) in [(String?.none, UInt64(1)), (nil, 2), (nil, 3), (nil, 4), ("a", 1)] {
+            func page(after: String?, in replica: TestReplica) throws -> (names: [String], next: String?) {
                 let page = try ModelReader.page(
                     of: name, for: rights, after: after, limit: limit, mustBeWhole: false, at: replica.point,
                     rows: replica.rows)
-                names += page?.versions.map(\.name) ?? []
-                after = page?.next
-                #expect(after?.contains("x") != true)
+                return (page?.versions.map(\.name) ?? [], page?.next)
+            }
+            for after in names { #expect(try page(after: after, in: with) == page(after: after, in: without)) }
+            var (listed, after) = ([String](), String?.none)
+            repeat {
+                let found = try page(after: after, in: with)
+                (listed, after) = (listed + found.names, found.next)
             } while after != nil
-            #expect(names == (name == nil ? ["a", "b/1", "b/2", "e"] : ["a"]))
+            #expect(listed == (name == nil ? visible : ["a"]))
+        }
+    }
+
+    @Test func `a change of the members that still waits ends with its token`() throws {
+        var replica = try TestReplica()
+        #expect(try replica.ask(.found(try #require(TokenID("first000")), secretHash: .zero)) == nil)
+        let token = try replica.make(.test("op", role: "operator"))
+        for (node, code) in [(4, nil), (5, .unauthenticated)] as [(UInt64, ErrorCode?)] {
+            let stamp = ConfigurationStamp(time: replica.time, sender: Sender(.token(token.id)))
+            let context = stamp.added(to: MemberAddress.encode(replica.addresses([node])))
+            let change = ConfigurationChange([.init(.addLearner, node)], context: context)
+            #expect(try replica.configure(MembershipChange(change))?.code == code)
+            #expect(try replica.ask(token.becomes(.revoked)) == nil)
+        }
+    }
+
+    @Test func `no token has the name of another as its ID, so a revocation cannot hit a decoy`() throws {
+        var (real, decoy) = (
+            try TokenRecord.test("a", role: "reader"), try TokenRecord.test("deployer", role: "reader")
+        )
+        (real.name, decoy.name) = ("deployer", "decoy")
+        for (first, second) in [(real, decoy), (decoy, real)] {
+            var replica = try TestReplica()
+            _ = try replica.make(first)
+            #expect(try replica.ask(.create(second)) == .alreadyExists)
         }
     }
 

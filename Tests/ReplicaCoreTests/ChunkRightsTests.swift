@@ -70,10 +70,16 @@ struct TwoTeams {
         try teams.push("a/m", [3, 4], as: teams.a)
         let upload = try teams.begin("a/m", [1, 2, 3, 5], as: teams.a)
         #expect(try teams.known(by: teams.a) == [3, 4])
-        let sent = Command.uploadReceived(upload, TwoTeams.chunk(2), bytes: 9, from: teams.a)
+        let sent = Command.uploadReceived(upload, TwoTeams.chunk(2), ordinal: 1, bytes: 9, from: teams.a)
         #expect(try teams.run(sent, as: teams.a) == .permissionDenied)
         #expect(try teams.run(sent) == nil)
-        #expect(try teams.run(.uploadReceived(upload, TwoTeams.chunk(5), bytes: 9, from: teams.a)) == nil)
+        for (chunk, ordinal, code) in [(1, 1, .notFound), (1, .max, .notFound), (5, 3, nil)]
+            as [(UInt64, UInt64, ErrorCode?)]
+        {
+            let command = Command.uploadReceived(
+                upload, TwoTeams.chunk(chunk), ordinal: ordinal, bytes: 9, from: teams.a)
+            #expect(try teams.run(command) == code)
+        }
         try teams.replica.restart()
         #expect(try teams.known(by: teams.a) == [2, 3, 4, 5])
         #expect(try teams.known(by: teams.b) == [1, 2, 3])
@@ -115,7 +121,9 @@ struct TwoTeams {
             .uploadReserve(id, bytes: 1), try teams.publication(id), .uploadAbort(id),
         ]
         for command in commands { #expect(try teams.run(command, as: other) == .permissionDenied) }
-        #expect(try teams.run(.uploadReceived(id, TwoTeams.chunk(1), bytes: 1, from: other)) == .permissionDenied)
+        #expect(
+            try teams.run(.uploadReceived(id, TwoTeams.chunk(1), ordinal: 0, bytes: 1, from: other))
+                == .permissionDenied)
         #expect(try teams.run(.uploadAbort(id)) == nil)
     }
 

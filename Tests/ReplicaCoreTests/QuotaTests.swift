@@ -35,7 +35,10 @@ import Testing
         let id = try teams.begin("a/m", [1, 2], as: teams.a)
         try teams.run(.uploadReserve(id, bytes: 1), as: teams.a)
         for (chunk, code) in [(1, nil), (1, nil), (2, .resourceExhausted)] as [(UInt64, ErrorCode?)] {
-            #expect(try teams.run(.uploadReceived(id, TwoTeams.chunk(chunk), bytes: 70_000, from: teams.a)) == code)
+            #expect(
+                try teams.run(
+                    .uploadReceived(id, TwoTeams.chunk(chunk), ordinal: chunk - 1, bytes: 70_000, from: teams.a))
+                    == code)
         }
         let list = Command.uploadAdd(id, first: 2, ids: (0..<2_000).map(TwoTeams.chunk))
         #expect(try teams.run(list, as: teams.a) == .resourceExhausted)
@@ -49,7 +52,9 @@ import Testing
         for (chunk, code) in [(1, nil), (2, nil), (3, .resourceExhausted)] as [(UInt64, ErrorCode?)] {
             let id = try teams.begin("a/m", [chunk], as: teams.a)
             #expect(try teams.run(.uploadReserve(id, bytes: 90_000), as: teams.a) == nil)
-            #expect(try teams.run(.uploadReceived(id, TwoTeams.chunk(chunk), bytes: 45_000, from: teams.a)) == code)
+            #expect(
+                try teams.run(.uploadReceived(id, TwoTeams.chunk(chunk), ordinal: 0, bytes: 45_000, from: teams.a))
+                    == code)
         }
     }
 

@@ -150,7 +150,8 @@ struct ChunkGate: Sendable {
             try await keeper.check(bytes, against: put.id)
             do throws(HoldfastError) {
                 let outcome = try await keeper.commands.propose(
-                    .uploadReceived(put.upload, put.id, bytes: UInt64(bytes.readableBytes), from: token),
+                    .uploadReceived(
+                        put.upload, put.id, ordinal: put.ordinal, bytes: UInt64(bytes.readableBytes), from: token),
                     deadline: deadline)
                 if case .refused(let refusal) = outcome { throw HoldfastError(refusal) }
             } catch {

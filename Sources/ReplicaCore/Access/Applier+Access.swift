@@ -2,7 +2,13 @@
 extension Applier {
     /// Why the sender of the command at hand is refused, if so.
     func refusal(of needed: Access, _ group: borrowing ApplyGroup) -> Refusal? {
-        access.refusal(of: needed, for: group.sender.who, at: group.time)
+        refusal(of: needed, for: group.sender.who, at: group.time)
+    }
+
+    /// Why a sender is refused at a time, if so.
+    func refusal(of needed: Access, for who: Sender.Who, at time: UInt64) -> Refusal? {
+        access.refusal(of: needed, for: who, at: time)
+            ?? site.refusal(of: needed, for: who, in: access, at: state.revision)
     }
 
     /// Reads again what is kept in memory of the system keys: a rewind or a seed has changed them without a put.
@@ -58,10 +64,15 @@ extension Applier {
         if let old = access[asked.id], old.secretHash == asked.secretHash, old.name == asked.name { return nil }
         if let refusal = refusal(ofGiving: asked, group) { return refusal }
         group.overlay.settle()
-        // The trail names tokens by their IDs, so the ID of a forgotten token stays taken.
-        guard access[asked.id] == nil,
+        // The trail names tokens by their IDs, so the ID of a forgotten token stays taken. Commands take an ID or a name,
+        // so neither may stand for two tokens.
+        let word = asked.id.description
+        guard access[asked.id] == nil, access.token(where: { $0.name == word }) == nil,
             try History.key(TokenRecord.key(of: asked.id), in: .system, at: state.revision, rows: group.overlay) == nil
         else { return Refusal(.alreadyExists, "Another token has this ID. Try again.") }
+        if TokenID(asked.name).flatMap({ access[$0] }) != nil {
+            return Refusal(.alreadyExists, "\(asked.name) is the ID of another token. Choose another name.")
+        }
         if asked.kind == .client,
             access.token(where: { $0.kind == .client && $0.name == asked.name && !$0.hasEnded(at: time) }) != nil
         {

@@ -33,7 +33,8 @@ extension Applier {
 
     /// Notes that a token has sent the bytes of a chunk. The node stores them only after this.
     mutating func receive(
-        _ chunk: ChunkID, bytes: UInt64, in id: UploadID, from token: TokenID, _ group: inout ApplyGroup
+        _ chunk: ChunkID, at ordinal: UInt64, bytes: UInt64, in id: UploadID, from token: TokenID,
+        _ group: inout ApplyGroup
     ) throws(RowError) -> Outcome {
         guard let place = openPlace(of: id) else { return .refused(.notOpen(id)) }
         var upload = uploads[place]
@@ -42,9 +43,14 @@ extension Applier {
         }
         group.overlay.settle()
         let (key, sent) = (RowKey.chunk(chunk, number: upload.number), ChunkRow(upload: id, wasSent: true).bytes)
-        guard let row = try group.overlay.get(key) else {
+        // The node does not store a chunk with a wrong ordinal. If it counted as sent, the token could ask whether
+        // somebody else has stored it.
+        let listed = try ModelReader.chunks(of: id, number: upload.number, from: ordinal, limit: 1, rows: group.overlay)
+        guard listed.contains(where: { $0 == (ordinal, chunk) }), let row = try group.overlay.get(key) else {
             return .refused(
-                Refusal(.notFound, "Upload \(id) does not list this chunk. Add the chunk before you send it."))
+                Refusal(
+                    .notFound,
+                    "Upload \(id) does not list this chunk as number \(ordinal). Add the chunk before you send it."))
         }
         guard row != sent else { return .done(revision: state.revision) }
         upload.storedBytes = upload.storedBytes.plus(bytes)

@@ -4,7 +4,7 @@ package import ReplicaCore
 /// A state snapshot in one file, for operators.
 ///
 /// ```
-///      8  "HOFLSNA1"
+///      8  "HOFLSNA2"
 ///      8  bytes of the manifest (u64, little-endian)
 ///      n  the manifest
 ///     32  SHA-256 of everything before
@@ -18,7 +18,7 @@ package import ReplicaCore
 ///
 /// Nothing follows: a file that reads whole has one form.
 package enum SnapshotFile {
-    static let magic = Array("HOFLSNA1".utf8)
+    static let magic = Array("HOFLSNA2".utf8)
     /// The longest chunk that is read; longer ones are not ours.
     static let chunkBytesMax = 64 << 20
 
@@ -154,8 +154,12 @@ package final class SnapshotFileReader {
             throw SnapshotError(error)
         }
         let start = try Self.read(file, path, at: 0, count: 16)
-        guard Array(start[..<8]) == SnapshotFile.magic else {
+        guard start.starts(with: SnapshotFile.magic.dropLast()) else {
             throw SnapshotError(.corrupted, "\(path) is not a backup made by Holdfast. Check the name.")
+        }
+        guard start.starts(with: SnapshotFile.magic) else {
+            throw SnapshotError(
+                .corrupted, "\(path) has another format than this program reads. Use the program that saved it.")
         }
         let length = SnapshotFile.number(start[8...])
         guard length <= UInt64(SnapshotManifest.bytesMax) else { throw Self.damaged(path) }
