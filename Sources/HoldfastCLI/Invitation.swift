@@ -37,17 +37,19 @@ struct Invitation {
         return """
             \(use)
             Three nodes survive the loss of one. Start two more on this machine:
-              \(Self.serve(stem + "-2")) --join \(place) --join-token \(tokens.0.text)
-              \(Self.serve(stem + "-3")) --join \(place) --join-token \(tokens.1.text)
+              \(Self.serve(stem + "-2", like: directory)) --join \(place) --join-token \(tokens.0.text)
+              \(Self.serve(stem + "-3", like: directory)) --join \(place) --join-token \(tokens.1.text)
             \(more)
             To let other machines connect, restart this node instead:
               \(Self.serve(directory)) --listen 0.0.0.0\(address.hasSuffix(port) ? "" : ":" + ownPort)
             """
     }
 
-    /// The command that serves a directory, as a shell takes it.
-    static func serve(_ directory: String) -> String {
+    /// The command that serves a directory, as a shell takes it. It has `--encrypt` if the directory is encrypted, or
+    /// the one that it is to be `like`.
+    static func serve(_ directory: String, like other: String? = nil) -> String {
         let isPlain = directory.allSatisfy { $0.isLetter || $0.isNumber || "/._-".contains($0) }
         return "holdfast serve --data " + (isPlain ? directory : "'" + directory.replacing("'", with: #"'\''"#) + "'")
+            + (DiskEncryption.isEncrypted(other ?? directory) ? " --encrypt" : "")
     }
 }

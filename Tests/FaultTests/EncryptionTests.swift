@@ -21,7 +21,7 @@ extension FaultTests {
             let node = try RunningProgram(
                 ["serve", "--data", data, "--listen", "127.0.0.1:0"] + options, environment: environment)
             defer { node.signal(SIGKILL) }
-            _ = try await node.line("the node is ready") { $0.hasPrefix("ready") }
+            _ = try await node.line("that invites an encrypted node") { $0.contains("-2 --encrypt --join") }
             try await body()
             node.signal(SIGTERM)
             #expect(try await node.outcome().status == 0)
@@ -65,6 +65,27 @@ extension FaultTests {
                 try await run("model", "verify", "secret-model", "--local", data)
             }
             #expect(try FileManager.default.contentsOfDirectory(atPath: data + "/quarantine").isEmpty)
+        }
+
+        @Test func `a key that is taken from a running node ends it, and starts no repair`() async throws {
+            let disk = try SmallDisk(mebibytes: 96, features: "encrypt")
+            let data = disk.path + "/data"
+            let node = try RunningProgram(
+                ["serve", "--data", data, "--listen", "127.0.0.1:0", "--encrypt"], environment: environment)
+            defer { node.signal(SIGKILL) }
+            let ready = try await node.line("the node is ready") { $0.hasPrefix("ready") }
+            let place = ["--endpoint", String(ready.split(separator: "=").last ?? ""), "--timeout", "2"]
+            try await run("model", "push", "m", try keys.write("weights.bin", [1, 2, 3]), "--local", data)
+            // FS_IOC_GET_ENCRYPTION_POLICY_EX, and then FS_IOC_REMOVE_ENCRYPTION_KEY_ALL_USERS.
+            let removal = """
+                import fcntl, os, sys
+                policy = fcntl.ioctl(os.open(sys.argv[1], 0), 0xC0096616, bytes([24]) + bytes(31))
+                fcntl.ioctl(os.open(sys.argv[2], 0), 0xC0406619, bytes([2]) + bytes(7) + policy[16:] + bytes(40))
+                """
+            #expect(try runTool("python3", ["-c", removal, data, disk.path]) == 0)
+            _ = try await Program.run(["model", "verify", "m"] + place, environment: environment)
+            let log = try await node.outcome().error
+            #expect(log.contains("locked") && !log.contains("missing") && !log.contains("disappeared"), "\(log)")
         }
 
         @Test func `where nothing can be encrypted, the node says what to do and stores nothing`() async throws {

@@ -24,6 +24,9 @@ public enum DiskEncryption {
         }
     }
 
+    /// Whether a directory is encrypted, locked or not. False if it cannot be opened.
+    public static func isEncrypted(_ directory: String) -> Bool { EncryptedDirectory.isEncrypted(directory) }
+
     /// Protects the directory's key with another secret. The node may run meanwhile.
     public static func changeSecret(of directory: String, from old: [UInt8], to new: [UInt8]) throws(HoldfastError) {
         do {

@@ -86,6 +86,7 @@ extension ChunkStore {
         } catch {
             if !error.isMissing { throw ChunkError(error, doing: "open a chunk") }
         }
+        try requireUnlocked()
         throw ChunkError.missing(path)
     }
 

@@ -27,6 +27,7 @@ package final class ChunkStore: Sendable {
     /// The directory of the chunks.
     package let path: String
     let quarantinePath: String
+    private let isEncrypted: Bool
     let unconfirmed = Mutex<Set<ChunkID>>([])
     private let temporaryNumber = Atomic<UInt64>(0)
     /// False while directories are being made, and after that failed. Whoever puts aside what
@@ -55,6 +56,7 @@ package final class ChunkStore: Sendable {
     package init(path: String, quarantine: String) throws(ChunkError) {
         self.path = path
         self.quarantinePath = quarantine
+        isEncrypted = EncryptedDirectory.isEncrypted(FileTree.parent(of: path))
         do {
             try FileTree.makeDirectory(quarantine)
             if try FileTree.remove(syncedMark), ChunkStore.directories(below: path).allSatisfy(FileTree.isDirectory) {
@@ -107,9 +109,21 @@ package final class ChunkStore: Sendable {
     /// The size of a chunk in bytes; nil if it is not here.
     package func size(_ id: ChunkID) throws(ChunkError) -> Int? {
         do {
-            return try FileTree.size(path(of: id))
+            if let size = try FileTree.size(path(of: id)) { return size }
         } catch {
             throw ChunkError(error, doing: "look for a chunk")
+        }
+        try requireUnlocked()
+        return nil
+    }
+
+    /// Call this before a chunk counts as missing: without the kernel's key, every file seems to be gone.
+    func requireUnlocked() throws(ChunkError) {
+        guard isEncrypted else { return }
+        do {
+            try EncryptedDirectory.requireUnlocked(FileTree.parent(of: path))
+        } catch {
+            throw ChunkError(.inputOutput, error.message)
         }
     }
 

@@ -38,6 +38,13 @@ package final class EncryptedDirectory {
         }
     }
 
+    /// Whether a directory is encrypted. False if it cannot be opened.
+    package static func isEncrypted(_ path: String) -> Bool {
+        guard let directory = try? OpenFile(path, O_RDONLY | O_DIRECTORY) else { return false }
+        var identifier = zeros(CHF_DISK_KEY_ID_BYTES)
+        return chf_fscrypt_identifier(directory.descriptor, &identifier) == 0
+    }
+
     /// Refuses an encrypted directory whose key the kernel does not have. Any other path passes. Keeps (2).
     package static func requireUnlocked(_ path: String) throws(DirectoryError) {
         guard let directory = try? OpenFile(path, O_RDONLY | O_DIRECTORY) else { return }
@@ -123,12 +130,19 @@ package final class EncryptedDirectory {
         guard let table = try? OpenFile("/proc/self/mounts", O_RDONLY).read(count: 1 << 20) else { return nil }
         return String(decoding: table, as: UTF8.self).split(separator: "\n")
             .map { $0.split(separator: " ").map { String($0.replacing("\\040", with: " ")) } }
-            .last { $0.count > 2 && ($0[1] == "/" || (path + "/").hasPrefix($0[1] + "/")) }
+            .filter { $0.count > 2 && ($0[1] == "/" || (path + "/").hasPrefix($0[1] + "/")) }
+            .reversed().max { $0[1].count < $1[1].count }
             .map { ($0[0], $0[1], $0[2]) }
     }
 
     private var adviceOnFileSystem: String {
         let mount = mount
+        if mount?.point == "/" {
+            return "Is the data disk mounted? \(path) lies on the root file system, which has no encryption. "
+                + (mount?.type == "ext4"
+                    ? "To turn it on, run as root from a rescue system: tune2fs -O encrypt \(mount?.device ?? "")"
+                    : "Use a disk with ext4, or with LUKS.")
+        }
         if let mount, let tool = ["ext4": "tune2fs", "f2fs": "fsck.f2fs"][mount.type] {
             // The command stands at the front, where no terminal breaks the line.
             return "Run '\(tool) -O encrypt \(mount.device)' as root, with the disk unmounted: the file system of "
