@@ -34,8 +34,9 @@ struct OrphansCommand: ParsableCommand {
         func run() async throws {
             var isEmpty = true
             try await global.forEachOrphan { orphan in
-                isEmpty = false
+                defer { isEmpty = false }
                 if global.json { return StandardOutput.json(OrphanDocument(orphan)) }
+                if isEmpty { StandardError.line("Each line has the group, the revision, the change and the name.") }
                 for change in OrphanDocument(orphan).changes {
                     StandardOutput.line("\(orphan.rewind)  \(orphan.revision)  \(change.type)  \(change.name)")
                 }
@@ -73,8 +74,13 @@ struct OrphansCommand: ParsableCommand {
         var global: GlobalOptions
 
         func run() async throws {
-            try await global.withStore { store in try await store.dropSiteOrphans(through: through) }
-            StandardOutput.line("The orphans up to group \(through) are deleted.")
+            let left = try await global.withStore { store in
+                try await store.dropSiteOrphans(through: through)
+                return try await store.siteOrphans(limit: 1).first
+            }
+            StandardOutput.line(
+                left.map { "Orphans from group \($0.rewind) on are left. List them with: holdfast site orphans list" }
+                    ?? "No orphans are left.")
         }
     }
 }

@@ -193,7 +193,11 @@ struct TokenCommand: ParsableCommand {
             if let given = try global.tokenFile.map(GlobalOptions.tokens)
                 ?? (global.login == nil ? Token.fromEnvironment() : nil)
             {
-                for token in try given.map({ try $0.trusting(certificate: certificate) }) {
+                let converted = try given.map { try $0.trusting(certificate: certificate) }
+                guard converted != given else {
+                    throw Failure.usage("The token trusts \(file) already. Use ca.pem from the restored directory.")
+                }
+                for token in converted {
                     if global.json {
                         StandardOutput.json(["id": token.id, "token": token.text])
                     } else {

@@ -22,11 +22,11 @@ extension EndToEndTests {
         /// Runs a command, checks what it says and how it ends, and returns its output.
         @discardableResult
         private func run(
-            _ line: String, by user: String = "ann", token: String = "", input: String = "", status: Int32 = 0,
+            _ line: String, by user: String = "ann", token: String? = nil, input: String = "", status: Int32 = 0,
             says text: String = "", sourceLocation: SourceLocation = #_sourceLocation
         ) async throws -> String {
             // A command that waits for its timeout fails the test.
-            let variables = ["HOLDFAST_TOKEN": token, "HOLDFAST_TIMEOUT": "600"]
+            let variables = ["HOLDFAST_TOKEN": token, "HOLDFAST_TIMEOUT": "600"].compactMapValues { $0 }
             let outcome = try await begin(line, by: user, variables, input: input).outcome()
             let said = outcome.text + outcome.error
             #expect(
@@ -43,6 +43,31 @@ extension EndToEndTests {
             try await body()
             node.signal(SIGTERM)
             #expect(try await node.outcome().status == 0)
+        }
+
+        @Test func `the program shows marks, signatures, and who did what`() async throws {
+            try scratch.write("m/notes.txt", Array("cos\ngetpid\n)R.".utf8))
+            for line in ["ecparam -name prime256v1 -genkey -noout -out ~/key", "pkey -in ~/key -pubout -out ~/ci.pub"] {
+                let arguments = line.replacing("~", with: scratch.path).components(separatedBy: " ")
+                try #require(try await RunningProgram(arguments, program: "/usr/bin/openssl").outcome().status == 0)
+            }
+            try await serving("node") {
+                let ci = try await run("access token create ci --role publisher")
+                try await run("model push m ~/m", token: ci)
+                try await run("model push other ~/m")
+                try await run("model show m", says: "pickle")
+                try await run("model pull m ~/copy", says: "notes.txt")
+                try await run("model verify m --signer ~/ci.pub", status: 2, says: "model.sig")
+                try await run("model verify m --signer ~/ci.pub --signature ~/ci.pub", status: 2, says: "damaged")
+
+                let events = try await run("audit --since 1h --by ci --model m --json").split(separator: "\n")
+                #expect(try events.map { try JSONObject(String($0)).text("subject") } == ["m@1"])
+                #expect(try await run("audit --by ci --model other --json").isEmpty)
+                try await run("audit", token: ci, status: 77)
+                let op = try await run("access token create op --role operator")
+                try await run("snapshot save ~/backup", token: op, status: 77, says: "role backup")
+                try await run("audit --verify", says: "The chain is whole")
+            }
         }
 
         @Test func `the founder is logged in, others get plain answers, and tokens outlive a restore`() async throws {
@@ -62,6 +87,7 @@ extension EndToEndTests {
 
                 try await run("model list --endpoint HOST", by: "bob", status: 77, says: "needs a token")
                 try await run("model list", token: String(ci.dropLast()), status: 77, says: "typing error")
+                try await run("model list", token: "", status: 77, says: "HOLDFAST_TOKEN is empty")
                 try await run("model list --token-file \(ci)", status: 64)
                 try await run("model push team-b/m ~/m", token: ci, status: 77, says: "'push'")
                 try await until("the token expires") { try await run("access token list").contains("expired") }
@@ -81,6 +107,7 @@ extension EndToEndTests {
                 try await run("model list", token: ci, status: 77, says: "another cluster")
                 let converted = try await run("access token convert ~/restored/ca.pem", token: ci)
                 try await run("model list", token: converted, says: "team-a/m")
+                try await run("access token convert ~/node/ca.pem", token: ci, status: 64, says: "already")
                 try await run("access token convert ~/restored/ca.pem --login ci")
                 try await run("access whoami --login ci", says: "publisher")
                 try await run("access token revoke ci")

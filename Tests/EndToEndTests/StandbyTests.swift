@@ -21,6 +21,14 @@ extension EndToEndTests {
                 }
                 try await expectNotes(primary, standby)
                 try await expectLogs(primary, standby)
+                let proof = try await primary.run("audit", "--verify", "--standby", standby.endpoints[0])
+                #expect(proof.status == 0 && proof.text.contains("has signed through"), "\(proof.text)\(proof.error)")
+                let alone = try await primary.run("audit", "--verify", "--standby", primary.endpoints[0])
+                #expect(alone.status == 69 && alone.text.contains("no standby confirms"), "\(alone.text)")
+                let own = try await Program.run(
+                    ["key", "put", "a", "1", "--endpoint", standby.endpoints[0]],
+                    environment: ["HOLDFAST_TIMEOUT": "", "HOLDFAST_TOKEN_FILE": standby.data(1) + "/admin.token"])
+                #expect(own.status == 77 && own.error.contains("only at the standby"), "\(own.error)")
                 let token = try await withdrawDuringPause(primary, standby)
                 try await primary.end(1)
                 let lost = try await Program.run(
@@ -66,6 +74,8 @@ extension EndToEndTests {
                 #expect(rejoined.contains(words), "\(rejoined)")
             }
             #expect(try await old.run("site", "orphans", "replay", "--if-unchanged").text.contains("Revoked 1 token"))
+            #expect(try await old.run("site", "orphans", "drop", "--through", "1").text.contains("on are left"))
+            #expect(try await old.run("site", "orphans", "drop", "--through", "99999").text.contains("No orphans"))
             #expect(try await Program.run(put, environment: ["HOLDFAST_TOKEN": token]).error.contains("revoked"))
         }
 

@@ -6,6 +6,8 @@ internal import Transport
 enum Outage: Sendable, Equatable {
     /// No address answers.
     case unreachable(String)
+    /// A standby has sent the client to its primary, which takes none of the client's tokens.
+    case closedPrimary
     /// Too few voters answer.
     case noQuorum(String)
 
@@ -13,6 +15,8 @@ enum Outage: Sendable, Equatable {
     enum Finding: Sendable, Equatable {
         /// A node is there, and nothing says that waiting is useless.
         case alive
+        /// A node is there, and the client has no token that it takes.
+        case closed
         /// Nothing answers; the sentence says why.
         case silent(String)
         /// A node is there. It has no leader, and reaches too few voters.
@@ -21,7 +25,7 @@ enum Outage: Sendable, Equatable {
 
     /// What follows from the findings at all addresses; nil if one of them gives hope.
     init?(_ findings: [String: Finding]) {
-        guard !findings.isEmpty, !findings.values.contains(.alive) else { return nil }
+        guard !findings.isEmpty, !findings.values.contains(where: { $0 == .alive || $0 == .closed }) else { return nil }
         let addresses = findings.keys.sorted()
         for case .noQuorum(let sentence)? in addresses.map({ findings[$0] }) {
             self = .noQuorum(sentence)
@@ -39,6 +43,10 @@ enum Outage: Sendable, Equatable {
     func error(needsQuorum: Bool) -> HoldfastError? {
         switch self {
         case .unreachable(let sentence): HoldfastError(.unavailable, sentence)
+        case .closedPrimary:
+            HoldfastError(
+                .unauthenticated,
+                "This token works only at the standby, and the request needs the primary. Use a token of the primary.")
         case .noQuorum(let sentence): needsQuorum ? HoldfastError(.unavailable, sentence) : nil
         }
     }
@@ -59,7 +67,11 @@ enum Outage: Sendable, Equatable {
                     // Refusals count against a token, and the user has not asked for the status.
                     if asksForStatus { found(try await finding(at: node, deadline: deadline)) }
                 } catch {
-                    found(error.isAnswer || error.isRefusedHello ? .alive : .silent(error.error.message))
+                    if error.isRefusedHello {
+                        found(error.error.code == .unauthenticated ? .closed : .alive)
+                    } else {
+                        found(error.isAnswer ? .alive : .silent(error.error.message))
+                    }
                     asksForStatus = false
                 }
                 guard await Router.sleeps(.milliseconds(round < 10 ? 150 : 1_000)) else { return }

@@ -84,7 +84,8 @@ extension Router {
     /// What is wrong with the primary to which a standby has sent this client, if it has never answered.
     func outageOfPrimary(_ findings: [String: Outage.Finding]) -> Outage? {
         guard let detour = state.withLock({ $0.detour }), !detour.isAnswered else { return nil }
-        return Outage(findings.filter { detour.primary.contains($0.key) })
+        let found = findings.filter { detour.primary.contains($0.key) }
+        return found.values.contains(.closed) && !found.values.contains(.alive) ? .closedPrimary : Outage(found)
     }
 
     /// Goes to the site that a fenced one names as the primary; false where none is named, or this is a node's own router.

@@ -82,7 +82,7 @@ extension Router {
     /// Whether the cluster has served this client with what it lacks now. Such work is worth the whole timeout.
     private func hasBegunWork(before outage: Outage) -> Bool {
         switch outage {
-        case .unreachable: requests.endedCount > 0
+        case .unreachable, .closedPrimary: requests.endedCount > 0
         case .noQuorum: quorumRequests.endedCount > 0
         }
     }

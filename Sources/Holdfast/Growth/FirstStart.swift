@@ -30,8 +30,8 @@ struct FirstStart: Sendable {
         guard let token = configuration.joinToken else {
             throw HoldfastError(
                 .invalidArgument,
-                "A new node needs --join-token TOKEN. Make a token: holdfast access token create --join --endpoint "
-                    + endpoints[0])
+                "\(directory) is empty. If it was a member's, mount its disk. A new node needs --join-token TOKEN: "
+                    + "holdfast access token create --join --endpoint \(endpoints.joined(separator: ","))")
         }
         var asking = NodeConfiguration(.client(endpoints: endpoints))
         asking.tokens = [token]

@@ -1,4 +1,5 @@
 internal import Certificates
+internal import Glibc
 internal import Storage
 
 extension Token {
@@ -15,7 +16,17 @@ extension Token {
     /// The tokens in `HOLDFAST_TOKEN`, or else in the file that `HOLDFAST_TOKEN_FILE` names; nil if neither is set.
     public static func fromEnvironment() throws(HoldfastError) -> [Token]? {
         if let text = Logins.variable("HOLDFAST_TOKEN") { return try list(text, from: "HOLDFAST_TOKEN") }
-        guard let path = Logins.variable("HOLDFAST_TOKEN_FILE") else { return nil }
+        guard let path = Logins.variable("HOLDFAST_TOKEN_FILE") else {
+            // A job whose secret is missing must not go on with a saved login, which may be an administrator's.
+            guard
+                let empty = ["HOLDFAST_TOKEN", "HOLDFAST_TOKEN_FILE"].first(where: { (name: String) in
+                    getenv(name) != nil
+                })
+            else {
+                return nil
+            }
+            throw HoldfastError(.unauthenticated, "\(empty) is empty. Fill it, or unset it to use a saved login.")
+        }
         let bytes: [UInt8]?
         do throws(FileError) {
             bytes = try PrivateFile.read(path)

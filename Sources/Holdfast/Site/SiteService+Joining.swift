@@ -68,7 +68,8 @@ extension SiteService {
             throw HoldfastError(
                 .preconditionFailed,
                 "This cluster has been used already (revision \(view.state.revision)), and only a new "
-                    + "cluster can become a standby. Start one with empty directories.")
+                    + "cluster can become a standby. Start one with empty directories, and make no token or role in it."
+            )
         }
         let welcome: SiteWelcome
         do throws(HoldfastError) {

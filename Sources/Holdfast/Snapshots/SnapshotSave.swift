@@ -54,7 +54,13 @@ extension Store {
             throw HoldfastError(.alreadyExists, "The file \(path) exists already. Choose another name.")
         }
         // This names the newest acknowledged revision, and brings the requests that follow to a node that has it.
-        let acknowledged = try await list(.prefix(""), limit: 1, consistency: consistency).revision
+        let acknowledged: Revision
+        do throws(HoldfastError) {
+            acknowledged = try await list(.prefix(""), limit: 1, consistency: consistency).revision
+        } catch {
+            guard error.code == .permissionDenied else { throw error }
+            throw HoldfastError(.permissionDenied, "This token may not save a backup. Use one of the role backup.")
+        }
         let status = try await status()
         let index = status.nodes.map(\.commit).max() ?? 0
         try HoldfastError.snapshot(file: path) { () throws(SnapshotError) in try SnapshotFile.makeParts(of: path) }
