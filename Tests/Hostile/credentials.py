@@ -6,6 +6,8 @@ import pathlib
 import re
 import ssl
 import string
+import subprocess
+import sys
 import zlib
 
 from attacks import attack
@@ -61,7 +63,7 @@ def insist(node, identity, purpose, waits):
 
 @attack
 def every_request_without_a_valid_credential(cluster):
-    """A missing, wrong, expired or revoked credential gets a refusal that gives nothing away (CVE-2023-28432)."""
+    """A missing, wrong, expired or revoked credential gets a refusal that gives nothing away (CVE-2023-28432, CVE-2026-40344)."""
     prepare(cluster)
     leader = cluster.leader()
     expired = token(cluster, "expired", "--role", "administrator", "--expires", "3s")
@@ -183,3 +185,25 @@ def the_disk_of_a_removed_member(cluster):
     for identity in (own, invented, CLIENT.but(token="", keys=own.keys)):
         if any(is_let_in(cluster, leader, identity, purpose) for purpose in PURPOSES):
             raise Broken(f"a removed member is let in as node {identity.node}")
+
+
+@attack
+def another_user_at_the_socket(cluster):
+    """The socket in a node's directory lets no other user in, even if its permissions do."""
+    if os.geteuid() != 0:
+        return print("another_user_at_the_socket tried nothing: only root can act as another user")
+    path = next(each for each in cluster.leader().directory.iterdir() if each.is_socket())
+    mode = path.stat().st_mode
+    if mode & 0o077:
+        raise Broken(f"the socket has the mode {mode & 0o777:o}")
+    # The process waits for the node's first word, which is the end of the connection for everybody but the owner.
+    knock = ("import os, socket, sys; place = os.open(sys.argv[1], os.O_PATH); os.setuid(int(sys.argv[2])); "
+             "s = socket.socket(socket.AF_UNIX); s.connect(f'/proc/self/fd/{place}'); s.settimeout(3); s.recv(1)")
+    path.chmod(0o666)
+    try:
+        said = [subprocess.run([sys.executable, "-c", knock, path, user], capture_output=True, text=True).stderr
+                for user in ("0", "65534")]
+    finally:
+        path.chmod(mode)
+    if "timed out" not in said[0] or said[1]:
+        raise Broken(f"the owner and another user got {said}")

@@ -15,11 +15,11 @@ WRONG = (b"G", b"G\x00\xff" * 100, GET + b"\r\n", (GET + b"\r\n") * 2000, GET + 
          GET + b"Connection: upgrade\r\nUpgrade: x\r\n\r\nHF" + bytes(100))
 
 
-def get(node, path, **headers):
+def get(node, path, method="GET", **headers):
     headers.setdefault("Authorization", "Bearer " + TOKENS[node.endpoint])
     checking = ssl.create_default_context(cafile=node.directory / "ca.pem")
     with contextlib.closing(http.client.HTTPSConnection(node.endpoint, timeout=30, context=checking)) as connection:
-        connection.request("GET", path, headers=headers)
+        connection.request(method, path, headers=headers)
         answer = connection.getresponse()
         return answer.status, answer.read().decode()
 
@@ -42,5 +42,16 @@ def wrong_requests_for_metrics(cluster):
         status, text = get(node, "/metrics")
         if status != 200 or f'node="{node.number}"' not in text or "# HELP holdfast_term " not in text:
             raise Broken(f"{node} does not serve its metrics: {status} {text[:200]}")
+        if "holdfast_certificate_days_left" not in text:
+            raise Broken(f"{node} does not say how long its certificate lasts")
         if get(node, "/other")[0] != 404:
             raise Broken(f"{node} serves a page that it does not have")
+
+
+@attack
+def every_method_without_a_token(cluster):
+    """No method of HTTP gets past the check of the token (Ray CVE-2026-27482)."""
+    for method in ("GET", "HEAD", "POST", "PUT", "DELETE", "PATCH", "OPTIONS"):
+        status, text = get(cluster.leader(), "/metrics", method, Authorization="")
+        if status not in (401, 405) or "holdfast_" in text:
+            raise Broken(f"{method} without a token got {status}: {text[:200]}")
