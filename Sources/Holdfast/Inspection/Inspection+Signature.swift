@@ -127,8 +127,10 @@ struct Repeats {
 
     /// Throws if the chunk must not be hashed.
     mutating func count(_ chunk: Manifest.Chunk) throws(SignatureFault) {
-        let bytes = max(Int(chunk.bytes), InspectionLimits.headBytes)
-        bytesLeft += seen.insert(chunk.id).inserted ? InspectionLimits.repeatsOfChunk * bytes : -bytes
+        let bytes = Int(chunk.bytes)
+        bytesLeft +=
+            seen.insert(chunk.id).inserted
+            ? InspectionLimits.repeatsOfChunk * bytes : -max(bytes, InspectionLimits.headBytes)
         guard bytesLeft >= 0 else { throw SignatureFault("its files repeat the same bytes too often to be checked") }
     }
 }

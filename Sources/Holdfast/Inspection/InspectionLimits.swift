@@ -13,8 +13,9 @@ enum InspectionLimits {
     static let idle = TimeAmount.seconds(60)
     /// Bytes that may be examined, beyond the size of the different chunks that were read: about 10 s of work.
     static let workBytes = 1 << 30
-    /// Bytes of chunks that may be hashed again for a signature: so many, and so many times those of the different chunks.
+    /// Bytes of repeated chunks that the check of a signature may always hash.
     static let repeatedBytes = 8 << 30
+    /// Each different chunk adds this many times its size to `repeatedBytes`.
     static let repeatsOfChunk = 8
     /// Bytes that may be examined for one file. The largest tokenizers have 40 MB.
     static let fileWorkBytes = 256 << 20

@@ -134,15 +134,13 @@ final class MemberState: Sendable {
 
     /// Refuses a sender without this access.
     func require(_ needed: Access, of sender: Sender) throws(HoldfastError) {
-        let (table, freshness, isRemoved, withdrawn) = values.withLock {
-            ($0.accessTable, $0.freshness, $0.isRemoved(sender), $0.replicated.withdrawal(of: needed, for: sender.who))
-        }
+        let (table, freshness, isRemoved) = values.withLock { ($0.accessTable, $0.freshness, $0.isRemoved(sender)) }
         guard !isRemoved else {
             throw HoldfastError(
                 .unauthenticated, "This node was removed from the cluster. Join with an empty directory.")
         }
         let now = ClockReading.now
-        if let refusal = table.refusal(of: needed, for: sender.who, at: now.timeOfDay / 1_000_000) ?? withdrawn {
+        if let refusal = table.refusal(of: needed, for: sender.who, at: now.timeOfDay / 1_000_000) {
             var error = HoldfastError(refusal)
             error.attempt = needed.attempt(with: table.rights(of: sender.who, at: now.timeOfDay / 1_000_000))
             throw error
