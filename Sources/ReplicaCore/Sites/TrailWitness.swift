@@ -15,6 +15,8 @@ package final class TrailWitness<Node: Services>: Sendable {
     private let sign: Sign
     private let isValid: @Sendable (TrailSignature) -> Bool
     private let memory = Mutex<(signed: UInt64?, complaint: String?)>((nil, nil))
+    /// The end of a gap whose records this standby lacks too.
+    private let lost = Mutex<(site: SiteID, revision: UInt64)?>(nil)
 
     package init(
         node: Node, other: @escaping @Sendable (SitePeer) -> any TrailSource, sign: @escaping Sign,
@@ -48,7 +50,8 @@ package final class TrailWitness<Node: Services>: Sendable {
     package func round() async throws(Refusal) {
         guard node.leads, let peer = node.state.site.peer else { return }
         while node.leads, !node.state.site.pace.isPaused,
-            let gap = try await node.read({ rows in try Trail.gaps(rows: rows).last })
+            let gap = try await node.read({ rows in try Trail.gaps(rows: rows).last }),
+            lost.withLock({ $0?.site != peer.site || $0?.revision != gap.through.revision })
         {
             let page = try await other(peer).page(
                 after: gap.after.revision, through: gap.through.revision, fromEnd: true)
@@ -59,7 +62,7 @@ package final class TrailWitness<Node: Services>: Sendable {
                     throw error
                 }
                 // These records were lost with the old primary. The gap stays until it expires, and `--verify` names it.
-                break
+                lost.withLock { $0 = (peer.site, gap.through.revision) }
             }
         }
         let last = try await node.read { rows in
