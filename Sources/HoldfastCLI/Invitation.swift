@@ -45,8 +45,8 @@ struct Invitation {
             """
     }
 
-    /// The command that serves a directory, as a shell takes it. It has `--encrypt` if the directory is encrypted, or
-    /// the one that it is to be `like`.
+    /// The command that serves a directory, as a shell takes it. It has `--encrypt` if `other` is encrypted.
+    /// Without `other`, the directory itself decides.
     static func serve(_ directory: String, like other: String? = nil) -> String {
         let isPlain = directory.allSatisfy { $0.isLetter || $0.isNumber || "/._-".contains($0) }
         return "holdfast serve --data " + (isPlain ? directory : "'" + directory.replacing("'", with: #"'\''"#) + "'")

@@ -2,7 +2,7 @@
 ///
 /// Revisions cross in order, so a revocation may wait for hours behind a model or a paused link. This list overtakes
 /// them with every poll. The standby refuses what the list withdraws, and tells an operator what a forced promotion
-/// brings back. The list changes no row, so it ends with the promotion.
+/// brings back. After the promotion, the site takes these tokens again.
 package struct AccessNews: Sendable, Hashable {
     /// The newest value of one system key.
     struct Item: Sendable, Hashable {
@@ -54,32 +54,19 @@ extension AccessNews {
     }
 }
 
-extension SiteRecord {
-    /// Why a standby at this revision refuses a token that its own table still allows, if so. Otherwise a stolen token
-    /// could pause the link, wait for its revocation, and undo that with a forced promotion.
-    func refusal(of needed: Access, for who: Sender.Who, in table: AccessTable, at revision: UInt64) -> Refusal? {
-        guard role == .standby, !accessNews.items.isEmpty, case .token(let id) = who, let token = table[id] else {
-            return nil
+extension AccessTable {
+    /// The table by which a site at this revision decides. At a standby, it has the primary's news of tokens and roles.
+    /// Otherwise a stolen token could pause the link, wait for its revocation, and undo that with a forced promotion.
+    package func withNews(of site: SiteRecord, at revision: UInt64) -> AccessTable {
+        guard site.role == .standby else { return self }
+        var table = self
+        for item in site.accessNews.items where item.revision > revision {
+            // No list enters the log unless all its items can be read.
+            guard let change = try? Change(key: item.key, value: item.value) else { continue }
+            if case .policy = change { continue }
+            table.take(change)
         }
-        let advice = "Use another token, such as the standby's own admin.token."
-        let (tokenKey, roleKey) = (TokenRecord.key(of: id), RoleRecord.key(of: token.role))
-        for item in accessNews.items where item.revision > revision {
-            if item.key == tokenKey {
-                return Refusal(.unauthenticated, "\(token.label) was revoked or suspended at the primary. \(advice)")
-            }
-            // A deleted role has an empty value, and gives nothing.
-            if item.key == roleKey, !Rights(token, role: try? RoleRecord(decoding: item.value)).allows(needed) {
-                return Refusal(.permissionDenied, "\(token.label) has lost this permission at the primary. \(advice)")
-            }
-        }
-        return nil
-    }
-}
-
-extension ReplicatedState {
-    /// See `SiteRecord.refusal(of:for:in:at:)`.
-    package func withdrawal(of needed: Access, for who: Sender.Who) -> Refusal? {
-        site.refusal(of: needed, for: who, in: access, at: applied.revision)
+        return table
     }
 }
 

@@ -58,6 +58,10 @@ extension EndToEndTests {
             try await until("the standby has heard") {
                 try await standby.run("site", "status", "--why-not-promote").text.contains("token ci would work again")
             }
+            let promotion = try await Program.run(
+                ["site", "promote", "--force", "--accept-loss", "unknown", "--endpoint", standby.endpoints[0]],
+                environment: ["HOLDFAST_TOKEN": token])
+            #expect(promotion.status == 77 && promotion.error.contains("was revoked"), "\(promotion.error)")
             return token
         }
 

@@ -64,7 +64,8 @@ import Testing
         try change(.setRole(role([.pull], ["a/*"])))
         try hear()
         let standby = pair.sites[1].replica.applier.replicated
-        let reads = ids.prefix(2).map { standby.withdrawal(of: .model(.pull, "a/m"), for: .token($0))?.code }
+        let table = standby.access.withNews(of: standby.site, at: standby.applied.revision)
+        let reads = ids.prefix(2).map { table.refusal(of: .model(.pull, "a/m"), for: .token($0), at: 1)?.code }
         #expect(reads == [.unauthenticated, nil])
         for (id, code) in [(ids[0], ErrorCode.unauthenticated), (ids[1], .permissionDenied)] {
             let promotion = Envelope(time: 1, command: .site(.force(seen: 1)), sender: Sender(.token(id)))

@@ -46,7 +46,8 @@ enum Outage: Sendable, Equatable {
         case .closedPrimary:
             HoldfastError(
                 .unauthenticated,
-                "This token works only at the standby, and the request needs the primary. Use a token of the primary.")
+                "The request needs the primary, which does not take this token. A standby's own token works only at the standby."
+            )
         case .noQuorum(let sentence): needsQuorum ? HoldfastError(.unavailable, sentence) : nil
         }
     }

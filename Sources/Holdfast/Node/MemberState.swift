@@ -10,6 +10,8 @@ final class MemberState: Sendable {
     @dynamicMemberLookup struct Values: Sendable {
         /// What the log says. Its facts can be read as if they stood here.
         private(set) var replicated: ReplicatedState
+        /// The log's tokens and roles, with what a standby has heard of them since.
+        private var newestAccess: AccessTable
         /// The cluster's history, as the rows say, or as the directory remembers it.
         private(set) var lineage: Lineage?
         /// The addresses of the first configuration's members, as this node was formatted with them.
@@ -43,6 +45,7 @@ final class MemberState: Sendable {
             startIndex: LogIndex
         ) {
             self.replicated = replicated
+            newestAccess = replicated.newestAccess
             self.lineage = replicated.lineage ?? lineage
             firstEndpoints = Dictionary(uniqueKeysWithValues: identity.members.map { ($0.node, $0.endpoint) })
             newcomer = firstEndpoints[identity.node] == nil ? identity.node : nil
@@ -55,7 +58,7 @@ final class MemberState: Sendable {
 
         /// What the log says of tokens and roles. The first administrator needs no log, and so no quorum.
         fileprivate var accessTable: AccessTable {
-            var table = replicated.access
+            var table = newestAccess
             if table.first == nil, let firstToken { table.found(with: firstToken) }
             return table
         }
@@ -67,11 +70,15 @@ final class MemberState: Sendable {
         }
 
         /// These tokens and roles count at once, before the rest of their group is shown.
-        mutating func take(_ access: AccessTable) { replicated.access = access }
+        mutating func take(_ access: AccessTable) {
+            replicated.access = access
+            newestAccess = replicated.newestAccess
+        }
 
         /// More of the log is applied, or other rows are in force.
         mutating func take(_ replicated: ReplicatedState) {
             self.replicated = replicated
+            newestAccess = replicated.newestAccess
             lineage = replicated.lineage ?? lineage
         }
 
@@ -240,4 +247,8 @@ final class Once<Value: Sendable>: Sendable {
         }
         taken?.resume(returning: value)
     }
+}
+
+extension ReplicatedState {
+    fileprivate var newestAccess: AccessTable { access.withNews(of: site, at: applied.revision) }
 }

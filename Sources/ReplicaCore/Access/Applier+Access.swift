@@ -7,8 +7,9 @@ extension Applier {
 
     /// Why a sender is refused at a time, if so.
     func refusal(of needed: Access, for who: Sender.Who, at time: UInt64) -> Refusal? {
-        access.refusal(of: needed, for: who, at: time)
-            ?? site.refusal(of: needed, for: who, in: access, at: state.revision)
+        // Only tokens are in the news, and a standby's own commands must stay cheap.
+        guard case .token = who else { return access.refusal(of: needed, for: who, at: time) }
+        return access.withNews(of: site, at: state.revision).refusal(of: needed, for: who, at: time)
     }
 
     /// Reads again what is kept in memory of the system keys: a rewind or a seed has changed them without a put.
