@@ -168,6 +168,10 @@ private struct Daemon {
     let logger: Logger
 
     func run() async throws {
+        let wasEmpty =
+            if case .member(let directory) = configuration.kind {
+                !FileManager.default.fileExists(atPath: directory + "/admin.token")
+            } else { false }
         do {
             try await node.start()
         } catch {
@@ -176,7 +180,7 @@ private struct Daemon {
             throw error
         }
         if case .member(let directory) = configuration.kind, let endpoint = node.invitation ?? node.endpoint {
-            FirstLogin.save(from: directory, at: endpoint, logger: logger)
+            FirstLogin.save(from: directory, at: endpoint, wasEmpty: wasEmpty, logger: logger)
         }
         await node.ready()
         guard !Task.isCancelled else { return await node.stop() }

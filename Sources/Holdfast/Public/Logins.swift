@@ -73,7 +73,10 @@ public struct Logins: Sendable, Equatable {
 
     /// Takes the first administrator's token of a node that has just started at `endpoint`. A new token becomes the current
     /// login. A known one does so only if the current login is of an earlier node at this address.
-    public mutating func adopt(_ token: Token, at endpoint: String) {
+    ///
+    /// - Parameter wasEmpty: the node has started on an empty directory. If the current login knows it as one of several
+    ///   members, its disk may only be missing. Then that login stays the current one.
+    public mutating func adopt(_ token: Token, at endpoint: String, wasEmpty: Bool = false) {
         if var known = all.first(where: { $0.token.id == token.id }) {
             if !known.allEndpoints.contains(endpoint) { known.members.append(endpoint) }
             set(known)
@@ -87,7 +90,9 @@ public struct Logins: Sendable, Equatable {
             while all.contains(where: { $0.name == name }) { (name, number) = ("local-\(number + 1)", number + 1) }
             set(Login(name: name, endpoints: [], members: [endpoint], token: token))
             adopted.append(token.id)
-            currentName = name
+            let members = current?.members ?? []
+            let mayLackItsDisk = wasEmpty && members.count > 1 && members.contains(endpoint)
+            if !mayLackItsDisk { currentName = name }
         }
     }
 

@@ -115,6 +115,21 @@ import Transport
         #expect(logins.current?.name == "reader" && logins.all.count == 2)
     }
 
+    @Test(arguments: [false, true])
+    func `a member whose disk is missing does not take over the commands, and a restored one does`(wasEmpty: Bool)
+        throws
+    {
+        var logins = try Logins.read(at: nil)
+        logins.set(
+            Login(name: "old", endpoints: [], members: ["h:1", "h:2", "h:3"], token: Token(.client, authority: .zero)))
+        try logins.use("old")
+        let token = Token(.client, authority: .zero)
+        logins.adopt(token, at: "h:1", wasEmpty: wasEmpty)
+        // The node starts a second time.
+        logins.adopt(token, at: "h:1")
+        #expect(logins.current?.name == (wasEmpty ? "old" : "local") && logins.all.count == 2)
+    }
+
     @Test func `a waiting client asks for nothing that its token may not see`() async throws {
         final class Node: RequestTarget {
             let name = "node"
