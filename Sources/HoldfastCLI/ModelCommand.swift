@@ -39,6 +39,7 @@ struct ModelUploads: ParsableCommand {
                 StandardOutput.json(["uploads": uploads.map { UploadDocument($0) }])
                 return
             }
+            guard !uploads.isEmpty else { return StandardError.line("There are no unfinished pushes.") }
             var table = Table([
                 ("UPLOAD", .left), ("MODEL", .left), ("VERSION", .left), ("CHUNKS", .right), ("LAST USED", .left),
             ])

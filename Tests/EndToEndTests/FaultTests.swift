@@ -103,7 +103,7 @@ extension EndToEndTests {
             }
             // If the user gives no --timeout, the command fails early and does not wait 30 seconds.
             let others = cluster.others(alone)
-            for line in [["key", "put", "quorum", "w"], ["model", "list"], ["cluster", "status"]] {
+            for line in [["key", "put", "quorum", "w"], ["model", "list"], ["audit"], ["cluster", "status"]] {
                 let refused = try await Program.run(line, environment: hasty, seconds: 25)
                 #expect(refused.status == 69)
                 #expect(refused.error.hasSuffix("so there is no quorum. Start node \(others[0]) or \(others[1]).\n"))

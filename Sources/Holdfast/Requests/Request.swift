@@ -147,7 +147,8 @@ extension Router {
             isWrite: request.isWrite,
             attempt: attempt, in: history, needsNewest: request.isOfPrimary && consistency == .linearizable,
             isOfPrimary: request.isOfPrimary,
-            needsQuorum: request.name == ClusterRequests.members.name && consistency == .linearizable)
+            needsQuorum: [ClusterRequests.members.name, AuditRequests.head.name].contains(request.name)
+                && consistency == .linearizable)
         return try request.answer(in: answer)
     }
 

@@ -30,8 +30,10 @@ extension SiteService {
         let known = leader.snapshot
         let role = SiteStatus.Role(record.role)
         // A leader that has not asked yet has had no answer either.
-        let link: SiteStatus.Link =
+        var link: SiteStatus.Link =
             record.peer == nil ? .none : known.link == .none ? .unreachable : SiteStatus.Link(known.link)
+        // Right after a forced promotion, the old primary has not stopped yet. It is the one that must rejoin.
+        if link == .diverged, role == .primary, known.report?.epoch ?? .max < record.epoch { link = .connected }
         var status = SiteStatus(
             role: role, epoch: record.epoch, lineage: record.role == .alone ? "" : record.lineage.hex,
             link: link, revision: revision,
