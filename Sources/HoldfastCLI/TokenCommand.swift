@@ -194,8 +194,8 @@ struct TokenCommand: ParsableCommand {
                 ?? (global.login == nil ? Token.fromEnvironment() : nil)
             {
                 let converted = try given.map { try $0.trusting(certificate: certificate) }
-                guard converted != given else {
-                    throw Failure.usage("The token trusts \(file) already. Use ca.pem from the restored directory.")
+                if converted == given, !global.json {
+                    StandardError.line("The token has not changed. Is \(file) from the restored directory?")
                 }
                 for token in converted {
                     if global.json {

@@ -107,7 +107,7 @@ extension EndToEndTests {
                 try await run("model list", token: ci, status: 77, says: "another cluster")
                 let converted = try await run("access token convert ~/restored/ca.pem", token: ci)
                 try await run("model list", token: converted, says: "team-a/m")
-                try await run("access token convert ~/node/ca.pem", token: ci, status: 64, says: "already")
+                try await run("access token convert ~/node/ca.pem", token: ci, says: "has not changed")
                 try await run("access token convert ~/restored/ca.pem --login ci")
                 try await run("access whoami --login ci", says: "publisher")
                 try await run("access token revoke ci")
