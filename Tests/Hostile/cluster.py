@@ -132,29 +132,29 @@ class Cluster:
     def ask(self, kind, body, nodes=None, seconds=SOON):
         """The answer to a request, from any node that accepts it."""
         deadline = time.monotonic() + seconds
-        last = "no node runs"
+        last = {}
         while time.monotonic() < deadline:
             for node in filter(lambda node: node.runs, nodes or self.nodes):
                 try:
                     with self.connect(node, seconds=2) as connection:
                         return connection.ask(kind, u32(2000) + body, seconds=4)
                 except Refused as refusal:
-                    last = f"{node}: {refusal}"
+                    last[node.number] = f"{node}: {refusal}"
                     if refusal.code in FINAL_CODES:
                         raise
                 except (Closed, Silence) as error:
-                    last = f"{node}: {error}"
+                    last[node.number] = f"{node}: {error}"
             self.check_processes()
             time.sleep(0.05)
-        raise Broken(f"no answer within {seconds} s; {last}")
+        raise Broken(f"no answer within {seconds} s; " + ("; ".join(last.values()) or "no node runs"))
 
     def command(self, command, **options): return self.ask(32, envelope(command), **options)
 
     def put(self, key, value, **options): return self.command(u8(1) + text(key) + text(value) + v(0), **options)
 
-    def read(self, node, prefix):
+    def read(self, node, prefix, **options):
         """Keys and values below a prefix, read linearizably through one node."""
-        answer = Reader(self.ask(40, u8(0) + u8(0) + u8(1) + text(prefix) + v(0) + v(0), nodes=[node]))
+        answer = Reader(self.ask(40, u8(0) + u8(0) + u8(1) + text(prefix) + v(0) + v(0), nodes=[node], **options))
         answer.v(), answer.u8(), answer.v()
         found = {}
         for _ in range(answer.v()):
@@ -171,11 +171,11 @@ class Cluster:
             return next((node for node in self.nodes if node.number == leader), None)
         return until("a node led", find)
 
-    def keep(self):
+    def keep(self, **options):
         """Writes keys that no attack may remove."""
         key = KEPT + str(len(self.kept)).encode()
         value = os.urandom(8).hex().encode()
-        self.put(key, value)
+        self.put(key, value, **options)
         self.kept[key] = value
 
     # --- what must hold
@@ -191,12 +191,12 @@ class Cluster:
         if ended:
             raise Broken("; ".join(ended))
 
-    def check_service(self):
+    def check_service(self, seconds=SOON):
         """A write succeeds soon. Every node runs, soon answers a linearizable read, and has all acknowledged writes."""
         self.check_processes()
-        self.keep()
+        self.keep(seconds=seconds)
         for node in filter(lambda node: node.runs, self.nodes):
-            found = self.read(node, KEPT)
+            found = self.read(node, KEPT, seconds=seconds)
             lost = [key for key, value in self.kept.items() if found.get(key) != value]
             if lost:
                 raise Broken(f"{node} lacks {len(lost)} of {len(self.kept)} acknowledged writes")
@@ -226,7 +226,8 @@ class Cluster:
         for node in self.nodes:
             self.start(node)
         try:
-            self.check_service()
+            # Each node first applies again what the attacks have left in its log. That takes seconds of processor time.
+            self.check_service(seconds=90)
         except Broken as broken:
             raise Broken(f"after a restart: {broken}") from None
 
