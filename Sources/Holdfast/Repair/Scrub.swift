@@ -96,6 +96,7 @@ final class Scrub: Sendable {
             if why.isEmpty { report.ended += 1 }
             return report
         }
+        guard why.isEmpty else { return }
         logger.info(
             "This node has checked all its data.",
             metadata: [
