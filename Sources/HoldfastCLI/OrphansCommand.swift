@@ -79,7 +79,7 @@ struct OrphansCommand: ParsableCommand {
                 return try await store.siteOrphans(limit: 1).first
             }
             StandardOutput.line(
-                left.map { "Orphans from group \($0.rewind) on are left. List them with: holdfast site orphans list" }
+                left.map { "Group \($0.rewind) still has orphans. List them with: holdfast site orphans list" }
                     ?? "No orphans are left.")
         }
     }

@@ -78,7 +78,7 @@ extension EndToEndTests {
                 #expect(rejoined.contains(words), "\(rejoined)")
             }
             #expect(try await old.run("site", "orphans", "replay", "--if-unchanged").text.contains("Revoked 1 token"))
-            #expect(try await old.run("site", "orphans", "drop", "--through", "1").text.contains("on are left"))
+            #expect(try await old.run("site", "orphans", "drop", "--through", "1").text.contains("still has orphans"))
             #expect(try await old.run("site", "orphans", "drop", "--through", "99999").text.contains("No orphans"))
             #expect(try await Program.run(put, environment: ["HOLDFAST_TOKEN": token]).error.contains("revoked"))
         }

@@ -86,7 +86,7 @@ extension SiteService {
             throw HoldfastError(
                 .preconditionFailed, "This cluster cannot reach the primary, so check --primary: \(error.message)")
         }
-        // The caller chose who answers, and when. Its token may have been revoked meanwhile.
+        // A thief can name a primary of his own, which answers only after his token was revoked.
         try node.member.require(SiteRequests.follow.access, of: Sender.ofCall ?? .cluster)
         // The commands below are refused if the welcome names too many addresses.
         let primary = SitePeer(site: welcome.site, endpoints: welcome.endpoints, keys: welcome.keys)

@@ -59,7 +59,8 @@ extension Store {
             acknowledged = try await list(.prefix(""), limit: 1, consistency: consistency).revision
         } catch {
             guard error.code == .permissionDenied else { throw error }
-            throw HoldfastError(.permissionDenied, "This token may not save a backup. Use one of the role backup.")
+            throw HoldfastError(
+                .permissionDenied, "This token may not save a backup. Use a token with the role backup.")
         }
         let status = try await status()
         let index = status.nodes.map(\.commit).max() ?? 0
