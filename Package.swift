@@ -46,9 +46,16 @@ let package = Package(
                 .product(name: "NIOTLS", package: "swift-nio"), .product(name: "NIOSSL", package: "swift-nio-ssl"),
             ] + nio),
         .target(
+            name: "ObjectStores",
+            dependencies: [
+                "ReplicaCore", "Storage", "CHoldfast", .product(name: "NIOHTTP1", package: "swift-nio"),
+                .product(name: "NIOSSL", package: "swift-nio-ssl"),
+            ] + nio),
+        .target(
             name: "Holdfast",
             dependencies: [
-                "RaftCore", "ReplicaCore", "Certificates", "Storage", "Transport", "CHoldfast", logging, metrics,
+                "RaftCore", "ReplicaCore", "Certificates", "Storage", "Transport", "ObjectStores", "CHoldfast", logging,
+                metrics,
             ] + nio),
         // A product of its own, so that only those who use a service group compile that library.
         .target(
