@@ -22,7 +22,7 @@ package struct FileError: Error, Sendable, Equatable, CustomStringConvertible {
     package var description: String { "cannot \(action) \(path): \(String(cString: strerror(number)))" }
 
     /// What failed and what to do, for a person. `purpose` says what the call was for.
-    func sentence(doing purpose: String) -> String {
+    package func sentence(doing purpose: String) -> String {
         if isNoSpace { return "The disk of \(path) is full. Free some space on it, and try again." }
         let advice =
             if number == EACCES || number == EPERM {
@@ -39,7 +39,7 @@ package struct FileError: Error, Sendable, Equatable, CustomStringConvertible {
     }
 
     /// The failure that errno(3) tells of now.
-    static func now(_ action: String, _ path: String) -> FileError {
+    package static func now(_ action: String, _ path: String) -> FileError {
         FileError(action: action, path: path, number: errno)
     }
 }

@@ -2,13 +2,13 @@ internal import CHoldfast
 internal import Glibc
 
 /// What the stores ask of a directory tree. Nothing here follows a plan of its own; every call is one step.
-enum FileTree {
-    static func syncDirectory(_ path: String) throws(FileError) {
+package enum FileTree {
+    package static func syncDirectory(_ path: String) throws(FileError) {
         try OpenFile(path, O_RDONLY | O_DIRECTORY).sync()
     }
 
     /// Makes a directory and the ones above it that are missing, each durable in the one above it.
-    static func makeDirectories(_ path: String) throws(FileError) {
+    package static func makeDirectories(_ path: String) throws(FileError) {
         if isDirectory(path) { return }
         let above = parent(of: path)
         if above != path { try makeDirectories(above) }
@@ -50,7 +50,7 @@ enum FileTree {
     }
 
     /// Renames unless something is there already: false then.
-    static func renameExclusive(_ from: String, to: String) throws(FileError) -> Bool {
+    package static func renameExclusive(_ from: String, to: String) throws(FileError) -> Bool {
         let number = chf_rename_exclusive(from, to)
         if number == EEXIST { return false }
         guard number == 0 else { throw FileError(action: "rename", path: from, number: number) }
@@ -123,7 +123,7 @@ enum FileTree {
     }
 
     /// The path of the directory that holds `path`.
-    static func parent(of path: String) -> String {
+    package static func parent(of path: String) -> String {
         let trimmed = path.count > 1 && path.hasSuffix("/") ? String(path.dropLast()) : path
         guard let slash = trimmed.lastIndex(of: "/") else { return "." }
         return slash == trimmed.startIndex ? "/" : String(trimmed[..<slash])

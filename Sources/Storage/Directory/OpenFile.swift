@@ -2,14 +2,28 @@ internal import CHoldfast
 internal import Glibc
 
 /// An open file or directory, closed when its owner lets it go.
-struct OpenFile: ~Copyable {
-    private(set) var descriptor: Int32
-    let path: String
+package struct OpenFile: ~Copyable {
+    package private(set) var descriptor: Int32
+    package let path: String
 
     /// Opens a path; `mode` holds for a file that is made.
-    init(_ path: String, _ flags: Int32, mode: mode_t = 0o600) throws(FileError) {
+    package init(_ path: String, _ flags: Int32, mode: UInt32 = 0o600) throws(FileError) {
         while true {
             let opened = Glibc.open(path, flags | chf_o_cloexec(), mode)
+            if opened >= 0 {
+                self.descriptor = opened
+                self.path = path
+                return
+            }
+            if errno != EINTR { throw FileError.now("open", path) }
+        }
+    }
+
+    /// Opens a name in an open directory, and never follows a symbolic link.
+    package init(_ name: String, in directory: borrowing OpenFile, _ flags: Int32) throws(FileError) {
+        let path = directory.path + "/" + name
+        while true {
+            let opened = openat(directory.descriptor, name, flags | O_NOFOLLOW | chf_o_cloexec(), 0o600)
             if opened >= 0 {
                 self.descriptor = opened
                 self.path = path
@@ -24,24 +38,24 @@ struct OpenFile: ~Copyable {
     }
 
     /// Gives the descriptor to the caller, who closes it.
-    consuming func release() -> Int32 {
+    package consuming func release() -> Int32 {
         let released = descriptor
         descriptor = -1
         return released
     }
 
     /// The size in bytes.
-    func size() throws(FileError) -> Int { try status().bytes }
+    package func size() throws(FileError) -> Int { try status().bytes }
 
     /// The size in bytes, and whether it is a plain file.
-    func status() throws(FileError) -> (bytes: Int, isRegular: Bool) {
+    package func status() throws(FileError) -> (bytes: Int, isRegular: Bool) {
         var status = stat()
         guard fstat(descriptor, &status) == 0 else { throw FileError.now("examine", path) }
         return (Int(status.st_size), status.st_mode & S_IFMT == S_IFREG)
     }
 
     /// Writes all bytes at `offset`.
-    func write(_ bytes: UnsafeRawBufferPointer, at offset: Int) throws(FileError) {
+    package func write(_ bytes: UnsafeRawBufferPointer, at offset: Int) throws(FileError) {
         var done = 0
         while done < bytes.count {
             let rest = UnsafeRawBufferPointer(rebasing: bytes[done...])
@@ -55,7 +69,7 @@ struct OpenFile: ~Copyable {
     }
 
     /// Writes all bytes at `offset`.
-    func write(_ bytes: [UInt8], at offset: Int) throws(FileError) {
+    package func write(_ bytes: [UInt8], at offset: Int) throws(FileError) {
         try bytes.withUnsafeBufferPointer { (buffer) throws(FileError) in
             try write(UnsafeRawBufferPointer(buffer), at: offset)
         }
@@ -69,7 +83,7 @@ struct OpenFile: ~Copyable {
     }
 
     /// Fills `buffer` from `offset`; fewer bytes only at the end of the file.
-    func read(into buffer: UnsafeMutableRawBufferPointer, at offset: Int) throws(FileError) -> Int {
+    package func read(into buffer: UnsafeMutableRawBufferPointer, at offset: Int) throws(FileError) -> Int {
         var done = 0
         while done < buffer.count {
             let rest = UnsafeMutableRawBufferPointer(rebasing: buffer[done...])
@@ -85,12 +99,12 @@ struct OpenFile: ~Copyable {
     }
 
     /// Starts to write out a part without waiting, so that a later sync finds less to do. Only a hint: no error.
-    func startWriteout(at offset: Int, count: Int) {
+    package func startWriteout(at offset: Int, count: Int) {
         _ = chf_start_writeout(descriptor, off_t(offset), off_t(count))
     }
 
     /// Waits until data and all metadata are durable; for a directory: its entries.
-    func sync() throws(FileError) {
+    package func sync() throws(FileError) {
         guard fsync(descriptor) == 0 else { throw FileError.now("sync", path) }
     }
 }
