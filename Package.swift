@@ -29,6 +29,8 @@ let package = Package(
         // C: processor instructions and Linux calls; libcrypto's SHA-256, libzstd.
         .target(
             name: "CHoldfast", linkerSettings: [.linkedLibrary("crypto"), .linkedLibrary("zstd"), .linkedLibrary("z")]),
+        // C: the ciphers of the age format, from libcrypto.
+        .target(name: "CAge", linkerSettings: [.linkedLibrary("crypto")]),
         .systemLibrary(name: "CRocksDB", pkgConfig: "rocksdb", providers: [.apt(["librocksdb-dev"])]),
         .target(name: "CRocksDBShim", linkerSettings: [.linkedLibrary("rocksdb")]),
 
@@ -48,7 +50,7 @@ let package = Package(
         .target(
             name: "ObjectStores",
             dependencies: [
-                "ReplicaCore", "Storage", "CHoldfast", .product(name: "NIOHTTP1", package: "swift-nio"),
+                "ReplicaCore", "Storage", "CHoldfast", "CAge", .product(name: "NIOHTTP1", package: "swift-nio"),
                 .product(name: "NIOSSL", package: "swift-nio-ssl"),
             ] + nio),
         .target(
@@ -98,6 +100,7 @@ let package = Package(
         .testTarget(
             name: "TransportTests",
             dependencies: ["Transport", "Certificates", .product(name: "NIOEmbedded", package: "swift-nio")]),
+        .testTarget(name: "ObjectStoresTests", dependencies: ["ObjectStores"]),
         .testTarget(name: "ModelTests", dependencies: ["Holdfast"]),
         .testTarget(
             name: "HoldfastTests",

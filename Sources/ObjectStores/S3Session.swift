@@ -1,0 +1,129 @@
+internal import Glibc
+internal import NIOCore
+internal import NIOHTTP1
+internal import NIOPosix
+internal import NIOSSL
+internal import ReplicaCore
+internal import Synchronization
+
+/// Signs and sends the requests of one S3 store, and decides which ones are repeated.
+///
+/// 1. A PUT is repeated only if it certainly has not happened.
+/// 2. A change that may have happened never ends as `unavailable`.
+final class S3Session: Sendable {
+    /// A request before it is signed.
+    struct Request {
+        var method: HTTPMethod
+        /// The name of an object; nil asks the bucket.
+        var name: String?
+        var query: [String: String] = [:]
+        var headers: [String: String] = [:]
+        var body = ByteBuffer()
+        var bodyHash = [UInt8]().sha256
+        var answerBytesMax = StoreLimits.pageBytesMax
+    }
+
+    private let address: S3Address
+    private let signer: S3Signer
+    private let threads: NIOThreadPool
+    private let patience: S3Patience
+    private let client: HTTPClient
+    private let tls = Mutex<NIOSSLContext?>(nil)
+    /// How far the server's clock is ahead of ours.
+    private let skewSeconds = Atomic(0)
+
+    init(_ address: S3Address, credentials: S3Credentials, threads: NIOThreadPool, patience: S3Patience) {
+        self.address = address
+        self.threads = threads
+        self.patience = patience
+        signer = S3Signer(credentials: credentials, region: address.region)
+        client = HTTPClient(origin: address.origin, patience: patience)
+    }
+
+    /// The first answer that `isFinal` accepts, given its status and its error code. Other answers are errors.
+    func send(_ request: Request, isFinal: (UInt, String) -> Bool) async throws(Refusal) -> HTTPAnswer {
+        guard signer.credentials.fitsInHeaders else {
+            throw Refusal(.permissionDenied, "The S3 credentials have a space or an odd character. Copy them again.")
+        }
+        let tls = try await tlsContext()
+        let deadline = ContinuousClock.now + patience.retries
+        var mayHaveChanged = false
+        var attempts = 0
+        while true {
+            attempts += 1
+            var attemptsMax = StoreLimits.attemptsMax
+            var trouble: S3Trouble
+            do throws(HTTPFailure) {
+                let answer = try await client.send(signed(request), tls: tls)
+                let status = answer.head.status.code
+                let isContent = status == 200 && request.method != .PUT
+                let code = isContent ? "" : S3Document(answer.body)["Code"]?.text ?? ""
+                if isFinal(status, code) && (answer.followsRequest || status >= 300) { return answer }
+                if code == "RequestTimeTooSkewed" { adoptTime(of: answer) }
+                let region = answer.head.headers.first(name: "x-amz-bucket-region")
+                trouble = S3Trouble(status: status, code: code, region: region, at: address)
+            } catch {
+                if error.cause == .tooLarge, request.method == .GET, let name = request.name {
+                    throw .tooLarge(name, in: address.description, bytesMax: request.answerBytesMax)
+                }
+                if case .unreachable = error.cause { attemptsMax = StoreLimits.connectAttemptsMax }
+                trouble = S3Trouble(error, at: address)
+            }
+            if trouble.mayHaveHappened && request.method != .GET { mayHaveChanged = true }
+            if mayHaveChanged && trouble.refusal.code == .unavailable {
+                trouble.refusal = Refusal(
+                    .outcomeUnknown, "A write may or may not have happened. " + trouble.refusal.message)
+            }
+            let pause = patience.firstPause * (1 << (attempts - 1)) * Double.random(in: 0.5...1)
+            guard trouble.isTransient, !(mayHaveChanged && request.method == .PUT), attempts < attemptsMax,
+                .now + pause < deadline, (try? await Task.sleep(for: pause)) != nil
+            else { throw trouble.refusal }
+        }
+    }
+
+    func close() { client.closeIdle() }
+
+    private func signed(_ request: Request) -> HTTPRequest {
+        let path = address.path(ofKey: request.name.map(address.key) ?? "")
+        let query = S3Signer.query(request.query)
+        var headers = request.headers
+        headers["host"] = address.origin.authority
+        headers = signer.sign(
+            method: request.method.rawValue, path: path, query: query, headers: headers, bodyHash: request.bodyHash,
+            seconds: time(nil) + skewSeconds.load(ordering: .relaxed))
+        headers["user-agent"] = "holdfast"
+        if request.method != .GET { headers["content-length"] = String(request.body.readableBytes) }
+        let head = HTTPRequestHead(
+            version: .http1_1, method: request.method, uri: query.isEmpty ? path : path + "?" + query,
+            headers: HTTPHeaders(headers.map { ($0.key, $0.value) }))
+        return HTTPRequest(head: head, body: request.body, answerBytesMax: request.answerBytesMax)
+    }
+
+    private func adoptTime(of answer: HTTPAnswer) {
+        guard let seconds = answer.head.headers.first(name: "date").flatMap(S3Signer.seconds(ofDate:)) else { return }
+        skewSeconds.store(seconds - time(nil), ordering: .relaxed)
+    }
+
+    /// Reads the trusted certificates once, on a thread that may block.
+    private func tlsContext() async throws(Refusal) -> NIOSSLContext? {
+        guard address.origin.usesTLS else { return nil }
+        if let context = tls.withLock({ $0 }) { return context }
+        return try await threads.perform { [self] in
+            var configuration = TLSConfiguration.makeClientConfiguration()
+            configuration.minimumTLSVersion = .tlsv12
+            configuration.certificateVerification = .fullVerification
+            configuration.shutdownTimeout = .seconds(1)
+            do {
+                if let path = address.authorityPath {
+                    configuration.trustRoots = .certificates(try NIOSSLCertificate.fromPEMFile(path))
+                }
+                let context = try NIOSSLContext(configuration: configuration)
+                tls.withLock { $0 = context }
+                return context
+            } catch {
+                let place = address.authorityPath ?? "the system"
+                throw Refusal(.unavailable, "Cannot read the certificates of \(place). Name a PEM file with ca=PATH.")
+            }
+        }
+    }
+}

@@ -1,0 +1,69 @@
+internal import NIOHTTP1
+internal import ReplicaCore
+
+/// What a failed attempt means: the sentence for a person, and whether another attempt may help.
+struct S3Trouble {
+    var refusal: Refusal
+    var isTransient = false
+    /// False only if the server certainly has not changed anything.
+    var mayHaveHappened = false
+
+    /// The server has answered with an error. Its own message is never shown, because it may repeat credentials.
+    init(status: UInt, code: String, region: String? = nil, at address: S3Address) {
+        let isWord = (1...48).contains(code.utf8.count) && code.allSatisfy { $0.isASCII && $0.isLetter }
+        let detail = isWord ? "(\(status) \(code))" : "(status \(status))"
+        let server = "The S3 server \(address.origin)"
+        switch (status, code) {
+        case (507, _), (_, "QuotaExceeded"), (_, "XMinioStorageFull"), (_, "XMinioAdminBucketQuotaExceeded"):
+            refusal = Refusal(.resourceExhausted, "\(server) is full \(detail). Free some space, or raise the quota.")
+        case (_, "RequestTimeTooSkewed"):
+            refusal = Refusal(.unavailable, "\(server) has another time than this machine \(detail). Set both clocks.")
+            isTransient = true
+        case (_, "ExpiredToken"), (_, "TokenRefreshRequired"):
+            refusal = Refusal(.permissionDenied, "\(server) says that the credentials have expired. Use new ones.")
+        case (_, "InvalidAccessKeyId"), (_, "SignatureDoesNotMatch"), (_, "InvalidToken"), (401, _):
+            refusal = Refusal(
+                .permissionDenied, "\(server) refuses the credentials \(detail). Check the access key and the secret.")
+        case (_, "NoSuchBucket"):
+            refusal = Refusal(
+                .unavailable, "\(server) has no bucket \(address.bucket). Create the bucket, or check its name.")
+        case (403, _), (_, "AccessDenied"):
+            refusal = Refusal(
+                .permissionDenied,
+                "\(server) denies access \(detail). Check what the credentials may do in the bucket \(address.bucket).")
+        case (301, _), (307, _), (_, "AuthorizationHeaderMalformed"):
+            let region = region.flatMap { ObjectName.isValid($0) && $0.utf8.count < 32 ? $0 : nil } ?? "REGION"
+            refusal = Refusal(
+                .unavailable,
+                "\(server) has the bucket in another region \(detail). Put region=\(region) in the address."
+            )
+        case (409, _), (429, _), (503, "SlowDown"), (400, "RequestTimeout"), (400, "BadDigest"):
+            refusal = Refusal(.unavailable, "\(server) cannot take the request now \(detail). Try again later.")
+            isTransient = true
+        case (300..<500, _), (501, _):
+            refusal = Refusal(.unavailable, "\(server) refuses the request \(detail). Check the address.")
+        default:
+            refusal = Refusal(.unavailable, "\(server) has failed \(detail). Check the server, and try again.")
+            (isTransient, mayHaveHappened) = (true, true)
+        }
+    }
+
+    /// No whole answer has come.
+    init(_ failure: HTTPFailure, at address: S3Address) {
+        let server = "The S3 server \(address.origin)"
+        let message =
+            switch failure.cause {
+            case .cancelled: Refusal.cancelled.message
+            case .silent: "\(server) does not answer. Check the server and the network."
+            case .broken: "\(server) has broken off its answer. Check the server and the network."
+            case .tooLarge: "\(server) sends an answer that is too large. Check the server."
+            case .unreachable(let reason): "\(server) cannot be reached: \(reason). Check the address and the network."
+            case .untrusted:
+                "\(server) has no certificate for its name that this machine trusts. Check the endpoint, or add "
+                    + "ca=/path/to/ca.pem to the address."
+            }
+        refusal = Refusal(.unavailable, message)
+        isTransient = ![.cancelled, .tooLarge, .untrusted].contains(failure.cause)
+        mayHaveHappened = failure.mayHaveArrived
+    }
+}

@@ -1,0 +1,191 @@
+package import ReplicaCore
+
+/// Where a store is, as a person writes it. An address never holds a secret, and no error repeats its text.
+package enum StoreAddress: Sendable, Hashable, CustomStringConvertible {
+    /// `file:///absolute/path`
+    case directory(String)
+    /// `s3://bucket/prefix?endpoint=https://host:port&region=R&ca=/path/to/ca.pem`
+    case s3(S3Address)
+
+    /// Reads a URL. Throws `invalidArgument` with advice.
+    package init(parsing text: String) throws(Refusal) {
+        if text.hasPrefix("s3://") {
+            self = .s3(try S3Address(parsing: text.dropFirst("s3://".count)))
+        } else if text.hasPrefix("file://") {
+            guard !text.utf8.contains(where: { "?#".utf8.contains($0) }) else {
+                throw .address("A file:// address takes no parameters. Write ? in a path as %3F, and # as %23.")
+            }
+            let path = try Percent.decode(text.dropFirst("file://".count))
+            guard path.utf8.first == 0x2f else {
+                throw .address("A file:// address needs an absolute path. Write it like file:///mnt/backups.")
+            }
+            let parts = path.split(separator: "/").filter { $0 != "." }
+            guard !parts.contains("..") else { throw .address("The path has '..' in it. Write the path without it.") }
+            self = .directory("/" + parts.joined(separator: "/"))
+        } else {
+            throw .address("This is not the address of a store. Write file:///absolute/path or s3://bucket/prefix.")
+        }
+    }
+
+    /// The canonical URL. Parsing it gives the same address.
+    package var description: String {
+        switch self {
+        case .directory(let path): "file://" + Percent.encode(path, keeping: "/:@+=,")
+        case .s3(let address): address.description
+        }
+    }
+}
+
+/// A place in an S3 bucket, and the server that has it.
+package struct S3Address: Sendable, Hashable, CustomStringConvertible {
+    private static let defaultRegion = "us-east-1"
+
+    package let bucket: String
+    /// The folder in the bucket, without `/` at its ends. It may be empty.
+    package let prefix: String
+    package let region: String
+    /// A server other than AWS.
+    let endpoint: HTTPOrigin?
+    /// A PEM file with the certificate authorities to trust instead of the system's.
+    let authorityPath: String?
+
+    /// Reads what follows `s3://`.
+    init(parsing text: Substring) throws(Refusal) {
+        let place = text.prefix { $0 != "?" }
+        guard !place.contains("@"), !place.contains(":") else { throw .credentialsInAddress }
+        bucket = String(place.prefix { $0 != "/" })
+        guard ObjectName.isValid(bucket) else {
+            throw .address("The address has no valid bucket. Write it like s3://bucket/prefix.")
+        }
+        prefix = place.split(separator: "/").dropFirst().joined(separator: "/")
+        guard prefix.isEmpty || ObjectName.isValid(prefix) else {
+            throw .address(
+                "The prefix is not valid. Use letters, digits, '.', '_' and '-', with '/' between the parts.")
+        }
+        var values: [Substring: String] = [:]
+        for parameter in text.dropFirst(place.count + 1).split(separator: "&") {
+            let name = parameter.prefix { $0 != "=" }
+            guard ["endpoint", "region", "ca"].contains(name) else {
+                throw .address(
+                    "The address has an unknown parameter. Use only endpoint, region and ca. "
+                        + Refusal.credentialsAdvice)
+            }
+            guard values.updateValue(try Percent.decode(parameter.dropFirst(name.count + 1)), forKey: name) == nil
+            else { throw .address("The address has the parameter \(name) twice. Remove one.") }
+        }
+        region = values["region"] ?? Self.defaultRegion
+        guard ObjectName.isValid(region), !region.contains("/"), !region.contains(".") else {
+            throw .address("The region is not valid. Write it like region=eu-central-1.")
+        }
+        endpoint = try values["endpoint"].map(HTTPOrigin.init(parsing:))
+        authorityPath = values["ca"]
+        guard authorityPath?.hasPrefix("/") ?? true else {
+            throw .address("The parameter ca needs an absolute path. Write it like ca=/etc/holdfast/ca.pem.")
+        }
+        guard authorityPath == nil || endpoint?.usesTLS ?? true else {
+            throw .address("The parameter ca has no effect with http://. Use an https:// endpoint, or remove ca.")
+        }
+    }
+
+    package var description: String {
+        let parameters = [
+            endpoint.map { "endpoint=\($0)" }, region == Self.defaultRegion ? nil : "region=\(region)",
+            authorityPath.map { "ca=" + Percent.encode($0, keeping: "/") },
+        ].compactMap { $0 }
+        return "s3://\(bucket)" + (prefix.isEmpty ? "" : "/\(prefix)")
+            + (parameters.isEmpty ? "" : "?" + parameters.joined(separator: "&"))
+    }
+
+    /// The server to ask.
+    var origin: HTTPOrigin {
+        let domain = region.hasPrefix("cn-") ? "amazonaws.com.cn" : "amazonaws.com"
+        return endpoint
+            ?? HTTPOrigin(usesTLS: true, host: (isPathStyle ? "" : bucket + ".") + "s3.\(region).\(domain)", port: 443)
+    }
+
+    /// The path of a key in a request, or of the bucket if the key is empty.
+    func path(ofKey key: String) -> String {
+        isPathStyle ? "/" + bucket + (key.isEmpty ? "" : "/" + key) : "/" + key
+    }
+
+    /// The key in the bucket for the name of an object.
+    func key(_ name: String) -> String { prefix.isEmpty ? name : prefix + "/" + name }
+
+    /// The certificates of AWS do not cover a bucket with a dot as part of a host name.
+    private var isPathStyle: Bool { endpoint != nil || bucket.contains(".") }
+}
+
+/// The scheme, host and port of a server.
+struct HTTPOrigin: Sendable, Hashable, CustomStringConvertible {
+    var usesTLS: Bool
+    /// A name or an IP address, without brackets.
+    var host: String
+    var port: Int
+
+    /// The value of the header `Host`.
+    var authority: String {
+        (host.contains(":") ? "[\(host)]" : host) + (port == (usesTLS ? 443 : 80) ? "" : ":\(port)")
+    }
+
+    var description: String { (usesTLS ? "https://" : "http://") + authority }
+}
+
+extension HTTPOrigin {
+    init(parsing text: String) throws(Refusal) {
+        guard !text.contains("@") else { throw .credentialsInAddress }
+        let advice = Refusal.address("The endpoint is not valid. Write it like endpoint=https://host:9000.")
+        usesTLS = text.hasPrefix("https://")
+        guard usesTLS || text.hasPrefix("http://") else { throw advice }
+        var rest = text.dropFirst(usesTLS ? 8 : 7).dropLast(text.hasSuffix("/") ? 1 : 0)
+        let hasBrackets = rest.hasPrefix("[") && rest.contains("]")
+        let name = hasBrackets ? rest.dropFirst().prefix { $0 != "]" } : rest.prefix { $0 != ":" }
+        rest = rest.dropFirst(name.count + (hasBrackets ? 2 : 0))
+        guard !name.isEmpty, name.utf8.allSatisfy({ ObjectName.isPlain($0) || $0 == 0x3a }),
+            let number = rest.isEmpty ? (usesTLS ? 443 : 80) : rest.first == ":" ? UInt16(rest.dropFirst()) : nil,
+            number > 0
+        else { throw advice }
+        host = name.lowercased()
+        port = Int(number)
+    }
+}
+
+/// Percent-encoding (RFC 3986).
+enum Percent {
+    /// Encodes all but the unreserved characters and those in `keeping`.
+    static func encode(_ text: String, keeping: String = "") -> String {
+        text.utf8.map { byte in
+            ObjectName.isPlain(byte) || byte == 0x7e || keeping.utf8.contains(byte)
+                ? String(UnicodeScalar(byte)) : "%" + String(byte, radix: 16, uppercase: true).padded(to: 2)
+        }.joined()
+    }
+
+    /// Decodes a part of an address, and refuses control characters.
+    static func decode(_ text: Substring) throws(Refusal) -> String {
+        var bytes: [UInt8] = []
+        var rest = Array(text.utf8)[...]
+        while let byte = rest.popFirst() {
+            guard byte == 0x25 else {
+                bytes.append(byte)
+                continue
+            }
+            guard let decoded = Hex.decode(String(decoding: rest.prefix(2), as: UTF8.self))?.first else {
+                throw .address("The address has a % without two hex digits. Write % itself as %25.")
+            }
+            bytes.append(decoded)
+            rest = rest.dropFirst(2)
+        }
+        guard let decoded = String(validating: bytes, as: UTF8.self),
+            !decoded.unicodeScalars.contains(where: { $0.properties.generalCategory == .control })
+        else { throw .address("The address has a control character in it. Type the address again.") }
+        return decoded
+    }
+}
+
+extension Refusal {
+    fileprivate static let credentialsAdvice = "Put credentials into AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY."
+    fileprivate static let credentialsInAddress = address(
+        "An address must not hold credentials, and a server belongs in ?endpoint=https://host:port. "
+            + credentialsAdvice)
+
+    fileprivate static func address(_ message: String) -> Refusal { Refusal(.invalidArgument, message) }
+}

@@ -1,0 +1,40 @@
+/// The limits of all stores.
+enum StoreLimits {
+    static let nameBytesMax = 512
+    /// A listing ends with an error at the first of these three limits.
+    static let listedNamesMax = 5_000_000
+    static let listedBytesMax = 512 << 20
+    static let listedPagesMax = 20_000
+    /// A directory store remembers for this many folders that they are durable.
+    static let durableFoldersMax = 8192
+
+    static let connectionsMax = 16
+    /// The size of a page of a listing, or of the answer to a deletion.
+    static let pageBytesMax = 8 << 20
+    static let errorBytesMax = 64 << 10
+    static let deletionsPerRequest = 1000
+    /// An upload shows progress with each slice of this size.
+    static let sliceBytes = 128 << 10
+    /// A download shows progress with this many bytes, so a server cannot hold a request by sending single bytes.
+    static let progressBytesMin = 4 << 10
+    static let attemptsMax = 7
+    /// Fewer attempts are made while no connection can be opened.
+    static let connectAttemptsMax = 4
+
+    static let ageHeaderBytesMax = 16 << 10
+    static let agePlainBytesMax = 1 << 30
+}
+
+/// How long an S3 store waits. Tests shorten these times.
+struct S3Patience: Sendable {
+    /// A request fails after this time without progress.
+    var silence = Duration.seconds(30)
+    /// The pause before the second attempt is at most this long. It doubles with each attempt.
+    var firstPause = Duration.milliseconds(150)
+    /// No attempt starts later than this after the first one.
+    var retries = Duration.seconds(10)
+    /// An upload waits this long for `100 Continue`, and then sends its body anyway.
+    var invitation = Duration.seconds(1)
+    /// An unused connection is closed after this time.
+    var idle = Duration.seconds(15)
+}
