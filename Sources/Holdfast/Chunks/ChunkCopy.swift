@@ -17,38 +17,41 @@ struct ChunkCopy<Item: Sendable>: Sendable {
     /// Whether the chunk is at its place already. It is not read then.
     var isThere: @Sendable (Item) async throws(HoldfastError) -> Bool = { _ in false }
     var read: @Sendable (Item) async throws(HoldfastError) -> ByteBuffer
-    /// Hears that `read` gave wrong bytes, before the second and last try.
-    var doubt: @Sendable (Item) async -> Void = { _ in }
+    /// Hears that `read` gave wrong bytes, before the second and last try. If it throws, there is no second try.
+    var doubt: @Sendable (Item) async throws(HoldfastError) -> Void = { _ in }
     var write: @Sendable (Item, ByteBuffer) async throws(HoldfastError) -> Void
     /// Hears why a chunk was not copied. If it does not throw, the copy goes on with the others.
     var failed: @Sendable (Item, HoldfastError) async throws(HoldfastError) -> Void = {
         (_, error) throws(HoldfastError) in throw error
     }
     /// Runs the hashing, off the threads of tasks.
-    var hash: @Sendable (ByteBuffer) async -> Digest = { bytes in
+    var hash: @Sendable (ByteBuffer) async throws(HoldfastError) -> Digest = { bytes in
         await ModelThreads.compute { SHA256.digest(of: bytes) }
     }
 
     /// Copies the chunks, about in their order. Wrong bytes fail with `corrupted` and the detail `chunk`.
     func copy(_ items: some Sequence<Item>) async throws(HoldfastError) {
-        try await forEach(items, window: window) { (item) throws(HoldfastError) in
-            do throws(HoldfastError) {
-                try await copy(one: item)
-            } catch {
-                if Task.isCancelled { throw error }
-                try await failed(item, error)
-            }
+        try await forEach(items, window: window) { (item) throws(HoldfastError) in try await copy(one: item) }
+    }
+
+    /// Copies one chunk, in the caller's task.
+    func copy(one item: Item) async throws(HoldfastError) {
+        do throws(HoldfastError) {
+            try await move(item)
+        } catch {
+            if Task.isCancelled { throw error }
+            try await failed(item, error)
         }
     }
 
-    private func copy(one item: Item) async throws(HoldfastError) {
+    private func move(_ item: Item) async throws(HoldfastError) {
         if try await isThere(item) { return }
         for _ in 0..<2 {
             if Task.isCancelled { throw HoldfastError(wrapping: CancellationError()) }
             let bytes = try await read(item)
             try await rate?.wait(for: bytes.readableBytes)
-            if await hash(bytes) == id(item) { return try await write(item, bytes) }  // Keeps (1).
-            await doubt(item)
+            if try await hash(bytes) == id(item) { return try await write(item, bytes) }  // Keeps (1).
+            try await doubt(item)
         }
         throw HoldfastError(
             .corrupted, "Chunk \(id(item).hex.prefix(12)) arrived damaged twice.", details: ["chunk": id(item).hex])
@@ -56,18 +59,20 @@ struct ChunkCopy<Item: Sendable>: Sendable {
 }
 
 /// Calls `body` for every item, at most `window` at a time. The first error cancels the other calls.
-func forEach<Item: Sendable>(
-    _ items: some Sequence<Item>, window: Int, _ body: @escaping @Sendable (Item) async throws(HoldfastError) -> Void
-) async throws(HoldfastError) {
-    do {
-        try await withThrowingTaskGroup(of: Void.self) { group in
-            for (place, item) in items.enumerated() {
-                if place >= window { try await group.next() }
-                group.addTask { try await body(item) }
+func forEach<Item: Sendable, Failure: Error>(
+    _ items: some Sequence<Item>, window: Int, _ body: @escaping @Sendable (Item) async throws(Failure) -> Void
+) async throws(Failure) {
+    let failure = await withTaskGroup(of: Failure?.self) { group -> Failure? in
+        defer { group.cancelAll() }
+        for (place, item) in items.enumerated() {
+            if place >= window, case let failure?? = await group.next() { return failure }
+            group.addTask {
+                do throws(Failure) { try await body(item) } catch { return error }
+                return nil
             }
-            for try await _ in group {}
         }
-    } catch {
-        throw HoldfastError(wrapping: error)
+        for await case let failure? in group { return failure }
+        return nil
     }
+    if let failure { throw failure }
 }
