@@ -114,21 +114,40 @@ final class ChunkKeeper: Sendable {
     /// Throws `invalidArgument` if the bytes are not those of the name.
     func check(_ bytes: ByteBuffer, against id: ChunkID) async throws(HoldfastError) {
         let found = try await writers.run { () throws(HoldfastError) in SHA256.digest(of: bytes) }
-        guard found != id else { return }
-        counters.count { $0.refusedHash += 1 }
-        throw HoldfastError(.invalidArgument, "Chunk \(id) arrived damaged. Send it again.")
+        if found != id { throw refuseDamaged(id) }
     }
 
-    /// Writes a chunk that a peer sent. Throws `invalidArgument` if the bytes are not those of the name.
-    func keepFetched(_ id: ChunkID, _ bytes: ByteBuffer) async throws(HoldfastError) {
-        try await writers.run { () throws(HoldfastError) in
-            if try self.write(id, bytes) {
-                self.counters.count {
-                    $0.fetchedChunks += 1
-                    $0.fetchedBytes += UInt64(bytes.readableBytes)
+    private func refuseDamaged(_ id: ChunkID) -> HoldfastError {
+        counters.count { $0.refusedHash += 1 }
+        return HoldfastError(.invalidArgument, "Chunk \(id) arrived damaged. Send it again.")
+    }
+
+    /// The copy from another node to this one. Wrong bytes fail at once, with `invalidArgument`.
+    func fetching(_ read: @escaping @Sendable (ChunkID) async throws(HoldfastError) -> ByteBuffer) -> ChunkCopy<ChunkID>
+    {
+        ChunkCopy(
+            window: ChunkLimits.fetchBytesPerPeerMax / ChunkLimits.chunkBytesMax, id: { $0 }, read: read,
+            doubt: { (id) throws(HoldfastError) in throw self.refuseDamaged(id) },
+            write: { (id, bytes) throws(HoldfastError) in
+                try await self.writers.run { () throws(HoldfastError) in
+                    guard try self.write(id, bytes, isVerified: true) else { return }
+                    self.counters.count {
+                        $0.fetchedChunks += 1
+                        $0.fetchedBytes += UInt64(bytes.readableBytes)
+                    }
                 }
-            }
-        }
+            },
+            hash: { (bytes) throws(HoldfastError) in
+                try await self.writers.run { () throws(HoldfastError) in
+                    let begun = NIODeadline.now()
+                    defer { self.countWriting(since: begun) }
+                    return SHA256.digest(of: bytes)
+                }
+            })
+    }
+
+    private func countWriting(since begun: NIODeadline) {
+        counters.count { $0.writeNanoseconds += UInt64(max(0, (NIODeadline.now() - begun).nanoseconds)) }
     }
 
     /// Keeps (3).
@@ -159,7 +178,7 @@ final class ChunkKeeper: Sendable {
     }
 
     /// Checks, writes and fsyncs; true if the chunk was not here. Blocks. Keeps (2): the mark outlasts the write.
-    private func write(_ id: ChunkID, _ bytes: ByteBuffer, isVerified: Bool = false) throws(HoldfastError) -> Bool {
+    private func write(_ id: ChunkID, _ bytes: ByteBuffer, isVerified: Bool) throws(HoldfastError) -> Bool {
         let stripe = stripe(of: id)
         stripe.writing.withLock { $0[id, default: 0] += 1 }
         defer {
@@ -177,8 +196,7 @@ final class ChunkKeeper: Sendable {
             let isNew = try bytes.withUnsafeReadableBytes { buffer in
                 try store.write(id, buffer, isVerified: isVerified)
             }
-            let taken = NIODeadline.now() - begun
-            counters.count { $0.writeNanoseconds += UInt64(max(0, taken.nanoseconds)) }
+            countWriting(since: begun)
             return isNew
         } catch let error as ChunkError {
             counters.count { figures in

@@ -52,15 +52,3 @@ final class TaskNest: Sendable {
         entry.finish()
     }
 }
-
-/// Calls `body` for every item, at most `limit` at a time, and returns when all have ended.
-func forEachConcurrently<Item: Sendable>(
-    _ items: [Item], limit: Int, _ body: @escaping @Sendable (Item) async -> Void
-) async {
-    await withTaskGroup(of: Void.self) { group in
-        for (place, item) in items.enumerated() {
-            if place >= limit { await group.next() }
-            group.addTask { await body(item) }
-        }
-    }
-}

@@ -133,30 +133,38 @@ final class Fetcher: Sendable {
         defer { window.give(size) }
         try await budget.take(size)
         defer { budget.give(size) }
-        let bytes: ByteBuffer
-        do throws(HoldfastError) {
-            bytes = try await peers.fetch(id, from: source, deadline: .now() + ChunkLimits.fetchWait)
-            awake(source)
-        } catch {
-            if error.code == .unavailable || error.code == .deadlineExceeded { rest(source) }
-            throw error
-        }
-        do throws(HoldfastError) {
-            try await sweeper.withRoom(for: bytes.readableBytes) { () throws(HoldfastError) in
-                try await keeper.keepFetched(id, bytes)
-            }
-        } catch {
-            guard error.code == .invalidArgument else {
-                logger.warning(
-                    "This node could not store a chunk from another node.", metadata: ["reason": "\(error.message)"])
+        var copy = keeper.fetching { [self] (id) throws(HoldfastError) in
+            do throws(HoldfastError) {
+                let bytes = try await peers.fetch(id, from: source, deadline: .now() + ChunkLimits.fetchWait)
+                awake(source)
+                return bytes
+            } catch {
+                if error.code == .unavailable || error.code == .deadlineExceeded { rest(source) }
                 throw error
             }
-            keeper.counters.count { $0.mismatchedFetches += 1 }
+        }
+        copy.doubt = { [self] (id) throws(HoldfastError) in
+            keeper.counters.count {
+                $0.refusedHash += 1
+                $0.mismatchedFetches += 1
+            }
             logger.warning("Another node sent a damaged chunk.", metadata: ["chunk": "\(id)", "peer": "\(source)"])
             peers.tell(source, .suspect(id))
             throw HoldfastError(
                 .corrupted, "Node \(source) sent a damaged copy of chunk \(id), and is checking it. Try again.")
         }
+        copy.write = { [self, write = copy.write] (id, bytes) throws(HoldfastError) in
+            do throws(HoldfastError) {
+                try await sweeper.withRoom(for: bytes.readableBytes) { () throws(HoldfastError) in
+                    try await write(id, bytes)
+                }
+            } catch {
+                logger.warning(
+                    "This node could not store a chunk from another node.", metadata: ["reason": "\(error.message)"])
+                throw error
+            }
+        }
+        try await copy.copy(one: id)  // Keeps (3).
     }
 
     // MARK: Many chunks
@@ -171,9 +179,8 @@ final class Fetcher: Sendable {
         guard !lacking.isEmpty else { return Result() }
         let sources = await locate(lacking, at: holders.isEmpty ? others : holders)
         let outcome = Mutex(Result())
-        await forEachConcurrently(
-            Array(lacking.enumerated()), limit: ChunkLimits.fetchBytesMax / ChunkLimits.chunkBytesMax
-        ) { place, id in
+        await forEach(lacking.enumerated(), window: ChunkLimits.fetchBytesMax / ChunkLimits.chunkBytesMax) {
+            place, id in
             do throws(HoldfastError) {
                 // Each chunk begins with another of its holders, so that all of them share the load.
                 let known = sources[place]
@@ -247,7 +254,7 @@ final class Fetcher: Sendable {
     private func locate(_ ids: [ChunkID], at nodes: [NodeID]) async -> [[NodeID]] {
         let asked = nodes.filter { $0 != commands.node && !isResting($0) }
         let found = Mutex([[NodeID]](repeating: [], count: ids.count))
-        await forEachConcurrently(asked, limit: max(1, asked.count)) { node in
+        await forEach(asked, window: asked.count) { node in
             do throws(HoldfastError) {
                 let answer = try await self.peers.ask(node, .locate(ids), deadline: .now() + ChunkLimits.askWait)
                 self.awake(node)
@@ -304,8 +311,7 @@ extension Fetcher {
         while let batch = takeAnnouncements(of: holder) {
             for announcement in batch {
                 let ids = await resolve(announcement)
-                await forEachConcurrently(ids, limit: ChunkLimits.fetchBytesPerPeerMax / ChunkLimits.chunkBytesMax) {
-                    id in
+                await forEach(ids, window: ChunkLimits.fetchBytesPerPeerMax / ChunkLimits.chunkBytesMax) { id in
                     do throws(HoldfastError) {
                         try await self.fetch(id, from: [holder])
                     } catch {

@@ -13,37 +13,26 @@ extension NodeChunks {
         let missing = try await lacking(ids)
         guard !missing.isEmpty else { return }
         _ = try await fetcher.ensure(missing, from: [])
-        let failure = Mutex<HoldfastError?>(nil)
-        await forEachConcurrently(
-            try await lacking(missing), limit: ChunkLimits.fetchBytesPerPeerMax / ChunkLimits.chunkBytesMax
-        ) { [keeper] id in
+        var copy = keeper.fetching { [keeper] (id) throws(HoldfastError) in
             let pacer = node.pacer
-            do throws(HoldfastError) {
-                if Task.isCancelled { throw HoldfastError(.unavailable, "The node stopped fetching chunk \(id).") }
-                try await node.answering { () throws(Refusal) in
-                    try await pacer.turn(of: ChunkLimits.chunkBytesMax, at: node)
-                }
-                let sent: ByteBuffer
-                do throws(HoldfastError) {
-                    sent = try await elsewhere(id)
-                } catch {
-                    pacer.giveBack(ChunkLimits.chunkBytesMax)
-                    throw error
-                }
-                pacer.giveBack(ChunkLimits.chunkBytesMax - sent.readableBytes)
-                let bytes = try await keeper.readers.run { () throws(HoldfastError) in try LinkChunk.decode(sent) }
-                keeper.counters.count { figures in
-                    figures.siteChunks += 1
-                    if isEarly { figures.siteEarlyChunks += 1 }
-                    figures.siteBytes += UInt64(bytes.readableBytes)
-                    figures.siteWireBytes += UInt64(sent.readableBytes)
-                }
-                // Compared with the name there, whatever it was on the wire.
-                try await keeper.keepFetched(id, bytes)
-            } catch {
-                failure.withLock { $0 = error }
+            try await node.answering { () throws(Refusal) in
+                try await pacer.turn(of: ChunkLimits.chunkBytesMax, at: node)
             }
+            let answer = await Result.of { () async throws(HoldfastError) in try await elsewhere(id) }
+            pacer.giveBack(ChunkLimits.chunkBytesMax - ((try? answer.get().readableBytes) ?? 0))
+            let sent = try answer.get()
+            let bytes = try await keeper.readers.run { () throws(HoldfastError) in try LinkChunk.decode(sent) }
+            keeper.counters.count { figures in
+                figures.siteChunks += 1
+                if isEarly { figures.siteEarlyChunks += 1 }
+                figures.siteBytes += UInt64(bytes.readableBytes)
+                figures.siteWireBytes += UInt64(sent.readableBytes)
+            }
+            return bytes
         }
+        let failure = Mutex<HoldfastError?>(nil)
+        copy.failed = { _, error in failure.withLock { $0 = error } }
+        try await copy.copy(lacking(missing))
         if let error = failure.withLock({ $0 }) { throw error }
     }
 
