@@ -118,7 +118,7 @@ final class Inspection {
         let isDone = ConditionLock(value: false)
         Task {
             let result = await Result.of { () async throws(HoldfastError) in
-                try await chunks.read(id, bytes: nil, of: path) { $0 }
+                try await chunks.read(id, bytes: nil, of: path)
             }
             answer.withLockedValue { $0 = result }
             isDone.lock()

@@ -95,7 +95,7 @@ private struct TensorCursor {
             bytes = held.bytes
         } else {
             do throws(HoldfastError) {
-                bytes = try await model.chunks.read(piece.chunk.id, bytes: Int(piece.chunk.bytes), of: path) { $0 }
+                bytes = try await model.chunks.read(piece.chunk.id, bytes: Int(piece.chunk.bytes), of: path)
             } catch {
                 throw ChunkFault.reading(model.version, error)
             }

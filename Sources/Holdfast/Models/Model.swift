@@ -117,20 +117,12 @@ public struct Model: Sendable {
         _ range: Range<UInt64>, _ pieces: [Piece], of owner: String
     ) async throws(HoldfastError) -> MappedBytes {
         let memory = try MappedBytes.pages(range.count)
-        do {
-            try await withThrowingTaskGroup(of: Void.self) { group in
-                for (index, piece) in pieces.enumerated() {
-                    if index >= ModelLimits.fetchesMax { try await group.next() }
-                    group.addTask {
-                        try await chunks.read(piece.chunk.id, bytes: Int(piece.chunk.bytes), of: owner) {
-                            (bytes) throws(HoldfastError) in Self.copy(bytes, piece, range, memory)
-                        }
-                    }
-                }
-                try await group.waitForAll()
-            }
+        do throws(HoldfastError) {
+            try await chunks.copying { (piece: Piece, bytes) in
+                await ModelThreads.compute { Self.copy(bytes, piece, range, memory) }
+            }.copy(pieces.lazy.map { ($0.chunk.id, Int($0.chunk.bytes), owner, $0) })
         } catch {
-            throw ChunkFault.reading(version, HoldfastError(wrapping: error))
+            throw ChunkFault.reading(version, error)
         }
         return memory
     }

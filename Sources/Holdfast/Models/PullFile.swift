@@ -34,6 +34,7 @@ package final class PullFile: Sendable {
 
     /// Whether an earlier pull left this chunk whole. Blocks on the disk.
     package func holds(_ chunk: Manifest.Chunk, at offset: UInt64) throws(HoldfastError) -> Bool {
+        guard isResumed else { return false }
         // SEEK_DATA (3) skips what was never written; where the file system cannot tell, everything is data.
         let data = lseek(file.descriptor, off_t(offset), 3)
         if data < 0, errno == ENXIO { return false }

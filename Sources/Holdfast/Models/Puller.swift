@@ -2,6 +2,7 @@ internal import Glibc
 internal import NIOCore
 internal import ReplicaCore
 internal import Storage
+internal import Synchronization
 
 /// Pulls a model version into a directory, or verifies that it can be read whole.
 ///
@@ -80,85 +81,79 @@ package struct Puller: Sendable {
         }
     }
 
-    private func fetch(_ files: [Manifest.File], into staging: DirectoryHandle) async throws {
-        try await withThrowingTaskGroup(of: Void.self) { group in
-            var inFlight = 0
-            for file in files {
-                let target = try await ModelThreads.run { () throws(HoldfastError) in try PullFile(file, in: staging) }
-                var offset: UInt64 = 0
-                for chunk in manifest.chunks(of: file) {
-                    if inFlight == ModelLimits.fetchesMax {  // Keeps (4).
-                        try await group.next()
-                        inFlight -= 1
-                    }
-                    inFlight += 1
-                    let start = offset
-                    group.addTask { try await fetch(chunk, at: start, of: file, into: target) }
-                    offset += UInt64(chunk.bytes)
-                }
-            }
-            for try await _ in group {}
-        }
-    }
-
-    private func fetch(
-        _ chunk: Manifest.Chunk, at offset: UInt64, of file: Manifest.File, into target: PullFile
-    ) async throws(HoldfastError) {
-        var isThere = false
-        if target.isResumed {
-            isThere = try await ModelThreads.run { () throws(HoldfastError) in try target.holds(chunk, at: offset) }
-        }
-        if !isThere {
-            try await chunks.read(chunk.id, bytes: Int(chunk.bytes), of: file.path) { (bytes) throws(HoldfastError) in
-                try target.write(bytes, at: offset)
-            }
-        }
-        meter.add(UInt64(chunk.bytes), wasPresent: isThere)
-    }
-
-    /// Reads ahead in any order and hashes whole files in order.
-    private func readAll() async throws {
-        try await withThrowingTaskGroup(of: (Int, ByteBuffer).self) { group in
-            var ready: [Int: ByteBuffer] = [:]
-            var asked = 0
-            var index = 0
-            let owners = manifest.files.flatMap { file in repeatElement(file.path, count: file.chunkCount) }
-            for file in manifest.files {
-                var hash = SHA256()
-                for _ in 0..<file.chunkCount {
-                    while asked < manifest.chunks.count, asked < index + ModelLimits.fetchesMax {
-                        let (number, chunk, owner) = (asked, manifest.chunks[asked], owners[asked])
-                        group.addTask {
-                            let bytes = try await chunks.read(chunk.id, bytes: Int(chunk.bytes), of: owner) {
-                                (bytes) throws(HoldfastError) in bytes
-                            }
-                            return (number, bytes)
-                        }
-                        asked += 1
-                    }
-                    while ready[index] == nil, let (number, bytes) = try await group.next() { ready[number] = bytes }
-                    let bytes = ready.removeValue(forKey: index) ?? ByteBuffer()
-                    // A file of one chunk has the chunk's ID as its SHA-256: the manifest was checked for that.
-                    if file.chunkCount > 1 { hash = await Self.adding(bytes, to: hash) }
-                    meter.add(UInt64(bytes.readableBytes))
-                    index += 1
-                }
-                if file.chunkCount != 1, hash.finish() != file.sha256 {
-                    throw HoldfastError(
-                        .corrupted,
-                        "'\(file.path)' does not have the SHA-256 that was published. Push the model again.",
-                        details: ["file": file.path])
-                }
+    /// The chunks of `files` in order, to be walked once. `place` hears of each chunk when its turn comes.
+    private func wanted<Place>(
+        of files: [Manifest.File], place: @escaping (Manifest.File, Manifest.Chunk, _ offset: UInt64) -> Place
+    ) -> some Sequence<VerifiedChunks.Wanted<Place>> {
+        files.lazy.flatMap { file in
+            var offset: UInt64 = 0
+            return manifest.chunks(of: file).lazy.map { chunk -> VerifiedChunks.Wanted<Place> in
+                defer { offset += UInt64(chunk.bytes) }
+                return (chunk.id, Int(chunk.bytes), file.path, place(file, chunk, offset))
             }
         }
     }
 
-    private static func adding(_ bytes: ByteBuffer, to hash: SHA256) async -> SHA256 {
-        await ModelThreads.compute {
-            var hash = hash
-            bytes.withUnsafeReadableBytes { hash.update($0) }
-            return hash
+    private func fetch(_ files: [Manifest.File], into staging: DirectoryHandle) async throws(HoldfastError) {
+        typealias Open = @Sendable () throws(HoldfastError) -> PullFile
+        // A file is open only while its chunks are under way: a model may have a million files.
+        func opener(_ file: Manifest.File) -> Open {
+            let opened = Mutex<PullFile?>(nil)
+            return { () throws(HoldfastError) in
+                try opened.withLock { (opened) throws(HoldfastError) in
+                    let target = if let opened { opened } else { try PullFile(file, in: staging) }
+                    opened = target
+                    return target
+                }
+            }
         }
+        for file in files where file.chunkCount == 0 { _ = try await ModelThreads.run(opener(file)) }
+        var copy = chunks.copying {
+            (place: (open: Open, chunk: Manifest.Chunk, offset: UInt64), bytes) throws(HoldfastError) in
+            try await ModelThreads.run { () throws(HoldfastError) in try place.open().write(bytes, at: place.offset) }
+            meter.add(UInt64(bytes.readableBytes))
+        }
+        copy.isThere = { (wanted) throws(HoldfastError) in
+            let (open, chunk, offset) = wanted.place
+            let isThere = try await ModelThreads.run { () throws(HoldfastError) in try open().holds(chunk, at: offset) }
+            if isThere { meter.add(UInt64(chunk.bytes), wasPresent: true) }
+            return isThere
+        }
+        var open: Open?
+        try await copy.copy(
+            wanted(of: files) { file, chunk, offset in
+                let current = (offset == 0 ? nil : open) ?? opener(file)
+                open = current
+                return (current, chunk, offset)
+            })
+    }
+
+    /// Reads in any order. Each chunk waits for the hash of its file so far, and hands it on to the next chunk.
+    private func readAll() async throws(HoldfastError) {
+        typealias Link = (file: Manifest.File, before: ChunkQueue<SHA256>?, after: ChunkQueue<SHA256>?)
+        for file in manifest.files where file.chunkCount == 0 { try Self.check(file, SHA256()) }
+        var last: ChunkQueue<SHA256>?
+        let links = wanted(of: manifest.files) { file, chunk, offset -> Link in
+            let before = last
+            last = offset + UInt64(chunk.bytes) < file.bytes ? ChunkQueue() : nil
+            return (file, before, last)
+        }
+        try await chunks.copying { (link: Link, bytes) throws(HoldfastError) in
+            // A file of one chunk has the chunk's ID as its SHA-256: the manifest was checked for that.
+            if link.file.chunkCount > 1 {
+                let hash = try await (link.before?.next() ?? SHA256()).adding(bytes)
+                if let after = link.after { after.push(hash) } else { try Self.check(link.file, hash) }
+            }
+            meter.add(UInt64(bytes.readableBytes))
+        }.copy(links)
+    }
+
+    private static func check(_ file: Manifest.File, _ hash: SHA256) throws(HoldfastError) {
+        var hash = hash
+        guard hash.finish() != file.sha256 else { return }
+        throw HoldfastError(
+            .corrupted, "'\(file.path)' does not have the SHA-256 that was published. Push the model again.",
+            details: ["file": file.path])
     }
 }
 

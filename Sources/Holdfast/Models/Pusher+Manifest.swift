@@ -73,12 +73,17 @@ extension Pusher {
         case .file(let index, let offset, let bytes):
             let file = plan.files[index]
             let buffer = try await buffers.take(bytes)
-            try await ModelThreads.run { () throws(HoldfastError) in
-                try buffer.read(bytes, of: try plan.open(file), at: offset, changed: PushPlan.changed(file))
-                guard SHA256.digest(of: buffer.bytes) == chunk.id else { throw PushPlan.changed(file) }
-            }
-            try await rate?.wait(for: bytes)
-            try await sendOne(ordinal, chunk.id, buffer.bytes)
+            try await ChunkCopy<ChunkID>(
+                rate: rate, id: { $0 },
+                read: { (_) throws(HoldfastError) in
+                    try await ModelThreads.run { () throws(HoldfastError) in
+                        try buffer.read(bytes, of: try plan.open(file), at: offset, changed: PushPlan.changed(file))
+                        return buffer.bytes
+                    }
+                },
+                doubt: { (_) throws(HoldfastError) in throw PushPlan.changed(file) },
+                write: { (id, bytes) throws(HoldfastError) in try await sendOne(ordinal, id, bytes) }
+            ).copy(one: chunk.id)
             buffers.give(buffer)
         }
     }

@@ -114,7 +114,7 @@ extension Pusher {
                 if piece.index == 0 { whole = SHA256() }
                 let before = whole
                 async let chunkID = Self.digest(bytes)
-                async let running = Self.adding(bytes, to: before)
+                async let running = before.adding(bytes)
                 (id, whole) = await (chunkID, running)
                 if piece.index == count - 1 { digests[piece.file] = whole.finish() }
             }
@@ -126,14 +126,6 @@ extension Pusher {
 
     private static func digest(_ bytes: ByteBuffer) async -> Digest {
         await ModelThreads.compute { SHA256.digest(of: bytes) }
-    }
-
-    private static func adding(_ bytes: ByteBuffer, to hash: SHA256) async -> SHA256 {
-        await ModelThreads.compute {
-            var hash = hash
-            bytes.withUnsafeReadableBytes { hash.update($0) }
-            return hash
-        }
     }
 
     private func announce(
@@ -182,22 +174,13 @@ extension Pusher {
     }
 
     private func send(_ queue: ChunkQueue<Unsent>) async throws(HoldfastError) -> Outcome {
-        do {
-            try await withThrowingTaskGroup(of: Void.self) { group in
-                for _ in 0..<ModelLimits.sendsMax {
-                    group.addTask {
-                        while let item = try await queue.next() {
-                            try await rate?.wait(for: item.buffer.bytes.readableBytes)
-                            try await sendOne(item.ordinal, item.id, item.buffer.bytes)
-                            buffers.give(item.buffer)
-                        }
-                    }
-                }
-                // The first that fails ends all: it keeps its buffer, and the stages before would wait for that in vain.
-                for try await _ in group {}
+        // The first that fails ends all: it keeps its buffer, and the stages before would wait for that in vain.
+        try await forEach(0..<ModelLimits.sendsMax, window: ModelLimits.sendsMax) { (_) throws(HoldfastError) in
+            while let item = try await queue.next() {
+                try await rate?.wait(for: item.buffer.bytes.readableBytes)
+                try await sendOne(item.ordinal, item.id, item.buffer.bytes)
+                buffers.give(item.buffer)
             }
-        } catch {
-            throw HoldfastError(wrapping: error)
         }
         return .done
     }

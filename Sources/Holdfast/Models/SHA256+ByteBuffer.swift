@@ -7,4 +7,13 @@ extension SHA256 {
     package static func digest(of buffer: ByteBuffer) -> Digest {
         buffer.withUnsafeReadableBytes { digest(of: $0) }
     }
+
+    /// This hash after it has also taken `bytes`. The work runs on `ModelThreads`.
+    func adding(_ bytes: ByteBuffer) async -> SHA256 {
+        await ModelThreads.compute {
+            var hash = self
+            bytes.withUnsafeReadableBytes { hash.update($0) }
+            return hash
+        }
+    }
 }

@@ -1,6 +1,6 @@
 package import NIOCore
 package import ReplicaCore
-internal import Storage
+internal import Synchronization
 
 /// Reads chunks from a source that is not trusted: every one is checked against its name.
 package struct VerifiedChunks: Sendable {
@@ -9,32 +9,38 @@ package struct VerifiedChunks: Sendable {
 
     package init(_ source: any ChunkSource) { self.source = source }
 
-    /// Reads a chunk, checks it on a hashing thread, and there hands it to `use`.
-    ///
-    /// One that does not match its name is doubted at its source, which replaces a bad copy, and read once more (a wire may be at fault); then `corrupted`, naming
-    /// `owner` and the chunk.
-    package func read<Result: Sendable>(
-        _ id: ChunkID, bytes: Int?, of owner: String,
-        use: @escaping @Sendable (_ chunk: ByteBuffer) throws(HoldfastError) -> Result
-    ) async throws(HoldfastError) -> Result {
-        for _ in 0..<2 {
-            if Task.isCancelled { throw HoldfastError(wrapping: CancellationError()) }
-            let chunk = try await source.readChunk(id)
-            if let bytes, chunk.readableBytes != bytes {
-                await source.doubt(id)
-                continue
-            }
-            let result = try await ModelThreads.run { () throws(HoldfastError) -> Result? in
-                guard SHA256.digest(of: chunk) == id else { return nil }
-                return try use(chunk)
-            }
-            if let result { return result }
-            await source.doubt(id)
-        }
-        throw HoldfastError(
+    /// A chunk to read: its length if that is known, the file that errors name, and where the caller puts it.
+    typealias Wanted<Place> = (id: ChunkID, bytes: Int?, owner: String, place: Place)
+
+    /// The copy from the source to `write`. It doubts a wrong chunk at the source, which replaces a bad copy.
+    func copying<Place: Sendable>(
+        to write: @escaping @Sendable (Place, ByteBuffer) async throws(HoldfastError) -> Void
+    ) -> ChunkCopy<Wanted<Place>> {
+        ChunkCopy(
+            id: { $0.id }, read: { (wanted) throws(HoldfastError) in try await source.readChunk(wanted.id) },
+            doubt: { await source.doubt($0.id) },
+            write: { (wanted, chunk) throws(HoldfastError) in
+                // A manifest may give a wrong length for the right bytes.
+                if let bytes = wanted.bytes, bytes != chunk.readableBytes { throw Self.damaged(wanted) }
+                try await write(wanted.place, chunk)
+            },
+            failed: { (wanted, error) throws(HoldfastError) in
+                throw error.code == .corrupted && error.details["chunk"] != nil ? Self.damaged(wanted) : error
+            })
+    }
+
+    private static func damaged<Place>(_ wanted: Wanted<Place>) -> HoldfastError {
+        HoldfastError(
             .corrupted,
-            "A part of '\(owner)' arrived damaged twice. Check the nodes' data with: holdfast cluster scrub",
-            details: ["file": owner, "chunk": id.hex])
+            "A part of '\(wanted.owner)' arrived damaged twice. Check the nodes' data with: holdfast cluster scrub",
+            details: ["file": wanted.owner, "chunk": wanted.id.hex])
+    }
+
+    /// Copies one chunk into memory.
+    package func read(_ id: ChunkID, bytes: Int?, of owner: String) async throws(HoldfastError) -> ByteBuffer {
+        let kept = Mutex(ByteBuffer())
+        try await copying { (_: Void, chunk) in kept.withLock { $0 = chunk } }.copy(one: (id, bytes, owner, ()))
+        return kept.withLock { $0 }
     }
 
     /// Reads the manifest of a published version and holds it against what was published.
@@ -51,9 +57,7 @@ package struct VerifiedChunks: Sendable {
         var encoded: [UInt8] = []
         encoded.reserveCapacity(Int(description.manifestBytes))
         for (index, part) in description.parts.enumerated() {
-            let bytes = try await read(part, bytes: description.bytes(ofPart: index), of: what) {
-                (chunk) throws(HoldfastError) in chunk
-            }
+            let bytes = try await read(part, bytes: description.bytes(ofPart: index), of: what)
             encoded.append(contentsOf: bytes.readableBytesView)
         }
         let complete = encoded
@@ -71,9 +75,6 @@ package struct VerifiedChunks: Sendable {
             throw HoldfastError(.corrupted, "The node gave a damaged description of \(model.reference).")
         }
         let what = "the manifest of \(model.name)@\(model.version)"
-        let description = try await read(root, bytes: nil, of: what) { (chunk) throws(HoldfastError) in
-            try ManifestRoot(decoding: Array(chunk.readableBytesView))
-        }
-        return (root, description)
+        return (root, try ManifestRoot(decoding: Array(await read(root, bytes: nil, of: what).readableBytesView)))
     }
 }
