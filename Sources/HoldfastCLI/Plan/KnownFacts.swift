@@ -1,0 +1,52 @@
+internal import Foundation
+internal import Holdfast
+
+/// What a cluster knows about itself, for a plan. Nil means that the cluster does not know.
+struct KnownFacts: Equatable {
+    /// The number of members that vote.
+    var voters: Int?
+    /// The size of all versions that are not deleted. Bytes that versions share count for each of them.
+    var modelBytes: UInt64?
+    /// Whether the cluster belongs to a pair of sites.
+    var hasStandby: Bool?
+    /// The standby's recovery point. Only the standby knows it.
+    var standbyLagSeconds: Double?
+    /// The time between two backups.
+    var backupIntervalSeconds: Double?
+    /// The time between two uploads to the archive of changes.
+    var archiveIntervalSeconds: Double?
+    /// How long a backup takes.
+    var backupSeconds: Double?
+    /// The size of all backups together.
+    var backupBytes: UInt64?
+    /// How many test restores worked.
+    var drillsPassed: Int?
+    /// How many test restores failed.
+    var drillsFailed: Int?
+    /// How long a test restore takes.
+    var drillSeconds: Double?
+
+    /// Asks the cluster or the directory that `global` names. If it names none, nothing is known.
+    static func gather(_ global: GlobalOptions) async throws -> KnownFacts {
+        let environment = ProcessInfo.processInfo.environment
+        let isInEnvironment = ["HOLDFAST_ENDPOINT", "HOLDFAST_LOCAL"].contains { environment[$0]?.isEmpty == false }
+        guard try !global.endpoint.isEmpty || global.local != nil || isInEnvironment || global.placeLogin() != nil
+        else { return KnownFacts() }
+        do {
+            return try await global.withStore { store in
+                var facts = KnownFacts()
+                facts.voters = try await store.members().members.count { $0.role == .voter }
+                facts.modelBytes = try await store.models().reduce(0) { $0 + $1.bytes }
+                let site = try await store.siteStatus()
+                facts.hasStandby = [.primary, .standby].contains(site.role) && !site.peer.isEmpty && !site.isReplaced
+                facts.standbyLagSeconds = site.recoveryPointSeconds
+                return facts
+            }
+        } catch {
+            guard var failure = Failure(reporting: error), failure.status != ExitStatus.usage else { throw error }
+            failure.error.message =
+                "The plan could not read the store. To plan without it, add --no-cluster. " + failure.error.message
+            throw failure
+        }
+    }
+}

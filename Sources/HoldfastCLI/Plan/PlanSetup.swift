@@ -1,0 +1,92 @@
+/// Everything that a plan is computed from. `PlanOptions` makes it, and keeps each number in its range.
+struct PlanSetup: Encodable, Equatable {
+    /// For each voter, the probability that it loses its disk within a year.
+    var diskFailures: [Double]
+    /// The time from the loss of a disk until its replacement has all data.
+    var repairSeconds: Double
+    /// The mean time that a node runs before it stops, for any reason.
+    var stopEverySeconds: Double
+    /// The mean time until a stopped node runs again.
+    var restartSeconds: Double
+    /// The share of a node's stops that hit all nodes.
+    var commonCause: Double
+    /// The probability that one event destroys all disks within a year.
+    var siteLoss: Double
+    /// The probability that a mistake, a defect or an attack deletes data within a year.
+    var mistakes: Double
+    /// The time that people need to notice a disaster and to decide.
+    var responseSeconds: Double
+
+    /// Whether a second site follows this one.
+    var hasStandby: Bool
+    /// The standby's recovery point; nil if it is unknown.
+    var standbyLagSeconds: Double?
+    /// The probability that the standby cannot help when it is needed.
+    var standbyFails: Double
+
+    /// The time between two backups; nil without a schedule.
+    var backupIntervalSeconds: Double?
+    /// The time between two uploads to the archive of changes; nil without an archive.
+    var archiveIntervalSeconds: Double?
+    /// How long a backup takes.
+    var backupSeconds: Double
+    /// The size of all backups together.
+    var backupBytes: Double
+    /// How many test restores worked.
+    var drillsPassed: Int
+    /// How many test restores failed.
+    var drillsFailed: Int
+    /// How long a restore takes.
+    var drillSeconds: Double
+
+    /// The size of the data on one node.
+    var bytes: Double
+    /// The slowest of disk, network and backup target.
+    var bytesPerSecond: Double
+    /// The monthly price of a node without its disk.
+    var nodePrice: Double
+    /// The monthly price of a terabyte on a node.
+    var diskPrice: Double
+    /// The monthly price of a terabyte of backups.
+    var backupPrice: Double
+}
+
+extension PlanSetup {
+    /// The number of voters at each site.
+    var nodes: Int { diskFailures.count }
+    /// The number of sites.
+    var sites: Int { hasStandby ? 2 : 1 }
+    /// Whether there is anything to restore.
+    var hasBackups: Bool { backupIntervalSeconds != nil || archiveIntervalSeconds != nil }
+    /// For each voter, the lost disks a year.
+    var diskRates: [Double] { diskFailures.map(Reliability.expected(probability:)) }
+    /// The time to copy all data to one node.
+    var copySeconds: Double { Reliability.copySeconds(bytes: bytes, bytesPerSecond: bytesPerSecond) }
+    /// The repair time that counts: no repair is faster than the copy of the data.
+    var effectiveRepairSeconds: Double { max(repairSeconds, copySeconds) }
+
+    /// The mean time until `count` disks are gone at once.
+    func meanYears(untilGone count: Int) -> Double {
+        Reliability.meanTime(
+            untilGone: count, rates: diskRates, repairTime: effectiveRepairSeconds / Reliability.yearSeconds)
+    }
+
+    /// The setups that differ from this one by one improvement, each with its name.
+    var improvements: [(name: String, setup: PlanSetup)] {
+        var (larger, twoSites, hourly) = (self, self, self)
+        var found: [(name: String, setup: PlanSetup)] = []
+        if let count = [3, 5, 7, 9].first(where: { $0 > nodes }) {
+            larger.diskFailures += repeatElement(diskFailures.reduce(0, +) / Double(nodes), count: count - nodes)
+            found.append(("\(count) nodes", larger))
+        }
+        if !hasStandby {
+            twoSites.hasStandby = true
+            found.append(("a second site", twoSites))
+        }
+        if min(backupIntervalSeconds ?? .infinity, archiveIntervalSeconds ?? .infinity) > 3_600 {
+            hourly.backupIntervalSeconds = 3_600
+            found.append(("hourly backups", hourly))
+        }
+        return found
+    }
+}
