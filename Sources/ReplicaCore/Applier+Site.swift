@@ -190,7 +190,7 @@ extension Applier {
 
     // MARK: The standby's side
 
-    private mutating func stage(_ stage: SiteStage, _ group: inout ApplyGroup) throws(RowError) -> Outcome {
+    mutating func stage(_ stage: SiteStage, _ group: inout ApplyGroup) throws(RowError) -> Outcome {
         guard site.role == .standby else {
             return .refused(
                 Refusal(
@@ -244,10 +244,9 @@ extension Applier {
             return .refused(Refusal(.corrupted, "The primary sent changes that cannot be applied: \(error)"))
         }
         // Every version must be whole on a quorum here before its row is.
-        var models: [(record: ModelRecord, name: String, version: String)] = []
         for (_, _, effects) in decoded {
             for case .put(.system, let key, let value, _) in effects {
-                guard let found = ModelName.decode(key) else { continue }
+                guard ModelName.decode(key) != nil else { continue }
                 let record: ModelRecord
                 do throws(DecodeError) {
                     record = try ModelRecord(decoding: value)
@@ -259,7 +258,6 @@ extension Applier {
                 {
                     return .refused(refusal)
                 }
-                models.append((record, found.name, found.version))
             }
         }
         for (entry, next) in zip(shipment.entries, decoded) {
@@ -269,14 +267,21 @@ extension Applier {
         guard state.feedHash == shipment.hash else {
             throw .corrupted("what the primary's revision \(state.revision) changes")
         }
-        for (record, name, version) in models {
-            if record.state != .freed, let place = openPlace(of: record.upload) { close(place, as: version, &group) }
-            guard let model = try model(name, version, &group) else { continue }
-            tell(of: model, &group)
-        }
+        try settleVersions(in: decoded.flatMap(\.effects), &group)
         followCompaction(of: shipment, &group)
         raiseFreedFloor(to: state.revision, &group)
         return .done(revision: state.revision)
+    }
+
+    /// Closes the staged uploads of the versions that replayed effects have published, and tells of every new state.
+    mutating func settleVersions(in effects: [FeedEntry.Effect], _ group: inout ApplyGroup) throws(RowError) {
+        for case .put(.system, let key, let value, _) in effects {
+            guard let (name, version) = ModelName.decode(key), let record = try? ModelRecord(decoding: value) else {
+                continue
+            }
+            if record.state != .freed, let place = openPlace(of: record.upload) { close(place, as: version, &group) }
+            if let model = try model(name, version, &group) { tell(of: model, &group) }
+        }
     }
 
     /// Why a version of the primary cannot become visible here yet, if so. Its chunks are the staged ones, and receipts
@@ -309,7 +314,7 @@ extension Applier {
     }
 
     /// Makes one revision of these effects, as the primary did.
-    private mutating func replay(
+    mutating func replay(
         _ effects: [FeedEntry.Effect], of entry: FeedEntry, time: UInt64, _ group: inout ApplyGroup
     ) throws(RowError) {
         leapsTo = entry.revision

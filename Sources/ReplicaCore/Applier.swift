@@ -311,6 +311,7 @@ package struct Applier: Sendable {
         case .raiseFeatures(let version): return raiseFeatures(to: version, &group)
         case .site(let command): return try perform(command, &group)
         case .audit(let command): return try perform(command, &group)
+        case .backup(let command): return try perform(command, &group)
         case .openSession, .closeSession: preconditionFailure("sessions are handled before")
         }
     }

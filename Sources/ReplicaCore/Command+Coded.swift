@@ -28,6 +28,7 @@ extension Command: Coded {
         static let trust: UInt8 = 39
         static let site: UInt8 = 40
         static let audit: UInt8 = 48
+        static let backup: UInt8 = 64
     }
 
     package func encode(into writer: inout ByteWriter) {
@@ -116,6 +117,9 @@ extension Command: Coded {
         case .audit(let command):
             writer.byte(Tag.audit)
             command.encode(into: &writer)
+        case .backup(let command):
+            writer.byte(Tag.backup)
+            command.encode(into: &writer)
         case .site(let command):
             writer.byte(Tag.site)
             command.encode(into: &writer)
@@ -159,6 +163,7 @@ extension Command: Coded {
         case Tag.alias: return .alias(try AliasChange.decode(from: &reader))
         case Tag.raiseFeatures: return .raiseFeatures(to: try reader.fixed32())
         case Tag.audit: return .audit(try .decode(from: &reader))
+        case Tag.backup: return .backup(try .decode(from: &reader))
         case Tag.site: return .site(try SiteCommand.decode(from: &reader))
         case let tag: throw .unknownTag(what: codedName, tag)
         }

@@ -70,6 +70,7 @@ package enum Command: Sendable, Hashable {
     /// This cluster's part in a pair of sites.
     case site(SiteCommand)
     case audit(AuditCommand)
+    case backup(BackupCommand)
 }
 
 extension Command {
@@ -89,7 +90,7 @@ extension Command {
         case .put, .delete, .transaction, .compact, .openSession, .closeSession, .uploadBegin, .uploadAdd, .uploadAbort,
             .deletion, .free, .alias:
             nil
-        case .access(.found), .audit: .leader
+        case .access(.found), .audit, .backup: .leader
         case .policy(.endorse): .leader
         case .policy: nil
         case .access: nil

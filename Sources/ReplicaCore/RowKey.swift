@@ -232,6 +232,9 @@ enum RowKey {
     /// The ID of the first administrator's token. This row follows those of `localTokens`.
     static let firstToken: [UInt8] = [metaByte, 49]
 
+    /// What this site last saw in a repository of backups.
+    static func backupNote(_ name: String) -> [UInt8] { [metaByte, 64] + name.utf8 }
+
     /// What one revision did that the `rewind`-th command undid.
     static func orphan(rewind: UInt64, revision: UInt64) -> [UInt8] {
         var row = numbered(orphanByte, rewind)

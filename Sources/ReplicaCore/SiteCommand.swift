@@ -180,6 +180,7 @@ extension Command {
             .alias:
             true
         case .audit: false
+        case .backup(let command): command.isWrite
         case .openSession, .closeSession, .lineage, .trust, .uploadExpire, .complete, .raiseFeatures, .site: false
         }
     }

@@ -39,6 +39,7 @@ extension Command {
         case .lineage(let lineage):
             return lineage == .zero ? Refusal(.invalidArgument, "A cluster ID must not be zero.") : nil
         case .audit: return nil
+        case .backup(let command): return command.refusal
         case .raiseFeatures(let version):
             return version > FeatureVersion.first
                 ? nil : Refusal(.invalidArgument, "Every cluster has feature version \(version) already.")

@@ -71,6 +71,7 @@ extension Command {
         case .site(.freeze), .site(.force), .site(.limit), .site(.pace), .site(.dropOrphans): .cluster(.sites)
         case .site(.rewind): .cluster(.sites)
         case .audit: .members
+        case .backup(let command): command.access
         case .complete, .lineage, .uploadExpire, .raiseFeatures, .site, .free: .members
         }
     }
