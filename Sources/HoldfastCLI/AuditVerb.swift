@@ -55,7 +55,7 @@ struct AuditVerb: AsyncParsableCommand {
     func run() async throws {
         if verify { return try await check() }
         let filter = AuditFilter(
-            sinceMilliseconds: try since.map { try Self.milliseconds(of: $0, now: Date()) }, by: by, model: model,
+            sinceMilliseconds: try since.map { try Units.milliseconds(of: $0, now: Date()) }, by: by, model: model,
             kind: kind)
         let limit = limit ?? (global.json ? .max : Self.tableRows)
         var table = Table(
@@ -91,17 +91,6 @@ struct AuditVerb: AsyncParsableCommand {
             event.revision.map(String.init) ?? "-", event.by, event.tokenID ?? "-", host.isEmpty ? "-" : host,
             (isRefusal ? "refused " : "") + event.action, event.subject, event.detail,
         ]
-    }
-
-    /// Reads a span before now, a day, or a time of ISO 8601.
-    static func milliseconds(of text: String, now: Date) throws(Failure) -> UInt64 {
-        let time = text.replacing(" ", with: "T")
-        var date = ["", "Z", ":00Z", "T00:00:00Z"].lazy.compactMap { try? Date(time + $0, strategy: .iso8601) }.first
-        if let seconds = Units.seconds(in: text) { date = now - Double(seconds) }
-        guard let date else {
-            throw .usage("'\(text)' is not a time. Write it like 30m, 12h, 7d, 2026-01-31 or 2026-01-31T08:15:00Z.")
-        }
-        return UInt64(min(max(date.timeIntervalSince1970, 0), 1e15) * 1_000)
     }
 
     // MARK: --verify

@@ -63,8 +63,12 @@ struct Failure: Error, Equatable {
     /// `command` with the cluster or directory that `arguments` name, if it needs one and names none.
     static func suggestion(_ command: String, after arguments: [String]) -> String {
         let words = command.split(separator: " ").dropFirst().map(String.init)
+        if words.first == "backup", let repository = RepositoryOptions.words(in: arguments, for: words) {
+            return ([command] + (repository + GlobalOptions.placeWords(in: arguments)).map(Shell.word)).joined(
+                separator: " ")
+        }
         // Other verbs need no store. A command for the other site names that site itself.
-        let verbs = ["access", "key", "model", "tensor", "cluster", "snapshot save", "site"]
+        let verbs = ["access", "key", "model", "tensor", "cluster", "snapshot save", "site", "backup"]
         guard verbs.contains(where: { command.hasPrefix("holdfast " + $0) }),
             // Somebody else must resume a token, with another token.
             !words.starts(with: ["access", "token", "resume"]),

@@ -101,8 +101,12 @@ extension GlobalOptions {
 
     /// The words of a command line that name a cluster or a directory, and who uses it.
     static func placeWords(in arguments: [String]) -> [String] {
+        words(of: ["--endpoint", "--local", "--login", "--token-file"], in: arguments)
+    }
+
+    /// Those options of a command line that have these names, with their values.
+    static func words(of names: [String], in arguments: [String]) -> [String] {
         let words = Array(arguments.prefix { $0 != "--" })
-        let names = ["--endpoint", "--local", "--login", "--token-file"]
         return zip([""] + words, words).filter { before, word in
             names.contains(before) || names.contains(String(word.prefix { $0 != "=" }))
         }.map(\.1)
@@ -120,6 +124,7 @@ extension GlobalOptions {
         var configuration = try configuration(for: place)
         if let tokens { configuration.tokens = tokens }
         configuration.createsStore = creating
+        configuration.program = BackupCommand.program
         // A command that opens a directory by itself compacts it when it ends.
         let settings = try ServeSettings(flags: [:], environment: ProcessInfo.processInfo.environment)
         try settings.set(.historyMilliseconds, &configuration.historyMilliseconds)

@@ -8,7 +8,8 @@ struct HoldfastCommand: AsyncParsableCommand {
         subcommands: [
             ModelCommand.self, TensorCommand.self, KeyCommand.self, ServeCommand.self, LoginCommand.self,
             AccessCommand.self, AuditVerb.self, ClusterCommand.self, NodeCommand.self, SiteCommand.self,
-            SnapshotCommand.self, PlanCommand.self, BenchCommand.self, CompletionCommand.self, VersionCommand.self,
+            BackupCommand.self, SnapshotCommand.self, PlanCommand.self, BenchCommand.self, CompletionCommand.self,
+            VersionCommand.self,
         ]
     )
 

@@ -57,6 +57,7 @@ struct ServeSettings {
         }
         var configuration = NodeConfiguration(.member(directory: directory))
         configuration.foundsCluster = true
+        configuration.program = BackupCommand.program
         if let listen = values[.listen] { configuration.listen = try Endpoint.check(listen.text, portZero: true) }
         if let join = values[.join] { configuration.join = try Place.list([join.text]) }
         if let token = values[.joinToken] {

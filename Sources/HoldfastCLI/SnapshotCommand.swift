@@ -1,12 +1,11 @@
 internal import ArgumentParser
-internal import Dispatch
 internal import Holdfast
 
 /// `holdfast snapshot …`: the state in one file.
 struct SnapshotCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "snapshot",
-        abstract: "Back up everything into one file, and restore it.",
+        abstract: "Save everything into one file, and restore it.",
         discussion: """
             Example:
               holdfast snapshot save backup.hfs --endpoint 127.0.0.1:7001
@@ -71,19 +70,25 @@ struct SnapshotCommand: ParsableCommand {
         Report.print(lines)
     }
 
-    /// Does work that blocks on this machine's disk, on a thread of its own, so that progress is shown meanwhile.
+    /// Does work on this machine's disk, and shows that it goes on.
     static func onDisk(
-        _ title: String, json: Bool, _ work: @escaping @Sendable () throws -> SnapshotSummary
+        _ title: String, json: Bool, _ work: () async throws -> SnapshotSummary
     ) async throws -> SnapshotSummary {
         do {
-            return try await Progress.showing(title, json: json) { _ in
-                try await withCheckedThrowingContinuation { answer in
-                    DispatchQueue.global().async { answer.resume(with: Result(catching: work)) }
-                }
-            }
+            return try await Progress.showing(title, json: json) { _ in try await work() }
         } catch let error as HoldfastError where error.code == .unavailable || error.code == .permissionDenied {
             throw Failure(error, status: ExitStatus.failed)
         }
+    }
+
+    /// What to do with a directory that was restored.
+    static func nextSteps(in data: String) -> [String] {
+        [
+            "Start the new cluster:", "  " + Invitation.serve(data),
+            "The new administrator's token is in \(data)/admin.token. Old tokens work again once their users "
+                + "have converted them with \(data)/ca.pem. See: holdfast access token convert --help",
+            "If you revoked a token after this backup, revoke it again.",
+        ]
     }
 
     /// Prints a warning on standard error that names the first of the versions that cannot be pulled.
@@ -135,7 +140,7 @@ struct SnapshotCommand: ParsableCommand {
                 summary = try await global.withStore(showing: "snapshot save") { store, progress in
                     try await store.saveSnapshot(
                         to: file, withChunks: hasModels, consistency: stale ? .stale : .linearizable
-                    ) { progress.note("\($0) of \($1) parts of models") }
+                    ) { progress.note("\($0.doneObjects) of \($0.objects) parts") }
                 }
             } catch let error as HoldfastError where error.details["file"] != nil {
                 throw Failure(error, status: ExitStatus.failed)
@@ -165,7 +170,7 @@ struct SnapshotCommand: ParsableCommand {
 
         func run() async throws {
             let summary = try await SnapshotCommand.onDisk("snapshot inspect", json: global.json) { [file] in
-                try HoldfastNode.inspectSnapshot(at: file)
+                try await HoldfastNode.inspectSnapshot(at: file)
             }
             SnapshotCommand.show(
                 "\(file) (\(Units.bytes(summary.fileBytes))) is undamaged.", file, summary, json: global.json)
@@ -204,17 +209,11 @@ struct SnapshotCommand: ParsableCommand {
             let listen = try Endpoint.check(listen, portZero: false)
             let summary = try await SnapshotCommand.onDisk("snapshot restore", json: global.json) {
                 [file, data, id, listen, cluster] in
-                try HoldfastNode.restoreSnapshot(at: file, directory: data, id: id, endpoint: listen, cluster: cluster)
+                try await HoldfastNode.restoreSnapshot(
+                    at: file, directory: data, id: id, endpoint: listen, cluster: cluster)
             }
             SnapshotCommand.show("Restored \(file) into \(data).", file, summary, json: global.json)
-            if !global.json {
-                Report.print([
-                    "Start the new cluster:", "  " + Invitation.serve(data),
-                    "The new administrator's token is in \(data)/admin.token. Old tokens work again once their users "
-                        + "have converted them with \(data)/ca.pem. See: holdfast access token convert --help",
-                    "If you revoked a token after this backup, revoke it again.",
-                ])
-            }
+            if !global.json { Report.print(SnapshotCommand.nextSteps(in: data)) }
             SnapshotCommand.warn(
                 summary.lackingModels,
                 "These versions are missing from the file. Nobody can pull them until you push them again"

@@ -54,6 +54,34 @@ enum Units {
         return UInt64(count) * unit
     }
 
+    /// Reads a span before now, a day, or a time of ISO 8601.
+    static func milliseconds(of text: String, now: Date) throws(Failure) -> UInt64 {
+        let time = text.replacing(" ", with: "T")
+        // The parser takes a fraction of a second only if it is told to expect one.
+        let fraction = time.firstMatch(of: /:[0-9]{2}(\.[0-9]+)/).map(\.1) ?? ""
+        let whole = fraction.isEmpty ? time : time.replacing(fraction, with: "")
+        var date = ["", "Z", ":00Z", "T00:00:00Z"].lazy.compactMap { try? Date(whole + $0, strategy: .iso8601) }.first
+        if let seconds = Units.seconds(in: text) { date = now - Double(seconds) }
+        guard let date else {
+            throw .usage("'\(text)' is not a time. Write it like 30m, 12h, 7d, 2026-01-31 or 2026-01-31T08:15:00Z.")
+        }
+        return UInt64(
+            min(max(date.timeIntervalSince1970, 0), 1e15) * 1_000 + ((Double(fraction) ?? 0) * 1_000).rounded(.down))
+    }
+
+    /// Whole seconds in the largest unit that fits, as `seconds(in:)` reads them: `90s`, `6h`, `14d`.
+    static func span(seconds: UInt64) -> String {
+        let units: [(UInt64, String)] = [(86_400, "d"), (3_600, "h"), (60, "m")]
+        let (size, unit) = units.first { seconds.isMultiple(of: $0.0) } ?? (1, "s")
+        return "\(seconds / size)\(unit)"
+    }
+
+    /// An age, rounded up: `12 s`, `2 h 07 min`, `3 days`.
+    static func age(seconds: Double) -> String {
+        seconds < 86_400
+            ? Report.loss(max(seconds, 1)) : Report.count(Int(min(seconds / 86_400, 1e9).rounded(.up)), "day")
+    }
+
     /// A number with so many digits after the point.
     static func decimal(_ value: Double, _ digits: Int) -> String { String(format: "%.\(digits)f", value) }
 

@@ -29,12 +29,9 @@ package enum Pins {
 
     /// Up to `limit` pinned chunks at or above `first`, ascending: the marks of a sweep. Fewer than
     /// `limit` means that none follow.
-    ///
-    /// - Parameter ofOpenUploads: whether to include chunks that only open uploads name. No node may have these yet.
     package static func pinned<Rows: RowReader & ~Copyable>(
         from first: ChunkID,
         limit: Int,
-        ofOpenUploads: Bool = true,
         at point: ReadPoint,
         rows: borrowing Rows
     ) throws(RowError) -> [ChunkID] {
@@ -50,8 +47,7 @@ package enum Pins {
                 if let known = verdicts[number] {
                     verdict = known
                 } else {
-                    let isLeftOut = ofOpenUploads ? false : try isOpen(id, number, rows: rows)
-                    verdict = isLeftOut ? false : try isLive(id, number, at: point, rows: rows)
+                    verdict = try isLive(id, number, at: point, rows: rows)
                     verdicts[number] = verdict
                 }
                 if verdict { pinned.append(found.chunk) }
@@ -105,11 +101,6 @@ package enum Pins {
         if try isNamed(id, number, at: point, rows: rows) { return true }
         // What a rewind has undone can be replayed until it is dropped.
         return try rows.get(RowKey.orphanPin(id, number: number)) != nil
-    }
-
-    private static func isOpen(_ id: UploadID, _ number: UInt64, rows: ErasedRows) throws(RowError) -> Bool {
-        guard let upload = try rows.value(UploadRecord.self, at: RowKey.upload(id)) else { return false }
-        return upload.number == number && !upload.isPublished
     }
 
     private static func isNamed(

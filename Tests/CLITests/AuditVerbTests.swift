@@ -12,10 +12,10 @@ import Testing
             "1970-01-02T00:01:05Z": 86_465,
         ]
         for (text, wanted) in seconds {
-            #expect(try AuditVerb.milliseconds(of: text, now: now) == wanted * 1_000, "\(text)")
+            #expect(try Units.milliseconds(of: text, now: now) == wanted * 1_000, "\(text)")
         }
         for text in ["", "d", "7", "-1d", "yesterday"] {
-            #expect(throws: Failure.self, "\(text)") { try AuditVerb.milliseconds(of: text, now: now) }
+            #expect(throws: Failure.self, "\(text)") { try Units.milliseconds(of: text, now: now) }
         }
     }
 }

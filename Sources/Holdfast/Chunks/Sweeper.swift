@@ -88,7 +88,10 @@ struct Sweeper: Sendable {
 
     /// One sweep. Throws when something could not be read; nothing is removed after that.
     func sweep() async throws(HoldfastError) -> Report {
-        guard commands.isCaughtUpWithStart, !commands.isQuarantined else { return Report(isTooEarly: true) }
+        // A node that joins may bring chunks from a backup, and has no rows yet that name them.
+        guard commands.isCaughtUpWithStart, !commands.isQuarantined, commands.members.contains(commands.node) else {
+            return Report(isTooEarly: true)
+        }
         let rung = bell.rung.load(ordering: .acquiring)
         // After a failure, the next regular sweep tries again.
         defer { bell.answered.max(rung, ordering: .releasing) }

@@ -306,7 +306,7 @@ extension FrameKind {
     var purpose: Purpose {
         switch self {
         case .consensus, .logFloor, .snapshotRefused: .consensus
-        case .putChunk, .getChunk, .siteChunk, .snapshotPart: .bulk
+        case .putChunk, .getChunk, .siteChunk, .snapshotPart, .backupObject: .bulk
         default: .request
         }
     }

@@ -8,6 +8,7 @@ final class FigureSampler: Sendable {
     private let scrub: Scrub
     private let site: SiteService
     private let keyring: Keyring
+    private let backups: BackupService
     private let log: LogStore
     private let rows: RowStore
     private let state: MemberState
@@ -21,10 +22,11 @@ final class FigureSampler: Sendable {
     init(
         factory: any MetricsFactory, log: LogStore, rows: RowStore, state: MemberState,
         transport: TransportSettings, chunks: NodeChunks, shelf: SnapshotShelf, snapshots: SnapshotCounters,
-        space: SpaceWatch, diskUse: DiskUse, scrub: Scrub, site: SiteService, keyring: Keyring
+        space: SpaceWatch, diskUse: DiskUse, scrub: Scrub, site: SiteService, keyring: Keyring, backups: BackupService
     ) {
         self.factory = factory
         self.keyring = keyring
+        self.backups = backups
         self.log = log
         self.rows = rows
         self.state = state
@@ -83,6 +85,22 @@ final class FigureSampler: Sendable {
         sampleChunks()
         sampleSnapshots()
         sampleProcess()
+        sampleBackups()
+    }
+
+    private func sampleBackups() {
+        let now = WallClock.milliseconds
+        func age(_ time: UInt64?) -> Double { time.map { Double(now - min(now, $0)) / 1e3 } ?? -1 }
+        for (name, standing, sentBytes) in backups.figures {
+            let label = [("repository", name)]
+            gauge("backup_age_seconds", age(standing.newestMilliseconds), label)
+            gauge("backup_recovery_point_seconds", age(standing.restorableMilliseconds), label)
+            for level in BackupLevel.allCases.map(\.rawValue) {
+                gauge("backup_proven_age_seconds", age(standing.provenMilliseconds[level]), label + [("level", level)])
+            }
+            gauge("backup_drill_seconds", standing.drillMilliseconds.map { Double($0) / 1e3 } ?? -1, label)
+            set("backup_sent_bytes", sentBytes, label)
+        }
     }
 
     private func sampleProcess() {

@@ -168,6 +168,7 @@ final class BulkConnection: ConnectionHandler, @unchecked Sendable {
             }
             let chunk = try await chunks.read(id, deadline: deadline)
             return try await chunks.keeper.readers.run { () throws(HoldfastError) in LinkChunk.encode(chunk) }
+        case .backupObject: return try await gate.parts.backups.slice(payload)
         case .snapshotPart:
             var body = payload
             let part = try SnapshotPart.decode(&body)

@@ -36,6 +36,13 @@ struct ConditionFacts: Sendable {
         case standbyBehind = "standby-behind"
         case noStandby = "no-standby"
         case lossUnknown = "loss-unknown"
+        case backupOld = "backup-old"
+        case backupUnproven = "backup-unproven"
+        case backupFailed = "backup-failed"
+        case backupDamaged = "backup-damaged"
+        case backupStopped = "backup-stopped"
+        case archiveBehind = "archive-behind"
+        case archiveGap = "archive-gap"
 
         var severity: Condition.Severity {
             switch self {
@@ -44,6 +51,9 @@ struct ConditionFacts: Sendable {
                 .quorumDiskFull, .addressClaimed, .oldDisk, .noQuorum, .siteReplaced:
                 .critical
             case .trailsDiffer: .warning
+            case .backupOld, .backupUnproven, .backupFailed, .backupDamaged, .backupStopped, .archiveBehind,
+                .archiveGap:
+                .warning
             case .noVote, .nodeSilent, .siteDrillFailed, .siteSilent, .siteIncomplete, .noStandby, .lossUnknown:
                 .warning
             case .manyRefusals, .massDeletion, .massDownload: .warning
@@ -77,6 +87,8 @@ struct ConditionFacts: Sendable {
     var failedRenewal: (reason: String, daysLeft: Int)?
     /// What `AbuseWatch` has found.
     var abuse: [Condition] = []
+    /// What is wrong with the backups; only the leader of the primary says so.
+    var backups: [Condition] = []
     /// This node's address, if the node gets no vote until another one joins.
     var waitsForPartnerAt: String?
     /// What only the leader knows; nil at the other nodes, so that nobody says it twice.
@@ -125,7 +137,7 @@ struct ConditionFacts: Sendable {
                 .renewalFailed, node: node,
                 "Node \(node) cannot renew its certificate, which has \(left) left. \(reason)")
         }
-        found += conditionsOfPlace + abuse
+        found += conditionsOfPlace + abuse + backups
         guard let cluster else { return found }
         if let trailComplaint { add(.trailsDiffer, node: nil, trailComplaint, "holdfast audit --verify") }
         for new in cluster.joining {

@@ -35,6 +35,7 @@ extension Member {
         for task in parts.space { task.cancel() }
         parts.growth?.cancel()
         parts.trust?.cancel()
+        parts.backups?.cancel()
         site.stop()
         damage.stop()
         rebuild.stop()
@@ -57,6 +58,7 @@ extension Member {
             replica.replies.close()
             peers.stop()
         }
+        await parts.backups?.value
         await chunks.stop()
         await shelf.stop()
         await fetchThreads.stop()

@@ -53,6 +53,7 @@ final class Member: Sendable {
     let site: SiteService
     let rebuild: Rebuild
     let housekeeping: Housekeeping
+    let backups: BackupService
     let accessLog: AccessLog
     let damage: RowsDamage
     private let scrub: Scrub
@@ -71,6 +72,7 @@ final class Member: Sendable {
         var space: [Task<Void, Never>] = []
         var growth: Task<Void, Never>?
         var trust: Task<Void, Never>?
+        var backups: Task<Void, Never>?
     }
 
     /// The first failure that a member cannot survive.
@@ -250,6 +252,8 @@ final class Member: Sendable {
             logger: logger
         )
         housekeeping = Housekeeping(node: services, peers: peers, watches: watches, configuration: configuration)
+        backups = BackupService(
+            node: services, rows: stores.rows, peers: peers, accessLog: accessLog, configuration: configuration)
         let diskUse = DiskUse(services)
         site = SiteService(
             node: services,
@@ -261,11 +265,11 @@ final class Member: Sendable {
         let sampler = FigureSampler(
             factory: factory, log: stores.log, rows: stores.rows, state: state, transport: settings, chunks: chunks,
             shelf: shelf, snapshots: snapshots, space: space, diskUse: diskUse, scrub: scrub, site: site,
-            keyring: stores.keyring)
+            keyring: stores.keyring, backups: backups)
         parts = NodeParts(
             identity: identity, endpoint: "\(endpoint)", replica: replica, state: state, peers: peers, chunks: chunks,
             integrity: integrity, orphans: orphans, snapshots: shelf, seal: seal, versions: versions, space: space,
-            diskUse: diskUse, abuse: abuse, services: services, site: site, accessLog: accessLog,
+            diskUse: diskUse, abuse: abuse, services: services, site: site, accessLog: accessLog, backups: backups,
             metricsText: {
                 sampler.sample($0)
                 return registry.text()
@@ -363,6 +367,7 @@ final class Member: Sendable {
                     Task { [accessLog] in await accessLog.run() },
                     Task { [use = parts.diskUse] in await use.run() },
                 ]
+                $0.backups = Task { [backups] in await backups.run() }
                 $0.trust = Task { [services] in await TrustKeeper(node: services).run() }
                 $0.growth = Task { [services] in await Reconfiguration.keepGrowing(at: services) }
             }

@@ -6,6 +6,14 @@ enum WallClock {
     /// Milliseconds since 1970.
     static var milliseconds: UInt64 { nanoseconds(of: CLOCK_REALTIME) / 1_000_000 }
 
+    /// Such a time for a message, in UTC: `2026-01-31 08:15:00Z`.
+    static func text(_ milliseconds: UInt64) -> String {
+        var (seconds, parts) = (time_t(milliseconds / 1_000), tm())
+        var text = [UInt8](repeating: 0, count: 32)
+        gmtime_r(&seconds, &parts)
+        return String(decoding: text.prefix(strftime(&text, 32, "%Y-%m-%d %H:%M:%SZ", &parts)), as: UTF8.self)
+    }
+
     fileprivate static func nanoseconds(of clock: clockid_t) -> UInt64 {
         var time = timespec()
         clock_gettime(clock, &time)

@@ -217,7 +217,7 @@ public final class HoldfastNode: Sendable {
         configuration.tokens = tokens
         do {
             // First, because the cluster replaces the key that it has for a node that waits.
-            try DataDirectory.requireUnformatted(DataLayout(directory), isPrepared: false)
+            try DataDirectory.requireUnformatted(DataLayout(directory), isPrepared: false, isRestored: true)
         } catch {
             throw HoldfastError(opening: error, at: directory)
         }

@@ -80,6 +80,9 @@ public struct NodeConfiguration: Sendable {
     /// version back, so that an upgrade can still be undone.
     public var featureVersionMax: Int?
 
+    /// The program file that this node keeps in its backups, so that a restore has it; nil for none.
+    public var program: String?
+
     /// A configuration of `kind` with every default.
     public init(_ kind: Kind) { self.kind = kind }
 }

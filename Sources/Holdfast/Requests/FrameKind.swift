@@ -34,6 +34,8 @@ package enum FrameKind: UInt8, Sendable, CaseIterable {
 
     // Bytes of a state snapshot's files, on bulk connections.
     case snapshotPart = 59
+    /// Bytes of an object in a repository of backups, decrypted by the node, on bulk connections.
+    case backupObject = 60
 
     // What one site asks of any node of the other: see `LinkRequests`.
     case sitePoll = 72

@@ -23,6 +23,7 @@ final class NodeParts: Sendable {
     let services: NodeServices
     let site: SiteService
     let accessLog: AccessLog
+    let backups: BackupService
     let metricsText: @Sendable ([Condition]) -> String
     private let log = Mutex(ConditionLog())
     /// The kinds of condition that the last regular look found.
@@ -35,7 +36,7 @@ final class NodeParts: Sendable {
         chunks: NodeChunks, integrity: IntegrityService, orphans: NodeOrphans, snapshots: SnapshotShelf,
         seal: FeatureSeal, versions: PeerVersions, space: SpaceWatch, diskUse: DiskUse, abuse: AbuseWatch,
         services: NodeServices,
-        site: SiteService, accessLog: AccessLog,
+        site: SiteService, accessLog: AccessLog, backups: BackupService,
         metricsText: @escaping @Sendable ([Condition]) -> String
     ) {
         self.identity = identity
@@ -55,6 +56,7 @@ final class NodeParts: Sendable {
         self.services = services
         self.site = site
         self.accessLog = accessLog
+        self.backups = backups
         self.metricsText = metricsText
     }
 
@@ -93,6 +95,7 @@ final class NodeParts: Sendable {
         facts.missingBytes = chunks.completeness.missingBytes
         facts.trailComplaint = site.witness.complaint
         facts.abuse = abuse.conditions
+        facts.backups = backups.conditions
         facts.isVoteWithheld = now.hasNoVote
         facts.failedRenewal = keyring.failure.map { ($0, Int(keyring.daysLeft)) }
         let growth = Growth(now.members, now.roster)

@@ -20,8 +20,6 @@ struct SiteFork: Sendable {
 
     /// Of why it failed, in replicated rows.
     private static let failureCharactersMax = 1_000
-    /// A file without tensors is loaded whole, and a longer one is not.
-    private static let fileBytesMax: UInt64 = 64 << 20
 
     init(directory: DataDirectory, rows: RowStore, chunks: NodeChunks, logger: Logger) {
         self.directory = directory
@@ -86,29 +84,14 @@ struct SiteFork: Sendable {
             }
         }
         result.revision = state.revision
-        var configuration = NodeConfiguration(.local(directory: path))
-        configuration.rowCacheBytes = 4 << 20
-        // The lines of the copy would look like an election of this node. What goes wrong is in the result.
-        let silent = Logger(label: logger.label) { _ in SwiftLogNoOpLogHandler() }
-        let node = try HoldfastNode(configuration, logger: silent)
-        try await node.start()
-        do throws(HoldfastError) {
+        try await HoldfastNode.tryOut(path) { (node) throws(HoldfastError) in
             try await look(at: node, state, lineage, hash)
             result.chunks = try await readModels(of: node, sample)
-            let written = try await node.store.put("holdfast-drill", Array(lineage.hex.utf8))
-            guard written.revision == state.revision + 1 else {
+            let written = try await node.store.tryWriting()
+            guard written == state.revision + 1 else {
                 throw HoldfastError(
-                    .corrupted,
-                    "The copy gave its first write revision \(written.revision), after revision "
-                        + "\(state.revision).")
+                    .corrupted, "The copy gave its first write revision \(written), after revision \(state.revision).")
             }
-            guard try await node.store.get("holdfast-drill")?.value == Array(lineage.hex.utf8) else {
-                throw HoldfastError(.corrupted, "The copy lost a write that it had confirmed.")
-            }
-            await node.stop()
-        } catch {
-            await node.stop()
-            throw error
         }
     }
 
@@ -162,13 +145,8 @@ struct SiteFork: Sendable {
             checked += page.checked
             place = page.next
         }
-        let versions = try await node.store.models()
-        guard let newest = versions.max(by: { $0.revision < $1.revision }) else { return checked }
-        let model = try await node.store.model(ModelReference(name: newest.name, version: newest.version))
-        if let tensor = model.tensors.min(by: { $0.bytes < $1.bytes }) {
-            _ = try await model.tensor(tensor.name, in: tensor.file)
-        } else if let file = model.files.min(by: { $0.bytes < $1.bytes }), file.bytes <= Self.fileBytesMax {
-            _ = try await model.data(of: file.path)
+        if let newest = try await node.store.models().max(by: { $0.revision < $1.revision }) {
+            try await node.store.tryLoading(newest)
         }
         return checked
     }

@@ -26,6 +26,22 @@ struct KnownFacts: Equatable {
     /// How long a test restore takes.
     var drillSeconds: Double?
 
+    /// Takes the repository that has the newest backup. A schedule that does not run protects nothing.
+    mutating func take(_ repositories: [BackupRepository]) {
+        let running = repositories.filter { $0.isOwn && !$0.schedule.isPaused && $0.standing.newest != nil }
+        guard
+            let best = running.max(by: {
+                $0.standing.restorableMilliseconds ?? 0 < $1.standing.restorableMilliseconds ?? 0
+            })
+        else { return }
+        let (schedule, standing) = (best.schedule, best.standing)
+        if schedule.everySeconds > 0 { backupIntervalSeconds = Double(schedule.everySeconds) }
+        if schedule.keepMomentsSeconds > 0 { archiveIntervalSeconds = Double(schedule.archiveSeconds) }
+        backupSeconds = standing.durationMilliseconds.map { Double($0) / 1e3 }
+        (drillsPassed, drillsFailed) = (standing.drillsPassed, standing.drillsFailed)
+        drillSeconds = standing.drillMilliseconds.map { Double($0) / 1e3 }
+    }
+
     /// Asks the cluster or the directory that `global` names. If it names none, nothing is known.
     static func gather(_ global: GlobalOptions) async throws -> KnownFacts {
         let environment = ProcessInfo.processInfo.environment
@@ -40,6 +56,12 @@ struct KnownFacts: Equatable {
                 let site = try await store.siteStatus()
                 facts.hasStandby = [.primary, .standby].contains(site.role) && !site.peer.isEmpty && !site.isReplaced
                 facts.standbyLagSeconds = site.recoveryPointSeconds
+                do throws(HoldfastError) {
+                    facts.take(try await store.backupRepositories())
+                } catch {
+                    // Only the primary knows its backups, and only some tokens may ask.
+                    guard error.code == .permissionDenied || error.code == .fenced else { throw error }
+                }
                 return facts
             }
         } catch {

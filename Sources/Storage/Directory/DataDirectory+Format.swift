@@ -17,6 +17,8 @@ package struct FormatRequest: Sendable {
     package var reserveBytes: Int?
     /// Set if the node formats the directory by itself.
     package var preparation: Preparation?
+    /// Whether a `RestoreDirectory` formats it.
+    var isRestored = false
 
     package init(
         node: UInt64, cluster: String, token: String = "", members: [NodeIdentity.Member], nowMilliseconds: UInt64
@@ -44,7 +46,7 @@ extension DataDirectory {
     ) throws(DirectoryError) -> NodeIdentity {
         try request.validate()
         let layout = DataLayout(path)
-        try requireUnformatted(layout, isPrepared: request.preparation != nil)
+        try requireUnformatted(layout, isPrepared: request.preparation != nil, isRestored: request.isRestored)
         return try make(
             layout, try request.makeIdentity(), NodeIdentity.formatVersions.lowerBound, request.reserveBytes,
             prepare: prepare)
@@ -57,7 +59,7 @@ extension DataDirectory {
     ) throws(DirectoryError) -> NodeIdentity {
         try request.validate()
         let layout = DataLayout(path)
-        try requireUnformatted(layout, isPrepared: request.preparation != nil)
+        try requireUnformatted(layout, isPrepared: request.preparation != nil, isRestored: true)
         return try make(layout, try request.makeIdentity(), request.formatVersion, request.reserveBytes) {
             layout, identity throws(DirectoryError) in
             try prepare(layout, identity)
@@ -91,7 +93,12 @@ extension DataDirectory {
                 try FileTree.makeDirectory(directory)
                 try FileTree.syncDirectory(directory)
             }
-            try ChunkStore.makeTree(at: layout.chunks)
+            let fetched = DataLayout(layout.restoring).chunks
+            if FileTree.isDirectory(fetched) {
+                try FileTree.rename(fetched, to: layout.chunks)
+            } else {
+                try ChunkStore.makeTree(at: layout.chunks)
+            }
             for path in [layout.lock, layout.claim] { try OpenFile(path, O_RDWR | O_CREAT).sync() }
             try FileTree.replace(layout.peers, with: PeerPins.text([:]).bytes)
             try SpaceReserve(path: layout.reserve, bytes: DataDirectory.reserveBytes(reserveBytes, on: layout.root))
@@ -109,6 +116,7 @@ extension DataDirectory {
             try FileTree.syncDirectory(layout.root)
             try FileTree.replace(layout.identity, with: identity.text(version: version).bytes)
             try FileTree.remove(layout.formatting)
+            try FileTree.removeTree(layout.restoring)
             try FileTree.syncDirectory(layout.root)
         } catch {
             throw DirectoryError(error, doing: "format \(layout.root)")
@@ -116,13 +124,25 @@ extension DataDirectory {
         return identity
     }
 
+    /// Why no cluster can begin in a directory that a restore has left.
+    static func unfinishedRestore(_ layout: DataLayout) -> DirectoryError {
+        DirectoryError(
+            .notEmpty,
+            "\(layout.root) holds only a part of a restore. Run the restore again, or join a cluster with --join.")
+    }
+
     /// Refuses what is there already. Changes nothing.
-    package static func requireUnformatted(_ layout: DataLayout, isPrepared: Bool) throws(DirectoryError) {
+    ///
+    /// - Parameter isRestored: whether the new node can use what a restore has fetched.
+    package static func requireUnformatted(
+        _ layout: DataLayout, isPrepared: Bool, isRestored: Bool
+    ) throws(DirectoryError) {
         try EncryptedDirectory.requireUnlocked(layout.root)
         let names: [String]
         do {
             names = try FileTree.names(in: layout.root).filter {
                 $0 != "lost+found" && !(isPrepared && Preparation.names.contains($0))
+                    && !(isRestored && $0 == RestoreDirectory.name)
             }
         } catch {
             if error.isMissing { return }
@@ -133,6 +153,7 @@ extension DataDirectory {
                 .alreadyFormatted,
                 "\(layout.root) is formatted already and was not touched. Choose another directory.")
         }
+        if names.contains(RestoreDirectory.name) { throw unfinishedRestore(layout) }
         if names.contains("formatting") {
             throw DirectoryError(
                 .halfFormatted, "The formatting of \(layout.root) was interrupted. Empty the directory, and try again.")
@@ -146,7 +167,8 @@ extension DataDirectory {
 }
 
 extension FormatRequest {
-    fileprivate func validate() throws(DirectoryError) {
+    /// Refuses a request that no directory can be made from.
+    package func validate() throws(DirectoryError) {
         func refuse(_ sentence: String) -> DirectoryError {
             DirectoryError(.invalidArgument, sentence)
         }

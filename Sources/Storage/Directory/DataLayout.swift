@@ -35,6 +35,12 @@ package struct DataLayout: Sendable, Equatable {
     package var staging: String { root + "/staging" }
     /// A fork of this node that a drill tries out; never there for longer.
     package var drill: String { root + "/drill" }
+    /// The keys and credentials of the repositories for backups.
+    package var backupSecrets: String { root + "/backup-secrets" }
+    /// What running backups and their drills work with; emptied at each start.
+    package var backupWork: String { root + "/backup" }
+    /// What a restore has fetched: see `RestoreDirectory`.
+    var restoring: String { root + "/" + RestoreDirectory.name }
     /// This node's log of reads and refusals.
     package var audit: String { root + "/audit" }
     package var chunks: String { root + "/chunks" }

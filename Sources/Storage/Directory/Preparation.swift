@@ -30,7 +30,7 @@ package final class Preparation: Sendable {
     /// Whether the directory is absent, is empty, or holds an interrupted preparation.
     package static func isDue(at path: String) -> Bool {
         do throws(FileError) {
-            let found = try FileTree.names(in: path).filter { $0 != "lost+found" }
+            let found = try FileTree.names(in: path).filter { $0 != "lost+found" && $0 != RestoreDirectory.name }
             return !found.contains("identity") && (found.contains("preparing") || found.allSatisfy(names.contains))
         } catch {
             return error.isMissing
@@ -53,6 +53,7 @@ package final class Preparation: Sendable {
         let layout = DataLayout(path)
         self.layout = layout
         try EncryptedDirectory.requireUnlocked(layout.root)
+        if join.isEmpty, FileTree.isDirectory(layout.restoring) { throw DataDirectory.unfinishedRestore(layout) }
         do throws(FileError) {
             try FileTree.makeDirectories(layout.root)
         } catch {

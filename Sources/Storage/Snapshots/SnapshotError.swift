@@ -27,7 +27,7 @@ package struct SnapshotError: Error, Sendable, Equatable, CustomStringConvertibl
     }
 
     /// What a step that uses both files and rows has failed with.
-    init(any error: any Error) {
+    package init(any error: any Error) {
         switch error {
         case let error as SnapshotError: self = error
         case let error as FileError: self.init(error)

@@ -1,5 +1,5 @@
 internal import Glibc
-package import ReplicaCore
+internal import ReplicaCore
 
 /// Holds the files of a state snapshot while it is fetched, each under its digest. So files that one snapshot brought
 /// serve the next one, too, and a fetch that was interrupted goes on where it stopped.
@@ -120,46 +120,11 @@ package final class SnapshotStaging: Sendable {
         }
     }
 
-    /// Bytes of a file that is whole.
-    func read(_ file: SnapshotManifest.File, at offset: UInt64, count: Int) throws(SnapshotError) -> [UInt8] {
-        do {
-            let opened = try OpenFile(path + "/" + file.digest.hex, O_RDONLY)
-            let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: count, alignment: 8)
-            defer { buffer.deallocate() }
-            return Array(buffer.prefix(try opened.read(into: buffer, at: Int(offset))))
-        } catch {
-            throw SnapshotError(error)
-        }
-    }
-
-    /// The chunks that the gathered state needs, ascending: those of all versions that are kept, deleted ones
-    /// included. Chunks of open uploads are left out: no node may have them yet, and the client sends them again.
-    package func chunks(of manifest: SnapshotManifest) throws(SnapshotError) -> [ChunkID] {
-        try view(manifest) { rows in
-            let point = ReadPoint(manifest.head.state)
-            var chunks: [ChunkID] = []
-            var next = ChunkID.zero
-            while true {
-                let page = try Pins.pinned(from: next, limit: 16_384, ofOpenUploads: false, at: point, rows: rows)
-                // Each page begins with the last of the one before.
-                chunks += chunks.isEmpty ? page : Array(page.dropFirst())
-                guard page.count == 16_384, let last = page.last else { return chunks }
-                next = last
-            }
-        }
-    }
-
-    /// The versions, `NAME@VERSION`, of the gathered state that need at least one of these chunks.
-    package func versions(
-        of manifest: SnapshotManifest, lacking chunks: Set<ChunkID>
-    ) throws(SnapshotError) -> [String] {
-        try view(manifest) { rows in
-            try ModelReader.lacking(at: ReadPoint(manifest.head.state), rows: rows) { !chunks.contains($0) }
-        }
-    }
+    /// Where a file lies once it is whole.
+    package func path(of file: SnapshotManifest.File) -> String { path + "/" + file.digest.hex }
 
     /// Opens the gathered files as rows while `body` runs.
-    private func view<Value>(
+    package func view<Value>(
         _ manifest: SnapshotManifest, _ body: (RowStore) throws -> Value
     ) throws(SnapshotError) -> Value {
         let view = path + "/view"
@@ -178,7 +143,7 @@ package final class SnapshotStaging: Sendable {
 
     /// Table files never change and are linked; the others are RocksDB's to write, so they are copied. Keeps (1).
     private func give(_ file: SnapshotManifest.File, to rows: String) throws(FileError) {
-        let from = path + "/" + file.digest.hex
+        let from = path(of: file)
         if file.name.hasSuffix(".sst") { return try FileTree.link(from, to: rows + "/" + file.name) }
         let source = try OpenFile(from, O_RDONLY)
         let target = try OpenFile(rows + "/" + file.name, O_WRONLY | O_CREAT | O_EXCL)

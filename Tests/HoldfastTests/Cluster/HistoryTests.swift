@@ -10,7 +10,7 @@ extension TestCluster {
         let file = scratch("saved")
         _ = try await store(id).saveSnapshot(to: file)
         try await stop(id)
-        _ = try HoldfastNode.restoreSnapshot(
+        _ = try await HoldfastNode.restoreSnapshot(
             at: file, directory: scratch("copy"), id: id, endpoint: try #require(members[id]), cluster: name)
         let copy = try HoldfastNode(NodeConfiguration(.member(directory: scratch("copy"))), logger: quiet)
         try await copy.start()

@@ -1,0 +1,208 @@
+internal import NIOCore
+internal import ReplicaCore
+
+// What lies in a repository. `Docs/Reference/BackupFormat.md` draws it. Times are milliseconds since 1970.
+
+/// The object `repository`. It is never encrypted.
+struct RepositoryHead: Codable, Sendable {
+    static let name = "repository"
+    static let knownFormat = 1
+
+    var format = knownFormat
+    var id: Identifier
+    var encrypted: Bool
+}
+
+/// `backups/RUN`: written last, and small, because every listing reads it.
+struct BackupManifest: Codable, Sendable, Hashable {
+    var id = ""
+    /// One more than that of the owner's backup before it. It orders backups without a clock.
+    var number: UInt64 = 0
+    var cluster: String
+    var timeline: Timeline
+    var kind = BackupKind.incremental
+    /// The backup has every write that was acknowledged before this time.
+    var time: UInt64
+    /// The time of its last revision.
+    var lastWrite: UInt64
+    /// How long it took.
+    var milliseconds: UInt64 = 0
+    var revision: UInt64
+    /// The chain hash after that revision.
+    var hash: Digest
+    var exclude: [String]
+    /// The versions that it holds, and the bytes of all objects that it needs.
+    var versions = 0
+    var bytes: UInt64 = 0
+    var sentBytes: UInt64 = 0
+    var release = HoldfastVersion.number
+    var contents = ObjectReference(hash: .zero, name: "")
+
+    /// Whether this backup is older than the other one of the same owner.
+    func precedes(_ other: BackupManifest) -> Bool {
+        (timeline.epoch, number, time, id) < (other.timeline.epoch, other.number, other.time, other.id)
+    }
+}
+
+/// Names an object, and says which bytes it must have.
+struct ObjectReference: Codable, Sendable, Hashable {
+    var hash: Digest
+    /// `objects/CONTENT-RUN`. The stored name adds the attempt and the size.
+    var name: String
+
+    /// The object with the chunks of a version: one line for each.
+    static func list(_ references: [ObjectReference]) -> ByteBuffer {
+        var list = ByteBuffer()
+        for reference in references { list.writeString("\(reference.hash.hex) \(reference.name)\n") }
+        return list
+    }
+
+    /// Reads such a list.
+    static func references(in list: ByteBuffer) throws(HoldfastError) -> [ObjectReference] {
+        var references: [ObjectReference] = []
+        for line in Array(buffer: list).split(separator: UInt8(ascii: "\n")) {
+            guard let hash = Digest(hex: String(decoding: line.prefix(64), as: UTF8.self)) else {
+                throw HoldfastError(.corrupted, "A list of chunks in the repository cannot be read.")
+            }
+            references.append(ObjectReference(hash: hash, name: String(decoding: line.dropFirst(65), as: UTF8.self)))
+        }
+        return references
+    }
+}
+
+/// The object that lists everything in one backup.
+struct BackupContents: Codable, Sendable {
+    struct Version: Codable, Sendable {
+        /// Both are empty for a version that only an orphan names.
+        var name: String
+        var version: String
+        var aliases: [String]
+        var notes: VersionNotes
+        var deleted: Bool
+        var root: Digest
+        /// The number of its upload.
+        var upload: UInt64
+        var bytes: UInt64
+        var files: UInt64
+        var chunks: UInt64
+        /// Nil if the version was left out.
+        var list: ObjectReference?
+
+        var label: String { name.isEmpty ? "an orphan" : "\(name)@\(version)" }
+    }
+
+    /// The `SnapshotManifest` of the rows.
+    var state: Base64
+    /// The pieces of each file of the rows, by its name.
+    var rows: [String: [ObjectReference]] = [:]
+    var program: [ObjectReference] = []
+    /// The settings of each member that answered, by its ID.
+    var nodes: [String: [String: String]]
+    var versions: [Version] = []
+}
+
+/// `needs/RUN`: everything that a backup or a restore relies on. No sweep removes it.
+struct BackupClaim: Codable, Sendable {
+    /// Nil for a restore.
+    var owner: Lineage?
+    var time: UInt64
+    var objects: [String] = []
+    /// Lists that were in the repository before. The claim also covers what they name.
+    var lists: [ObjectReference] = []
+}
+
+/// `deleting/SWEEP`: what a sweep is about to delete, by stored names, and the unfinished runs that it ends.
+struct DeletionRecord: Codable, Sendable {
+    var objects: [String] = []
+    var runs: [String] = []
+}
+
+/// `proofs/ID`: what a verification has found.
+struct BackupProof: Codable, Sendable {
+    var id = Repository.newRun()
+    var level: BackupLevel
+    /// One more than that of the proof before it.
+    var number: UInt64
+    var time: UInt64
+    var milliseconds: UInt64
+    var passed: [String]
+    /// What is wrong, by backup.
+    var failed: [String: String]
+    /// The last object that a sample has read.
+    var cursor: String?
+}
+
+/// `marks/TIMELINE-NODE`: how far the archive of a timeline should reach. Only marks are ever overwritten.
+struct ArchiveMark: Codable, Sendable {
+    var timeline: Timeline
+    /// No write that was acknowledged before this time has a higher revision.
+    var time: UInt64
+    var revision: UInt64
+    /// The newest revision that had published a version.
+    var published: UInt64
+}
+
+/// One stored attempt of an object: `NAME.ATTEMPT.SIZE`.
+struct StoredCopy: Sendable, Hashable {
+    /// With attempt and size.
+    var storedName: String
+    /// What references and claims call it.
+    var name: String
+    var bytes: UInt64
+    /// Whether it has the size that its name states, and no verification has found wrong bytes in it.
+    var isSound: Bool
+
+    /// Nil for a name that is not ours.
+    init?(_ storedName: String, bytes: UInt64, damaged: Set<String> = []) {
+        let parts = storedName.utf8.split(separator: UInt8(ascii: "."))
+        guard parts.count == 3, let stated = UInt64(Substring(parts[2])), parts[0].contains(UInt8(ascii: "-")) else {
+            return nil
+        }
+        (self.storedName, name, self.bytes) = (storedName, String(Substring(parts[0])), bytes)
+        isSound = stated == bytes && (damaged.isEmpty || !damaged.contains(Self.marker(of: storedName)))
+    }
+
+    /// The name without its run. All objects with the same bytes share it.
+    static func content(of name: String) -> String {
+        String(name[..<(name.utf8.lastIndex(of: UInt8(ascii: "-")) ?? name.endIndex)])
+    }
+
+    /// The empty object that says that a copy is damaged.
+    static func marker(of storedName: String) -> String { "damaged/" + storedName.replacing("/", with: "_") }
+}
+
+/// One listing of `objects/` or `feed/`.
+struct Inventory: Sendable {
+    private var byContent: [String: [StoredCopy]] = [:]
+
+    init(_ copies: [StoredCopy] = []) {
+        for copy in copies { byContent[StoredCopy.content(of: copy.name), default: []].append(copy) }
+    }
+
+    var all: some Sequence<StoredCopy> { byContent.values.joined() }
+
+    /// All copies with the same bytes as the object with this name.
+    func copies(like name: String) -> [StoredCopy] { byContent[StoredCopy.content(of: name)] ?? [] }
+
+    /// A sound copy with exactly this name.
+    func sound(_ name: String) -> StoredCopy? { copies(like: name).first { $0.isSound && $0.name == name } }
+}
+
+/// `feed/TIMELINE/AFTER-THROUGH-TIME-RUN`: the revisions above `after`, up to `through`.
+struct ArchivePiece: Sendable, Hashable {
+    var copy: StoredCopy
+    var timeline: String
+    var after: UInt64
+    var through: UInt64
+    /// No write that was acknowledged before this time has a higher revision than `through`.
+    var time: UInt64
+
+    init?(_ copy: StoredCopy) {
+        let path = copy.name.split(separator: "/")
+        let numbers = path.last?.split(separator: "-").prefix(3).compactMap { UInt64($0) } ?? []
+        guard path.count == 3, numbers.count == 3, numbers[0] < numbers[1], numbers.allSatisfy({ $0 < 1 << 62 }) else {
+            return nil
+        }
+        (self.copy, timeline, after, through, time) = (copy, String(path[1]), numbers[0], numbers[1], numbers[2])
+    }
+}

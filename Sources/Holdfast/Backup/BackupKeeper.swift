@@ -1,0 +1,336 @@
+internal import NIOCore
+internal import ReplicaCore
+internal import Storage
+internal import Synchronization
+
+/// One repository on one member. While the member has the duty, this makes backups, archives, verifies and cleans up.
+///
+/// Invariants:
+/// 1. What is due follows from the repository, which is read again just before the work. So work runs late rather than
+///    never, and a new leader does not repeat it.
+/// 2. One backup or clean-up runs at a time, and one verification. The archive waits for neither.
+/// 3. `standing` says only what the repository has shown.
+final class BackupKeeper: Sendable {
+    /// This node leads the primary, and the repository is the cluster's own.
+    struct Duty: Equatable {
+        var term: UInt64
+        var timeline: Timeline
+    }
+
+    struct State {
+        var settings: RepositorySettings
+        var duty: Duty?
+        var standing = BackupRepository.Standing()
+        /// What the log says.
+        var noted = BackupRepository.Standing()
+        /// The last reading, with what the archive has added since.
+        var catalog: Catalog?
+        var readAt: UInt64 = 0
+        var sweptAt: UInt64 = 0
+        var joinedAt = WallClock.milliseconds
+        /// Where the archive goes on if it leads on from no backup.
+        var archiveStart: UInt64 = 0
+        /// The schedule's tasks. Each set waits for the one before it.
+        var tasks: Task<Void, Never>?
+    }
+
+    /// Lets one piece of work run at a time, and shows those who wait how far it is.
+    final class Lane: Sendable {
+        private let turn = ByteBudget(bytes: 1)
+        private let running = Mutex<BackupMeter?>(nil)
+
+        func run<Value>(_ meter: BackupMeter, _ body: () async throws(HoldfastError) -> Value)
+            async throws(HoldfastError) -> Value
+        {
+            meter.follow(running.withLock { $0 })
+            try await turn.take(1)
+            meter.follow(nil)
+            running.withLock { $0 = meter }
+            defer {
+                running.withLock { $0 = nil }
+                turn.give(1)
+            }
+            return try await body()
+        }
+    }
+
+    let name: String
+    let repository: Repository
+    let state: Mutex<State>
+    let (writing, proving) = (Lane(), Lane())
+    private let reading = Lane()
+    unowned let service: BackupService
+
+    init(name: String, _ repository: Repository, _ settings: RepositorySettings, service: BackupService) {
+        (self.name, self.repository, self.service) = (name, repository, service)
+        state = Mutex(State(settings: settings))
+    }
+
+    var node: NodeServices { service.node }
+    var settings: RepositorySettings { state.withLock { $0.settings } }
+    var standing: BackupRepository.Standing { state.withLock { $0.standing } }
+
+    /// Takes the newest settings, and starts or stops the schedule.
+    func take(_ settings: RepositorySettings, noted: BackupRepository.Standing, duty: Duty?) {
+        let revision = node.state.applied.revision
+        let isServer = if case .member = service.configuration.kind { true } else { false }
+        state.withLock { state in
+            state.noted = noted
+            if duty == nil || duty != state.duty {
+                (state.standing, state.catalog, state.archiveStart) = (noted, nil, revision)
+            }
+            guard duty != state.duty || settings != state.settings else { return }
+            (state.duty, state.settings) = (duty, settings)
+            state.tasks?.cancel()
+            // A process that opens a directory for a moment must not begin hours of work.
+            guard let duty, isServer, !settings.schedule.isPaused else { return }
+            // Detached, so that the work does not carry the name of the caller who changed the settings.
+            state.tasks = Task.detached { [self, before = state.tasks] in
+                await before?.value
+                await follow(settings.schedule, in: duty.timeline)
+            }
+        }
+    }
+
+    /// Ends the schedule, and closes the connections.
+    func stop() async {
+        let tasks = state.withLock { state in
+            state.duty = nil
+            return state.tasks.take()
+        }
+        tasks?.cancel()
+        await tasks?.value
+        await repository.vault.store.close()
+    }
+
+    /// The timeline that this node may write to now.
+    func requireDuty() throws(HoldfastError) -> Timeline {
+        if let duty = state.withLock({ $0.duty }) { return duty.timeline }
+        guard settings.owner != service.timeline?.owner else {
+            throw HoldfastError(.unavailable, "This node no longer leads. Try again.")
+        }
+        throw HoldfastError(
+            .preconditionFailed,
+            "This cluster was restored or recovered, so it writes nothing to '\(name)' until you allow it: holdfast "
+                + "backup schedule resume --repository \(name)")
+    }
+
+    // MARK: Looking
+
+    /// Throws unless the place still holds the repository that was added. An empty mount point must not get backups.
+    func requireRepository() async throws(HoldfastError) {
+        let url = settings.url
+        guard try await Repository.open(repository.vault, at: url)?.id == repository.id else {
+            throw HoldfastError(
+                .unavailable, "The repository is not at \(url) for node \(node.commands.node). Mount it there.")
+        }
+    }
+
+    /// Reads the repository. Keeps (3).
+    @discardableResult
+    func catalog() async throws(HoldfastError) -> Catalog {
+        try await reading.run(BackupMeter()) { () throws(HoldfastError) in
+            try await recording("listing") { () throws(HoldfastError) in
+                try await requireRepository()
+                let catalog = try await repository.catalog()
+                state.withLock { state in
+                    guard let duty = state.duty else { return }
+                    (state.catalog, state.readAt) = (catalog, WallClock.milliseconds)
+                    state.standing.take(catalog, of: duty.timeline.owner, state.settings.schedule)
+                }
+                return catalog
+            }
+        }
+    }
+
+    /// Remembers whether the last try of some work has failed.
+    func recording<Value>(_ work: String, _ body: () async throws(HoldfastError) -> Value) async throws(HoldfastError)
+        -> Value
+    {
+        do throws(HoldfastError) {
+            let value = try await body()
+            if state.withLock({ $0.standing.failures.removeValue(forKey: work) }) != nil {
+                node.log(.notice, "The \(work) works again.", ["repository": name])
+            }
+            return value
+        } catch {
+            guard !Task.isCancelled, service.isInCharge, ![.notFound, .invalidArgument].contains(error.code) else {
+                throw error
+            }
+            let reason = String(error.message.prefix(1_000))
+            if state.withLock({ $0.standing.failures.updateValue(reason, forKey: work) }) == nil {
+                node.log(.warning, "The \(work) has failed.", ["repository": name, "reason": reason])
+            }
+            throw error
+        }
+    }
+
+    /// Tells the other members what has changed. The end of the archive moves all the time, so they hear of it once a minute.
+    func publish() async throws(HoldfastError) {
+        let state = state.withLock { $0 }
+        guard let duty = state.duty else { return }
+        var noted = state.noted
+        if let old = noted.restorableMilliseconds, let new = state.standing.restorableMilliseconds,
+            (old..<old + 60_000).contains(new)
+        {
+            noted.restorableMilliseconds = new
+        }
+        guard noted != state.standing else { return }
+        let note = RepositoryNote(id: repository.id, owner: duty.timeline.owner, standing: state.standing)
+        try await service.propose(.note(name: name, document: Array(buffer: try JSONForm.encode(note))[...]))
+    }
+
+    // MARK: Work
+
+    /// Makes a backup, and then removes what the schedule no longer keeps. Call it in the lane `writing`.
+    func backUp(_ wished: BackupOptions, _ meter: BackupMeter) async throws(HoldfastError) -> BackupManifest {
+        let (timeline, schedule) = (try requireDuty(), settings.schedule)
+        var options = wished
+        options.exclude += schedule.exclude
+        options.program = service.configuration.program
+        if options.bytesPerSecond == 0 { options.bytesPerSecond = schedule.bytesPerSecond }
+        let directory = node.directory.layout.backupWork + "/" + Repository.newRun()
+        let backup = try await recording("backup") { () throws(HoldfastError) in
+            try await requireRepository()
+            return try await Backups.working(in: directory) { () throws(HoldfastError) in
+                let draft = try await draft(options, in: directory)
+                guard draft.manifest.timeline == timeline else {
+                    throw HoldfastError(.unavailable, "The sites have changed their roles. Try again.")
+                }
+                // A version that is freed meanwhile keeps its chunks until the backup has them.
+                let pin = node.chunks.pin(draft.versions.flatMap { $0.chunks ?? [] })
+                defer { pin.release() }
+                return try await repository.backUp(draft, options, progress: meter)
+            }
+        }
+        node.log(
+            .notice, "The cluster has made a backup.",
+            [
+                "repository": name, "id": backup.id, "revision": "\(backup.revision)",
+                "sent-bytes": "\(backup.sentBytes)",
+            ])
+        // The backup exists, whatever comes of this. A failure shows in the standing.
+        try? await cleanUp()
+        return backup
+    }
+
+    private func draft(_ options: BackupOptions, in directory: String) async throws(HoldfastError) -> BackupDraft {
+        let nodes = await service.memberSettings()
+        let time = try await confirmedTime()
+        var draft = try await repository.vault.threads.run { [rows = service.rows, node] in
+            let checkpoint = try Checkpoint.make(of: rows, cluster: node.directory.identity.cluster, below: directory)
+            var reading = RowStoreOptions()
+            (reading.isReadOnly, reading.blockCacheBytes, reading.openFilesMax) = (true, 4 << 20, 16)
+            return try BackupDraft(
+                checkpoint.manifest, rows: try RowStore(path: checkpoint.path + "/rows", options: reading),
+                path: { checkpoint.path + "/rows/" + $0.name }, time: time, options: options, source: node.chunks,
+                threads: .gentle)
+        }
+        draft.nodes = nodes
+        return draft
+    }
+
+    /// A time before which this node has applied every acknowledged write, when this returns.
+    func confirmedTime() async throws(HoldfastError) -> UInt64 {
+        let time = WallClock.milliseconds
+        try await node.replica.barrier(deadline: .now() + .seconds(10))
+        guard service.isInCharge else { throw HoldfastError(.unavailable, "This node no longer leads. Try again.") }
+        return time
+    }
+
+    /// Applies the retention, joins pieces, and sweeps. Call it in the lane `writing`.
+    func cleanUp() async throws(HoldfastError) {
+        var catalog = try await catalog()
+        let (timeline, settings, now) = (try requireDuty(), settings, WallClock.milliseconds)
+        let (sweptAt, joinedAt) = state.withLock { ($0.sweptAt, $0.joinedAt) }
+        let joins = now / BackupLimits.joinedMilliseconds != joinedAt / BackupLimits.joinedMilliseconds
+        guard settings.deletes, !settings.schedule.isPaused else { return state.withLock { $0.joinedAt = now } }
+        try await recording("cleanup") { () throws(HoldfastError) in
+            var retention = Retention(settings.schedule, catalog, current: timeline, now: now)
+            try await repository.forget(retention.forgotten.map(\.id))
+            var reached: UInt64 = 0
+            for base in retention.bases where joins && base.timeline == timeline && base.revision >= reached {
+                let chain = catalog.chain(in: timeline, from: base.revision)
+                reached = chain.last?.through ?? base.revision
+                catalog.pieces += try await FeedArchive(repository: repository, timeline: timeline).join(
+                    chain, now: now)
+            }
+            retention = Retention(settings.schedule, catalog, current: timeline, now: now)
+            let withObjects = !retention.forgotten.isEmpty || now - min(now, sweptAt) >= 86_400_000
+            if withObjects || joins {
+                try await repository.sweep(
+                    pieces: retention.obsoletePieces, withObjects: withObjects, isDead: catalog.isDead(at: now))
+                try await repository.vault.delete(retention.obsoleteDocuments)
+                try await self.catalog()
+            }
+            state.withLock { ($0.sweptAt, $0.joinedAt) = (withObjects ? now : sweptAt, now) }
+        }
+    }
+
+    /// Removes a backup at a caller's wish. This also ends the warning about a backup that has disappeared.
+    func forget(_ id: String) async throws(HoldfastError) -> UInt64 {
+        let owner = try requireDuty().owner
+        if state.withLock({ $0.standing.vanished == id && $0.standing.vanished.take() != nil }) { return 0 }
+        return try await writing.run(BackupMeter()) { () throws(HoldfastError) in
+            let freed = try await reading.run(BackupMeter()) { () throws(HoldfastError) in
+                try await requireRepository()
+                // No reading comes between, so this backup does not count as one that has disappeared.
+                defer { state.withLock { if $0.standing.newest?.hasPrefix(id) == true { $0.standing.newest = nil } } }
+                return try await repository.forget(id, as: owner)
+            }
+            try await catalog()
+            return freed
+        }
+    }
+
+    /// Call it in the lane `proving`.
+    func verify(_ level: BackupLevel, of id: String?, _ meter: BackupMeter) async throws(HoldfastError) -> BackupVerdict
+    {
+        let schedule = settings.schedule
+        let verification = Verification(
+            repository: repository, owner: try requireDuty().owner,
+            sampleBytes: schedule.sampleBytes > 0 ? schedule.sampleBytes : BackupSchedule().sampleBytes,
+            scratch: node.directory.layout.backupWork + "/drill-" + name,
+            rate: schedule.bytesPerSecond > 0 ? SendRate(bytesPerSecond: schedule.bytesPerSecond) : nil, progress: meter
+        )
+        let verdict = try await recording("verification") { () throws(HoldfastError) in
+            try await requireRepository()
+            let verdict = try await verification.run(level, of: id)
+            // Without its proof, the same verification would be due again at once.
+            if let reason = verdict.unrecorded, verdict.hasPassed {
+                throw HoldfastError(.unavailable, "The proof could not be stored. \(reason)")
+            }
+            return verdict
+        }
+        node.log(
+            verdict.hasPassed ? .notice : .error,
+            verdict.hasPassed ? "The backups have passed a check." : "A check has found damaged backups.",
+            ["repository": name, "level": verdict.level.rawValue, "damaged": verdict.failed.keys.sorted().inWords])
+        if level == .drill {
+            state.withLock {
+                if verdict.hasPassed { $0.standing.drillsPassed += 1 } else { $0.standing.drillsFailed += 1 }
+                if verdict.hasPassed { $0.standing.drillMilliseconds = verdict.milliseconds }
+            }
+        }
+        try await catalog()
+        return verdict
+    }
+}
+
+extension BackupRepository.Standing {
+    /// Takes what a reading of the repository shows.
+    mutating func take(_ catalog: Catalog, of owner: Lineage, _ schedule: BackupSchedule) {
+        let (own, verdicts) = (catalog.backups(of: owner), catalog.verdicts)
+        if let newest, !own.contains(where: { $0.id == newest }), !catalog.unreadable.contains(newest) {
+            vanished = newest
+        }
+        if own.contains(where: { $0.id == vanished }) { vanished = nil }
+        let last = own.last { schedule.isMet(by: $0) && verdicts[$0.id]?.damage == nil }
+        (newest, newestMilliseconds, durationMilliseconds, bytes) = (
+            last?.id, last?.time, last?.milliseconds, last?.bytes
+        )
+        provenMilliseconds = catalog.summary(for: owner, exclude: schedule.exclude).provenMilliseconds
+        restorableMilliseconds = last.map { catalog.range(from: $0).keysUntilMilliseconds }
+        damaged = catalog.unreadable.count + own.count { verdicts[$0.id]?.damage != nil }
+    }
+}

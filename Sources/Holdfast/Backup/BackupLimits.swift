@@ -1,0 +1,105 @@
+internal import Glibc
+internal import NIOCore
+internal import NIOPosix
+internal import Storage
+internal import ReplicaCore
+
+/// Bounds of what backups hold and try, with the sums that led to them.
+enum BackupLimits {
+    /// Repositories of one cluster.
+    static let repositoriesMax = 8
+    /// Patterns of `exclude`. With 128 bytes each, they fit a request.
+    static let patternsMax = 64
+    /// Backups or proofs in one repository: a publish every 30 seconds, kept for two weeks, makes 40,000.
+    static let documentsMax = 100_000
+    /// A manifest, a proof or a mark. A proof names every backup in 20 bytes.
+    static let smallBytesMax = 4 << 20
+    /// A list, a claim or a record: 130 bytes for each of the two million chunks of the largest model.
+    static let largeBytesMax = 512 << 20
+    /// A stored chunk: encryption adds 16 bytes for each 64 KiB, and a header.
+    static let chunkBytesMax = ModelLimits.chunkBytesMax + (16 << 10)
+    /// What a node hands out of an object at a time. It is more than a chunk, so that a chunk needs one request.
+    static let sliceBytes = ModelLimits.chunkBytesMax + (32 << 10)
+    /// Entries in one piece of the archive, and pieces that are joined into one.
+    static let pieceBytesMax = 2 << 20
+    static let joinedBytesMax: UInt64 = 16 << 20
+    /// Pieces are joined by the hour.
+    static let joinedMilliseconds: UInt64 = 3_600_000
+    /// Requests to a store that are under way at once.
+    static let window = 8
+    /// How often an object is sent, or read, before the store counts as failed.
+    static let triesMax = 3
+    /// How often a backup begins again because a sweep or a faulty store took something away.
+    static let startsMax = 8
+    /// After this time, a claim that nobody has finished counts as dead.
+    static let claimMilliseconds: UInt64 = 7 * 86_400_000
+    /// Jobs that callers have started on one node, and how long a job goes on that nobody asks for.
+    static let jobsMax = 32
+    static let abandonedWait = TimeAmount.seconds(5)
+    /// How long the answer of a job is kept for a caller who lost it.
+    static let finishedWait = TimeAmount.seconds(60)
+    /// How long one question about a job waits for its end.
+    static let pollWait = Duration.milliseconds(500)
+    /// The longest pause after a scheduled job has failed, and between two readings of a repository.
+    static let retryMillisecondsMax: UInt64 = 600_000
+}
+
+/// The threads on which backups hash, encrypt and wait for disks. They live as long as the process.
+struct BackupThreads: Sendable {
+    /// For somebody who waits for a restore.
+    static let normal = BackupThreads(pool: started())
+
+    /// For a node, whose puts come first. The kernel gives these threads a tenth of a busy processor, and the disk's
+    /// lowest ordinary priority.
+    static let gentle: BackupThreads = {
+        // On Linux the priority belongs to a thread, and the threads that it starts inherit it.
+        let starter = NIOThreadPool(numberOfThreads: 1)
+        let pool = NIOThreadPool(numberOfThreads: BackupLimits.window)
+        starter.start()
+        starter.submit { _ in
+            _ = nice(10)
+            pool.start()
+        }
+        // This waits for the work above, and fails only if it is called twice.
+        try? starter.syncShutdownGracefully()
+        return BackupThreads(pool: pool)
+    }()
+
+    let pool: NIOThreadPool
+
+    private static func started() -> NIOThreadPool {
+        let pool = NIOThreadPool(numberOfThreads: BackupLimits.window)
+        pool.start()
+        return pool
+    }
+
+    /// Runs blocking work to its end, also if the task is cancelled.
+    func compute<Value: Sendable>(_ body: @escaping @Sendable () -> Value) async -> Value {
+        await withCheckedContinuation { continuation in pool.submit { _ in continuation.resume(returning: body()) } }
+    }
+
+    /// The same for work that may fail in the words of any layer.
+    func run<Value: Sendable>(_ body: @escaping @Sendable () throws -> Value) async throws(HoldfastError) -> Value {
+        try await compute { Result(catching: body).mapError(HoldfastError.init(ofBackup:)) }.get()
+    }
+
+    @Sendable func hash(_ bytes: ByteBuffer) async -> Digest { await compute { SHA256.digest(of: bytes) } }
+}
+
+extension HoldfastError {
+    /// An error of a store, a disk or the rows.
+    init(ofBackup error: any Error) {
+        switch error {
+        case let error as ReplicaCore.Refusal: self.init(error)
+        case let error as SnapshotError: self.init(error)
+        case let error as ChunkError: self = ChunkFault.store(error)
+        case let error as FileError: self.init(SnapshotError(any: error))
+        case is DirectoryError, is RowStoreError: self.init(opening: error, at: "")
+        case is RowError, is QueryError: self = ChunkFault.rows(error)
+        default: self.init(wrapping: error)
+        }
+    }
+
+    /// Whether a repository has lost or changed something, and not just failed to answer.
+    var isDamage: Bool { code == .corrupted || code == .notFound }
+}

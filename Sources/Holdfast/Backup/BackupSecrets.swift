@@ -1,0 +1,52 @@
+internal import NIOCore
+internal import ReplicaCore
+internal import Storage
+
+/// The keys and credentials of a cluster's repositories, in one file of mode 0600. They are not in the log, so no
+/// snapshot and no backup has them. Members give them only to each other, and to the other site.
+struct BackupSecrets: Sendable {
+    private let node: NodeServices
+    private let peers: Peers
+    private var path: String { node.directory.layout.backupSecrets }
+
+    init(node: NodeServices, peers: Peers) { (self.node, self.peers) = (node, peers) }
+
+    /// Those that this node has, by the IDs that the settings name.
+    func all() async throws(HoldfastError) -> [String: BackupLocation] {
+        try await BackupThreads.normal.run { try read() }
+    }
+
+    /// Changes the file, durably.
+    func change(_ body: @escaping @Sendable (inout [String: BackupLocation]) -> Void) async throws(HoldfastError) {
+        try await BackupThreads.normal.run {
+            try PrivateFile.replace(path) {
+                var all = try read()
+                body(&all)
+                return Array(buffer: try JSONForm.encode(all))
+            }
+        }
+    }
+
+    /// Asks the other members, and at a standby the primary. Keeps and returns what one of them has.
+    func fetch(_ id: Identifier) async throws(HoldfastError) -> BackupLocation? {
+        let (state, asked) = (node.state, BackupName(id: id.hex))
+        var found: BackupLocation?
+        // A node that does not answer is like one that does not have them.
+        for member in state.members.everyone where member != node.commands.node && found == nil {
+            found = try? await peers.ask(member, BackupRequests.secrets, asked, deadline: .now() + .seconds(1)).location
+        }
+        if found == nil, node.leads, let peer = state.site.peer {
+            found = try? await node.connections.router(to: peer).call(
+                BackupRequests.secrets, asked, deadline: .now() + .seconds(2)
+            ).location
+        }
+        if let found { try await change { $0[id.hex] = found } }
+        return found
+    }
+
+    /// A damaged file counts as empty: the other members have the same.
+    private func read() throws -> [String: BackupLocation] {
+        guard let bytes = try PrivateFile.read(path) else { return [:] }
+        return (try? JSONForm.decode([String: BackupLocation].self, from: ByteBuffer(bytes: bytes))) ?? [:]
+    }
+}

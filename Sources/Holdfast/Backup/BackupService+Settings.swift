@@ -1,0 +1,262 @@
+internal import Glibc
+internal import NIOCore
+internal import ObjectStores
+internal import ReplicaCore
+internal import Storage
+internal import Synchronization
+
+// Adding, changing and removing repositories, on the leader.
+extension BackupService {
+    /// Adds a repository, or gives one that the cluster has new credentials.
+    func add(_ wish: RepositoryWish, named asked: String) async throws(HoldfastError) -> BackupSetup {
+        try await changing.take(1)
+        defer { changing.give(1) }
+        try await prepare()
+        var location = wish.location
+        let address = try location.vault(threads: .normal).1
+        location.url = address.description
+        let name = try choose(asked, for: location.url)
+        let old = settings[name]
+        if wish.isKeyNew, let old, old.url == location.url, let known = try await secrets.all()[old.secrets.hex] {
+            location.key = known.key
+        }
+        let isKeyUnknown = wish.isKeyNew && location.key == wish.location.key
+        let opened = try await location.withVaults { (vault, other, _) throws(HoldfastError) in
+            try await open(vault, beside: other, at: address, replacing: old, as: name, isKeyUnknown: isKeyUnknown)
+        }
+
+        guard let owner = timeline?.owner else {
+            throw HoldfastError(.unavailable, "The cluster is still starting. Try again.")
+        }
+        let isSame = old?.id == opened.id && old?.owner == owner
+        var new = RepositorySettings(
+            url: location.url, id: opened.id, secrets: Identifier(.random(in: 1 ... .max), .random(in: 0 ... .max)),
+            owner: owner, deletes: opened.deletes, added: (isSame ? old?.added : nil) ?? WallClock.milliseconds,
+            schedule: old?.schedule ?? BackupSchedule())
+        if wish.isPaused { new.schedule.isPaused = true }
+        // The secrets are durable before any settings name them.
+        pruneAt.withLock { $0 = .now() + .seconds(30) }
+        do throws(HoldfastError) {
+            try await secrets.change { [id = new.secrets, location] in $0[id.hex] = location }
+            try await save(new, as: name, action: "backup.init")
+        } catch {
+            throw HoldfastError(
+                error.code, error.message, details: isKeyUnknown ? [Store.mayHaveKeyDetail: "true"] : [:])
+        }
+        let findings = opened.findings + (await findingsOfMembers(name))
+        guard let repository = repositories.first(where: { $0.name == name }) else {
+            throw HoldfastError(
+                .outcomeUnknown, "The repository was added, but is not there. See: holdfast backup schedule show")
+        }
+        return BackupSetup(repository: repository, hasSentKey: location.key == wish.location.key, findings: findings)
+    }
+
+    private func choose(_ asked: String, for url: String) throws(HoldfastError) -> String {
+        let all = settings
+        let known = all.first { $0.value.url == url }?.key
+        if let known, !asked.isEmpty, asked != known {
+            throw HoldfastError(
+                .alreadyExists, "The cluster has this repository already, as '\(known)'. Leave out --name.")
+        }
+        let name = known ?? (asked.isEmpty ? "main" : asked)
+        if let refusal = Command.backup(.note(name: name, document: [])).refusal { throw HoldfastError(refusal) }
+        guard all[name] != nil || all.count < BackupLimits.repositoriesMax else {
+            throw HoldfastError(
+                .resourceExhausted,
+                "A cluster can have \(BackupLimits.repositoriesMax) repositories. Remove one with: holdfast backup "
+                    + "schedule remove --repository NAME")
+        }
+        return name
+    }
+
+    /// Tries the place out, and makes a repository there if it has none.
+    private func open(
+        _ vault: Vault, beside other: Vault, at address: StoreAddress, replacing old: RepositorySettings?,
+        as name: String,
+        isKeyUnknown: Bool
+    ) async throws(HoldfastError) -> (id: Identifier, deletes: Bool, findings: [String]) {
+        var findings: [String] = []
+        if case .directory(let path) = address { findings = try await makeDirectory(path, for: vault) }
+        let found: Repository?
+        do throws(HoldfastError) {
+            found = try await Repository.open(vault, at: address.description)
+        } catch {
+            guard error.code == .unauthenticated, isKeyUnknown else { throw error }
+            throw HoldfastError(
+                .alreadyExists, "\(address) holds a repository already. To use it, name its key with --key FILE.")
+        }
+        // The same repository may have moved. A restored cluster may give the name to another one.
+        if let old, old.url != address.description, old.id != found?.id, old.owner == timeline?.owner {
+            throw HoldfastError(
+                .alreadyExists, "The cluster has a repository '\(name)' already. Name this one with --name.")
+        }
+        if let twin = settings.first(where: {
+            $0.key != name && $0.value.id == found?.id && $0.value.owner == timeline?.owner
+        }) {
+            throw HoldfastError(.alreadyExists, "The cluster has this repository already. Add --name \(twin.key).")
+        }
+        let probe = try await vault.probe(beside: other, at: address)
+        let repository = if let found { found } else { try await Repository.create(vault, at: address.description) }
+        return (repository.id, probe.deletes, probe.findings + findings)
+    }
+
+    private func makeDirectory(_ path: String, for vault: Vault) async throws(HoldfastError) -> [String] {
+        let data = node.directory.layout.root
+        @Sendable func resolved(_ path: String) -> String {
+            guard let real = realpath(path, nil) else {
+                let slash = path.lastIndex(of: "/") ?? path.startIndex
+                return slash == path.startIndex ? path : resolved(String(path[..<slash])) + path[slash...]
+            }
+            defer { free(real) }
+            return String(cString: real)
+        }
+        guard await !vault.threads.compute({ (resolved(path) + "/").hasPrefix(resolved(data) + "/") }) else {
+            throw HoldfastError(
+                .invalidArgument, "\(path) lies inside the node's own directory. Choose a place on another disk.")
+        }
+        try await vault.makeRoot()
+        let sharesDisk = await vault.threads.compute {
+            var (ofData, ofBackups) = (stat(), stat())
+            return stat(data, &ofData) == 0 && stat(path, &ofBackups) == 0 && ofData.st_dev == ofBackups.st_dev
+        }
+        return sharesDisk ? ["WARNING: It is on the same disk as the leader's data, and would be lost with it."] : []
+    }
+
+    /// Has every member fetch the secrets and look at the repository.
+    private func findingsOfMembers(_ name: String) async -> [String] {
+        let asked = RepositoryVisit(repository: name, index: node.state.applied.index)
+        var findings: [String] = []
+        for member in node.state.members.everyone where member != node.commands.node {
+            do throws(HoldfastError) {
+                _ = try await peers.ask(member, BackupRequests.visit, asked, deadline: .now() + .seconds(5))
+            } catch {
+                findings.append(
+                    "WARNING: Node \(member) cannot use it now, so backups may stop when it leads. \(error.message)")
+            }
+        }
+        return findings
+    }
+
+    /// Answers `backup.visit`.
+    func visit(_ asked: RepositoryVisit, deadline: NIODeadline) async throws(HoldfastError) {
+        try await node.commands.waitApplied(asked.index, deadline: deadline)
+        try await refresh(isUrgent: true)
+        try await keeper(of: asked.repository).requireRepository()
+    }
+
+    /// Replaces a schedule. Returns the backups that the new one removes and the old one keeps.
+    func schedule(_ wish: ScheduleWish, of name: String) async throws(HoldfastError) -> [BackupSummary] {
+        try wish.schedule.check()
+        try await changing.take(1)
+        defer { changing.give(1) }
+        try await prepare()
+        var new = try settings(of: name)
+        let old = exchange(&new.schedule, with: wish.schedule)
+        new.schedule.exclude = Set(new.schedule.exclude).sorted()
+        guard let timeline else { throw HoldfastError(.unavailable, "The cluster is still starting. Try again.") }
+        var removed: [BackupManifest] = []
+        if new.schedule.keepMomentsSeconds < old.keepMomentsSeconds || new.schedule.keepDaily < old.keepDaily
+            || new.schedule.keepWeekly < old.keepWeekly || new.schedule.keepMonthly < old.keepMonthly
+        {
+            let (catalog, now) = (try await keeper(of: name).catalog(), WallClock.milliseconds)
+            let anyway = Retention(old, catalog, current: timeline, now: now).forgotten
+            removed = Retention(new.schedule, catalog, current: timeline, now: now).forgotten.filter {
+                !anyway.contains($0)
+            }
+        }
+        if wish.resumes, new.owner != timeline.owner {
+            _ = try keeper(of: name)
+            (new.owner, new.added) = (timeline.owner, WallClock.milliseconds)
+        }
+        if !wish.isDryRun, removed.isEmpty || wish.removes, new != settings[name] {
+            let isPause = old.isPaused != new.schedule.isPaused
+            try await save(
+                new, as: name, action: !isPause ? "backup.schedule" : old.isPaused ? "backup.resume" : "backup.pause")
+        }
+        return removed.map { BackupSummary($0) }
+    }
+
+    func remove(_ name: String) async throws(HoldfastError) {
+        try await changing.take(1)
+        defer { changing.give(1) }
+        try await prepare()
+        try await propose(
+            .settings(name: name, document: [], action: "backup.remove", detail: try settings(of: name).url))
+        try await refresh()
+    }
+
+    private func save(_ settings: RepositorySettings, as name: String, action: String) async throws(HoldfastError) {
+        let document = Array(buffer: try JSONForm.encode(settings))
+        try await propose(.settings(name: name, document: document[...], action: action, detail: settings.url))
+        try await refresh(isUrgent: true)
+    }
+
+    func propose(_ command: BackupCommand) async throws(HoldfastError) {
+        if case .refused(let refusal) = try await node.commands.propose(
+            .backup(command), deadline: .now() + .seconds(10))
+        {
+            throw HoldfastError(refusal)
+        }
+    }
+}
+
+extension BackupRepository {
+    /// What is wrong with this repository. The texts name no model and no address, because more people may see a status
+    /// than may see the backups.
+    func conditions(at now: UInt64) -> [Condition] {
+        var found: [Condition] = []
+        func add(_ kind: ConditionFacts.Kind, _ text: String, _ command: String = "holdfast backup list") {
+            found.append(Condition(kind, node: nil, text, command))
+        }
+        func isOlder(_ time: UInt64?, than seconds: UInt64) -> Bool {
+            now - min(now, time ?? addedMilliseconds) > seconds * 1_000
+        }
+        func age(_ time: UInt64) -> String {
+            let seconds = (now - min(now, time) + 999) / 1_000
+            let (unit, word): (UInt64, String) =
+                seconds < 120
+                ? (1, "seconds")
+                : seconds < 7_200 ? (60, "minutes") : seconds < 172_800 ? (3_600, "hours") : (86_400, "days")
+            return "\((seconds + unit - 1) / unit) \(word)"
+        }
+        guard isOwn else {
+            add(
+                .backupStopped, "This cluster writes no backups to '\(name)' until somebody allows it.",
+                "holdfast backup schedule show")
+            return found
+        }
+        if schedule.isPaused {
+            add(.backupStopped, "The backups to '\(name)' are paused.", "holdfast backup schedule resume")
+        }
+        let proven = standing.provenMilliseconds[BackupLevel.existence.rawValue]
+        let proof =
+            proven.map { "The newest proven backup in '\(name)' is \(age($0)) old." }
+            ?? "No backup in '\(name)' is proven."
+        if schedule.everySeconds > 0, isOlder(standing.newestMilliseconds, than: schedule.everySeconds * 3 / 2) {
+            let newest = standing.newestMilliseconds.map {
+                "The newest backup in '\(name)' is \(age($0)) old. \(proof)"
+            }
+            add(.backupOld, newest ?? "'\(name)' has no backup yet.")
+        } else if schedule.everySeconds > 0, schedule.verifySeconds > 0,
+            isOlder(proven, than: (schedule.everySeconds + schedule.verifySeconds) * 3 / 2)
+        {
+            add(.backupUnproven, proof, "holdfast backup verify")
+        }
+        if !standing.failures.isEmpty {
+            add(
+                .backupFailed,
+                "Some work on '\(name)' has failed: \(standing.failures.keys.sorted().joined(separator: ", ")).")
+        }
+        if standing.damaged > 0 { add(.backupDamaged, "'\(name)' has damaged backups: \(standing.damaged).") }
+        if let id = standing.vanished { add(.backupDamaged, "Backup \(id) has disappeared from '\(name)'.") }
+        guard schedule.keepMomentsSeconds > 0, !schedule.isPaused else { return found }
+        if standing.hasGap {
+            add(
+                .archiveGap,
+                "The archive in '\(name)' has a gap. Newer moments can be restored only after the next backup.")
+        } else if let time = standing.restorableMilliseconds, isOlder(time, than: 120 + 3 * schedule.archiveSeconds) {
+            add(.archiveBehind, "'\(name)' lacks the writes of the last \(age(time)).")
+        }
+        return found
+    }
+}

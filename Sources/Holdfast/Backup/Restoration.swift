@@ -1,0 +1,305 @@
+internal import NIOCore
+internal import RaftCore
+internal import ReplicaCore
+internal import Storage
+internal import Synchronization
+
+/// Carries out a `RestorePlan`.
+///
+/// ```
+///  rows of the backup ─▶ the archive on top ─▶ the chunks that these rows name ─▶ a new lineage ─▶ the identity
+/// ```
+/// Invariants:
+/// 1. Every byte is checked against a hash that the sealed manifest leads to, and the rows end with the recorded chain hash.
+/// 2. Unless the caller allows it, no directory comes of a restore that lacks something.
+struct Restoration: Sendable {
+    let plan: RestorePlan
+    let reader: any BackupReader
+    var threads = BackupThreads.normal
+    var rate: SendRate?
+    var progress = BackupMeter()
+
+    /// Makes the data directory of the only member of a new cluster.
+    ///
+    /// - Parameter isDrill: with too little room, it reads and checks every chunk, and keeps only the smallest version.
+    func restore(into path: String, _ options: RestoreOptions, isDrill: Bool = false) async throws(HoldfastError)
+        -> RestoreResult
+    {
+        if let shortfall = plan.shortfall, !options.allowsMissing {
+            throw HoldfastError(.corrupted, "\(shortfall) To restore that much, add --allow-missing.")
+        }
+        let lineage = Lineage(UInt64.random(in: 1...(.max)), UInt64.random(in: 0...(.max)))
+        var request = FormatRequest(
+            node: options.node, cluster: options.cluster ?? plan.base.cluster, token: "restored \(lineage.hex)",
+            members: [.init(node: options.node, endpoint: options.endpoint)], nowMilliseconds: WallClock.milliseconds)
+        if isDrill { request.reserveBytes = 0 }
+        let contents = try await contents()
+        let directory = try await threads.run { [request] in
+            try request.validate()
+            return try RestoreDirectory(at: path)
+        }
+        let found = try await withRows(of: contents, in: directory) { (rows) throws(HoldfastError) in
+            try await threads.run {
+                let head = try SnapshotHead(loading: rows)
+                let versions = try BackupDraft.versions(at: head.state, rows: rows).map(\.0)
+                let time = try FeedReader.time(of: head.state.revision, rows: rows) ?? 0
+                var batch = WriteBatch()
+                NewLineage.begin(lineage, member: options.node, leaps: true, into: &batch)
+                try rows.write(batch)
+                try rows.flush()
+                return (head: head, versions: versions, time: time, path: rows.path)
+            }
+        }
+        var result = RestoreResult(
+            backup: BackupSummary(plan.base), cluster: request.cluster, clusterID: lineage.hex,
+            revision: found.head.state.revision, hash: found.head.state.feedHash.hex, lastWriteMilliseconds: found.time,
+            shortfall: plan.shortfall, isProtected: plan.claim != nil)
+        try await fetch(found.versions, contents, into: directory, isDrill: isDrill, &result)
+        let lacking = result.damagedVersions + result.unsavedVersions
+        guard lacking.isEmpty || options.allowsMissing else {
+            throw HoldfastError(
+                .corrupted,
+                "The repository lacks \(result.damagedVersions.isEmpty ? "" : "parts of ")\(lacking.inWords). The keys and "
+                    + "\(result.versions) other versions can be restored: add --allow-missing."
+                    + (result.damagedVersions.isEmpty ? " Or name backup \(plan.base.id), which is older." : ""),
+                details: ["missing": lacking.prefix(1_000).joined(separator: ",")])
+        }
+        guard !options.isForJoining else { return result }
+        try await threads.run { [request] in
+            try directory.format(request, rows: found.path) { layout, identity in
+                try NodeKeys.found(layout, as: identity.node)
+                // The rows hold entries of that term, so the log must not know an older one.
+                try LogStore.format(
+                    directory: layout.log, identity: identity.incarnation.low,
+                    hardState: HardState(term: found.head.state.term))
+            }
+            try DataDirectory.open(at: path, reserveBytes: request.reserveBytes).seal(Int(found.head.featureVersion))
+        }
+        return result
+    }
+
+    /// What the base holds. Throws if a newer release wrote it.
+    func contents() async throws(HoldfastError) -> BackupContents {
+        let contents = try await damaging("Its table of contents") { () throws(HoldfastError) in
+            try await reader.contents(of: plan.base)
+        }
+        guard try SnapshotManifest.decode(contents.state.bytes).head.featureVersion <= FeatureVersion.known else {
+            throw HoldfastError(
+                .incompatible, "Release \(plan.base.release) wrote this backup. Use that release, or a later one.")
+        }
+        return contents
+    }
+
+    // MARK: Rows
+
+    /// Fetches the rows and applies the archive. They are open while `body` runs, and closed when this returns.
+    func withRows<Value: Sendable>(
+        of contents: BackupContents, in directory: RestoreDirectory,
+        _ body: (RowStore) async throws(HoldfastError) -> Value
+    ) async throws(HoldfastError) -> Value {
+        let value: Value
+        let closing: Closing
+        do {
+            let rows = try await damaging("Its keys") { () throws(HoldfastError) in
+                try await fetchRows(of: contents, into: SnapshotStaging(directory.work))
+            }
+            closing = rows.closing
+            try await replay(on: rows)
+            value = try await body(rows)
+        }
+        // A thread may hold its last reference a moment longer.
+        while !closing.hasEnded { await Task.yield() }
+        return value
+    }
+
+    private func fetchRows(of contents: BackupContents, into staging: SnapshotStaging) async throws(HoldfastError)
+        -> RowStore
+    {
+        let state = try SnapshotManifest.decode(contents.state.bytes)
+        guard state.head.state.feedHash == plan.base.hash, state.head.state.revision == plan.base.revision else {
+            throw Vault.damaged(plan.base.contents.name)
+        }
+        var seen: Set<Digest> = []
+        let files = state.files.filter { seen.insert($0.digest).inserted }
+        let pieces = files.flatMap { file in
+            (contents.rows[file.name] ?? []).enumerated().map {
+                (reference: $1, place: (file, UInt64($0 * FilePiece.bytesMax)))
+            }
+        }
+        try await threads.run { try staging.begin(state) }
+        try await copy(pieces) { [threads] (piece, bytes) throws(HoldfastError) in
+            try await threads.run {
+                try bytes.withUnsafeReadableBytes { try staging.append($0, to: piece.place.0, at: piece.place.1) }
+            }
+        }
+        return try await threads.run {
+            for file in files { try staging.finish(file) }
+            return try staging.assemble(state, options: RowStoreOptions()).rows
+        }
+    }
+
+    private func replay(on rows: RowStore) async throws(HoldfastError) {
+        let (time, revision) = (plan.untilMilliseconds ?? .max, plan.untilRevision ?? .max)
+        var applier = try await threads.run {
+            var applier = try Applier(loading: rows)
+            try rows.write(try applier.beginRestore(replays: !plan.pieces.isEmpty, rows: rows, SHA256.digest))
+            return applier
+        }
+        var isThere = false
+        for name in plan.pieces where !isThere {
+            do throws(HoldfastError) {
+                let segments = try FeedArchive.segments(
+                    in: try await reader.read(name, bytesMax: BackupLimits.largeBytesMax))
+                (applier, isThere) = try await threads.run { [applier] in
+                    var (applier, isThere) = (applier, false)
+                    for segment in segments where !isThere {
+                        let batch = try applier.replay(segment, rows: rows, SHA256.digest) {
+                            isThere = $0 > revision || $1 > time
+                            return !isThere
+                        }
+                        try rows.write(batch)
+                    }
+                    return (applier, isThere)
+                }
+            } catch {
+                guard error.isDamage else { throw error }
+                let reached = applier.state.revision
+                throw HoldfastError(
+                    .corrupted,
+                    "The archive is damaged after revision \(reached), in \(name). Restore what comes before with "
+                        + "--revision \(reached), or name a newer backup.")
+            }
+        }
+        guard plan.untilRevision ?? applier.state.revision == applier.state.revision else {
+            throw HoldfastError(
+                .notFound, "This history has no revision \(revision). The one before it is \(applier.state.revision).")
+        }
+    }
+
+    // MARK: Chunks
+
+    private func fetch(
+        _ versions: [BackupContents.Version], _ contents: BackupContents, into directory: RestoreDirectory,
+        isDrill: Bool, _ result: inout RestoreResult
+    ) async throws(HoldfastError) {
+        let sources = try await sources(of: versions, contents)
+        var wanted: [(version: BackupContents.Version, chunks: [ObjectReference])] = []
+        for version in versions {
+            // Nobody can pull a deleted version anyway.
+            func lacks(_ list: WritableKeyPath<RestoreResult, [String]>) {
+                if !version.deleted { result[keyPath: list].append(version.label) }
+            }
+            guard let list = sources[version.upload]?.list else {
+                lacks(sources[version.upload] == nil ? \.unsavedVersions : \.excludedVersions)
+                continue
+            }
+            do throws(HoldfastError) {
+                wanted.append((version, try await reader.chunks(in: list)))
+            } catch {
+                guard error.isDamage else { throw error }
+                lacks(\.damagedVersions)
+            }
+        }
+        var kept: Set<Digest>?
+        // The node's own writes need the other half.
+        if isDrill, try await threads.run({ try directory.freeBytes() }) / 2 < plan.base.bytes {
+            let smallest = wanted.filter { !$0.version.deleted }.min { $0.version.bytes < $1.version.bytes }
+            let fits = try await threads.run { try directory.freeBytes() } / 2 > smallest?.version.bytes ?? 0
+            kept = Set(fits ? smallest?.chunks.map(\.hash) ?? [] : [])
+            result.keptVersions = fits ? smallest.map { [$0.version.label] } ?? [] : []
+        }
+        var seen: Set<Digest> = []
+        let lost = Mutex<Set<Digest>>([])
+        let chunks = directory.chunks
+        try await copy(
+            wanted.flatMap(\.chunks).filter { seen.insert($0.hash).inserted }.map { ($0, ()) },
+            isThere: { [threads] (id) throws(HoldfastError) in try await threads.run { try chunks.verify(id) == .whole }
+            },
+            lost: { id in lost.withLock { _ = $0.insert(id) } }
+        ) { [threads, kept] (chunk, bytes) throws(HoldfastError) in
+            guard kept?.contains(chunk.reference.hash) ?? true else { return }
+            try await threads.run {
+                _ = try bytes.withUnsafeReadableBytes { try chunks.write(chunk.reference.hash, $0, isVerified: true) }
+            }
+        }
+        let missing = lost.withLock { $0 }
+        for (version, chunks) in wanted where !version.deleted {
+            let isWhole = !chunks.contains { missing.contains($0.hash) }
+            if isWhole { result.versions += 1 } else { result.damagedVersions.append(version.label) }
+        }
+        result.bytes = progress.now.bytes
+    }
+
+    /// What the base, or else a donor, says about each version, by the number of its upload.
+    private func sources(
+        of versions: [BackupContents.Version], _ contents: BackupContents
+    ) async throws(HoldfastError) -> [UInt64: BackupContents.Version] {
+        var sources = Dictionary(contents.versions.map { ($0.upload, $0) }) { first, _ in first }
+        for donor in plan.donors where versions.contains(where: { sources[$0.upload]?.list == nil }) {
+            do throws(HoldfastError) {
+                for version in try await reader.contents(of: donor).versions where sources[version.upload]?.list == nil
+                {
+                    sources[version.upload] = version
+                }
+            } catch {
+                // The result names the versions that this leaves without a source.
+                guard error.isDamage else { throw error }
+            }
+        }
+        let excluded = plan.base.exclude.compactMap { try? NamePattern($0) }
+        for version in versions where sources[version.upload]?.root != version.root {
+            let isExcluded = excluded.contains { $0.covers(NamePattern(exactly: version.name)) }
+            sources[version.upload] = isExcluded ? version : nil
+        }
+        return sources
+    }
+
+    /// Copies objects out of the repository.
+    ///
+    /// - Parameter lost: hears of an object that is missing or damaged. Without it, such an object ends the copy.
+    func copy<Place: Sendable>(
+        _ items: [(reference: ObjectReference, place: Place)],
+        isThere: @escaping @Sendable (Digest) async throws(HoldfastError) -> Bool = { _ in false },
+        lost: (@Sendable (Digest) -> Void)? = nil,
+        write:
+            @escaping @Sendable ((reference: ObjectReference, place: Place), ByteBuffer) async throws(HoldfastError) ->
+            Void
+    ) async throws(HoldfastError) {
+        progress.begin(items.count)
+        try await ChunkCopy<(reference: ObjectReference, place: Place)>(
+            window: BackupLimits.window, rate: rate, id: { $0.reference.hash },
+            isThere: { (item) throws(HoldfastError) in
+                guard try await isThere(item.reference.hash) else { return false }
+                progress.add(0)
+                return true
+            },
+            read: { (item) throws(HoldfastError) in
+                try await reader.read(item.reference.name, bytesMax: BackupLimits.chunkBytesMax)
+            },
+            write: { (item, bytes) throws(HoldfastError) in
+                try await write(item, bytes)
+                progress.add(bytes.readableBytes)
+            },
+            failed: { (item, error) throws(HoldfastError) in
+                guard let lost, error.isDamage else { throw error }
+                lost(item.reference.hash)
+            },
+            hash: threads.hash
+        ).copy(items)
+    }
+
+    /// Says which part of the base is damaged, and what is left.
+    private func damaging<Value>(_ part: String, _ body: () async throws(HoldfastError) -> Value)
+        async throws(HoldfastError) -> Value
+    {
+        do throws(HoldfastError) {
+            return try await body()
+        } catch {
+            guard error.isDamage else { throw error }
+            throw HoldfastError(
+                .corrupted,
+                "Backup \(plan.base.id) cannot be restored. \(part) cannot be read: \(error.message) See which backups "
+                    + "are whole with: holdfast backup verify --level all")
+        }
+    }
+}

@@ -1,0 +1,105 @@
+internal import ReplicaCore
+
+/// What a schedule keeps of one owner's backups, and what may go.
+///
+/// Invariants:
+/// 1. The newest backup stays, and so does the newest proven one of each level, whatever the schedule and the clock say.
+/// 2. Days, weeks and months are those that have a backup. So a clock that jumps ahead removes at most one of each.
+/// 3. While moments are kept, every backup of that time stays, and the newest one before it.
+/// 4. No backup and no piece of another owner goes.
+struct Retention: Sendable {
+    /// The backups that go, oldest first.
+    let forgotten: [BackupManifest]
+    /// The backups from which the archive must lead on.
+    let bases: [BackupManifest]
+    private let catalog: Catalog
+    private let current: Timeline
+    private let keepsMoments: Bool
+
+    init(_ schedule: BackupSchedule, _ catalog: Catalog, current: Timeline, now: UInt64) {
+        let verdicts = catalog.verdicts
+        let since = now - min(now, schedule.keepMomentsSeconds * 1_000)
+        var kept = catalog.indispensable(of: current.owner)
+        var bases: [BackupManifest] = []
+        for all in catalog.groups(of: current.owner) {
+            // A damaged backup may still have most things, but it takes no place from a sound one.
+            for group in [all, all.filter { verdicts[$0.id]?.damage == nil }] {
+                kept.formUnion(group.suffix(1).map(\.id))
+                kept.formUnion(Self.newest(in: group, ofEach: { $0 }, count: schedule.keepDaily))
+                // The first of January 1970 was a Thursday, and a week begins on Monday.
+                kept.formUnion(Self.newest(in: group, ofEach: { ($0 + 3) / 7 }, count: schedule.keepWeekly))
+                kept.formUnion(Self.newest(in: group, ofEach: Self.month, count: schedule.keepMonthly))
+                guard schedule.keepMomentsSeconds > 0 else { continue }
+                bases += group.filter { $0.time < since }.suffix(1) + group.filter { $0.time >= since }
+            }
+        }
+        kept.formUnion(bases.map(\.id))
+        forgotten = catalog.backups(of: current.owner).filter { !kept.contains($0.id) }
+        self.bases = Set(bases).sorted { $0.precedes($1) }
+        (self.catalog, self.current, keepsMoments) = (catalog, current, schedule.keepMomentsSeconds > 0)
+    }
+
+    /// The pieces that no kept moment needs, or that a longer piece covers.
+    var obsoletePieces: [StoredCopy] {
+        timelines.flatMap { timeline in
+            let floor = bases.filter { $0.timeline == timeline }.map(\.revision).min()
+            // The archive begins before the first backup has ended.
+            let waits = timeline == current && keepsMoments
+            let name = timeline.name
+            let own = catalog.pieces.filter { $0.timeline == name }
+                .sorted { ($0.after, $1.through, $0.copy.storedName) < ($1.after, $0.through, $1.copy.storedName) }
+            var covered = floor ?? (waits ? 0 : .max)
+            return own.filter { piece in
+                defer { if piece.copy.isSound { covered = max(covered, piece.through) } }
+                return piece.through <= covered
+            }.map(\.copy)
+        }
+    }
+
+    /// The marks of timelines that have nothing left, and the proofs that say nothing about a kept backup that a newer
+    /// proof of the same level does not say.
+    var obsoleteDocuments: [String] {
+        let (gone, used) = (Set(forgotten.map(\.id)), Set(catalog.pieces.map(\.timeline)))
+        let kept = catalog.backups.filter { !gone.contains($0.id) }
+        let marks = catalog.marks.filter { _, mark in
+            mark.timeline.owner == current.owner && mark.timeline != current && !used.contains(mark.timeline.name)
+                && !kept.contains { $0.timeline == mark.timeline }
+        }
+        var open = Dictionary(uniqueKeysWithValues: BackupLevel.allCases.map { ($0, Set(kept.map(\.id))) })
+        let proofs = catalog.proofs.reversed().filter { proof in
+            let named = proof.passed + proof.failed.keys
+            defer { open[proof.level]?.subtract(named) }
+            // A failure stays as long as its backup: without it, an older pass of a higher level would count again.
+            return !named.contains { open[proof.level]?.contains($0) == true }
+                && !kept.contains { proof.failed[$0.id] != nil && catalog.isLastFailure(proof, of: $0.id) }
+        }
+        return marks.keys.sorted().map { "marks/" + $0 } + proofs.map { "proofs/" + $0.id }
+    }
+
+    private var timelines: Set<Timeline> {
+        Set((catalog.backups.map(\.timeline) + catalog.marks.values.map(\.timeline) + [current]))
+            .filter { $0.owner == current.owner }
+    }
+
+    /// The newest backup of each of the last `count` periods. Keeps (2).
+    private static func newest(
+        in backups: [BackupManifest], ofEach period: (_ day: UInt64) -> UInt64, count: Int
+    ) -> [String] {
+        var seen: Set<UInt64> = []
+        return backups.reversed().filter { seen.insert(period($0.time / 86_400_000)).inserted }.prefix(count).map(\.id)
+    }
+
+    /// A number for the month of a day since 1970, in UTC. It counts from March, so that the leap day comes last.
+    private static func month(of day: UInt64) -> UInt64 {
+        let (era, ofEra) = (day + 719_468).quotientAndRemainder(dividingBy: 146_097)
+        let year = (ofEra - ofEra / 1_460 + ofEra / 36_524 - ofEra / 146_096) / 365
+        let ofYear = ofEra - (365 * year + year / 4 - year / 100)
+        return (era * 400 + year) * 12 + (5 * ofYear + 2) / 153
+    }
+}
+
+extension Catalog {
+    fileprivate func isLastFailure(_ proof: BackupProof, of id: String) -> Bool {
+        proofs.last { $0.failed[id] != nil }?.id == proof.id
+    }
+}

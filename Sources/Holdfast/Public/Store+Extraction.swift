@@ -1,0 +1,169 @@
+internal import NIOCore
+internal import ReplicaCore
+internal import Storage
+internal import Synchronization
+
+/// How something is taken out of a backup.
+public struct ExtractOptions: Sendable {
+    /// Another name for the model, with or without a version, or another prefix for the keys.
+    public var newName: String?
+    /// Leaves alone what the cluster has: a model with a version of this name, or a key that exists.
+    public var isIfAbsent = false
+    /// Only finds out what would happen.
+    public var isDryRun = false
+
+    /// The same names, and the values of the backup in place of the present ones.
+    public init() {}
+}
+
+/// What was taken out of a backup, or would be.
+public struct ExtractResult: Codable, Sendable {
+    /// The ID of the backup.
+    public var backup: String
+    /// The version in the backup, and the one that it is in the cluster. In a dry run, a new version has no number.
+    public var source: String?
+    public var target: String?
+    /// The aliases that named the version. They are not set again.
+    public var aliases: [String] = []
+    /// The keys or versions that were added, that got another value, and that were left as they are.
+    public var added = 0
+    public var replaced = 0
+    public var unchanged = 0
+}
+
+// Taking a part of a backup into a cluster that runs.
+extension Store {
+    /// Publishes a version from a backup. It keeps its name, unless that was deleted: it then gets the next number. If the
+    /// cluster has the version, this only brings back bytes that the cluster has lost.
+    ///
+    /// - Parameter backup: nil for the newest backup that has the version.
+    public func extract(
+        model: ModelReference, from backups: Backups, backup: String? = nil,
+        _ options: ExtractOptions = ExtractOptions(),
+        progress: Backups.Progress? = nil
+    ) async throws(HoldfastError) -> ExtractResult {
+        var point = RestorePoint(backup: backup)
+        (point.isBackupAlone, point.model) = (true, model.description)
+        let renamed = try options.newName.map(ModelReference.init(parsing:))
+        return try await backups.reading(point, progress: progress) { (restoration) throws(HoldfastError) in
+            let id = restoration.plan.base.id
+            guard let version = try await restoration.contents().version(model), let list = version.list else {
+                throw HoldfastError(
+                    .notFound, "Backup \(id) does not have \(model). See what it has with: holdfast backup show \(id)")
+            }
+            var target = renamed ?? ModelReference(name: version.name, version: version.version)
+            var result = ExtractResult(backup: id, source: version.label, aliases: version.aliases)
+            let present = try await versions(of: target.name)
+            let same = present.last { $0.root == version.root.hex && (renamed?.version ?? $0.version) == $0.version }
+            let named = present.last { (target.version ?? $0.version) == $0.version }
+            if let kept = options.isIfAbsent ? named ?? same : options.isDryRun ? same : nil {
+                (result.target, result.unchanged) = (kept.reference.description, 1)
+                return result
+            }
+            if let same { target = named?.root == same.root ? named?.reference ?? target : same.reference }
+            if same == nil, let named, target.version != nil {
+                throw HoldfastError(
+                    .alreadyExists, "\(named.reference) exists with other content. Choose another name with --as.")
+            }
+            (result.target, result.added, result.unchanged) = (target.name, same == nil ? 1 : 0, same == nil ? 0 : 1)
+            if options.isDryRun { return result }
+            let chunks = try await restoration.reader.chunks(in: list)
+            result.target = try await publish(
+                version, chunks, as: target, mayRenumber: renamed?.version == nil, restoration
+            ).reference.description
+            return result
+        }
+    }
+
+    private func versions(of name: String) async throws(HoldfastError) -> [ModelVersion] {
+        try ModelName.check(name)
+        return try await models(named: name)
+    }
+
+    private func publish(
+        _ version: BackupContents.Version, _ chunks: [ObjectReference], as target: ModelReference, mayRenumber: Bool,
+        _ restoration: Restoration
+    ) async throws(HoldfastError) -> ModelVersion {
+        let totals = UploadTotals(bytes: version.bytes, files: Int(clamping: version.files), chunks: chunks.count)
+        let unnumbered = ModelReference(name: target.name)
+        return try await uploading(chunks.map(\.hash), to: unnumbered, bytes: version.bytes, notes: version.notes) {
+            (plane, upload) throws(HoldfastError) in
+            var lacking: [(reference: ObjectReference, place: Int)] = []
+            for first in stride(from: 0, to: chunks.count, by: ModelLimits.haveChunksMax) {
+                let have = try await plane.have(
+                    upload, firstOrdinal: first, count: min(chunks.count - first, ModelLimits.haveChunksMax))
+                lacking += have.enumerated().filter { !$1 }.map { (chunks[first + $0.offset], first + $0.offset) }
+            }
+            try await restoration.copy(lacking) { (chunk, bytes) throws(HoldfastError) in
+                try await plane.send(upload, ordinal: chunk.place, id: chunk.reference.hash, bytes: bytes)
+            }
+            do throws(HoldfastError) {
+                return try await plane.publish(
+                    upload, name: target.name, version: target.version, root: version.root, totals: totals)
+            } catch {
+                // The name of a deleted version is never used again.
+                guard error.code == .alreadyExists, mayRenumber, target.version != nil else { throw error }
+                return try await plane.publish(
+                    upload, name: target.name, version: nil, root: version.root, totals: totals)
+            }
+        }
+    }
+
+    /// Writes the keys with a prefix from a backup, one by one. It deletes nothing.
+    ///
+    /// - Parameter point: with nothing set, the newest backup.
+    public func extract(
+        keys prefix: Key, from backups: Backups, at point: RestorePoint = RestorePoint(),
+        _ options: ExtractOptions = ExtractOptions(), progress: Backups.Progress? = nil
+    ) async throws(HoldfastError) -> ExtractResult {
+        var point = point
+        point.isBackupAlone = !point.hasMoment
+        let scratch = Backups.scratch()
+        return try await backups.reading(point, progress: progress) { (restoration) throws(HoldfastError) in
+            if let shortfall = restoration.plan.shortfall {
+                throw HoldfastError(.corrupted, shortfall + " Name it with --revision.")
+            }
+            return try await Backups.working(in: scratch) { () throws(HoldfastError) in
+                let directory = try await restoration.threads.run { try RestoreDirectory(at: scratch) }
+                return try await restoration.withRows(of: try await restoration.contents(), in: directory) {
+                    (rows) throws(HoldfastError) in try await write(prefix, from: rows, restoration, options)
+                }
+            }
+        }
+    }
+
+    private func write(
+        _ prefix: Key, from rows: RowStore, _ restoration: Restoration, _ options: ExtractOptions
+    ) async throws(HoldfastError) -> ExtractResult {
+        let result = Mutex(ExtractResult(backup: restoration.plan.base.id))
+        let newPrefix = options.newName.map { Array($0.utf8) } ?? prefix.bytes
+        var next = prefix.bytes
+        while true {
+            let page = try await restoration.threads.run { [next] in
+                let query = RangeQuery(.from(next[...]), limit: 1_024)
+                return try History.range(query, at: ReadPoint(try AppliedState(loading: rows)), rows: rows)
+            }
+            let keys = page.kvs.prefix { $0.key.starts(with: prefix.bytes) }
+            restoration.progress.begin(keys.count)
+            try await forEach(keys, window: 64) { (kv) throws(HoldfastError) in
+                let (key, value) = (Key(newPrefix + kv.key.dropFirst(prefix.bytes.count)), Array(kv.value))
+                let now = try await get(key)
+                var isLeft = now?.value == value || (options.isIfAbsent && now != nil)
+                do throws(HoldfastError) {
+                    if !isLeft, !options.isDryRun {
+                        try await put(key, value, ifRevision: options.isIfAbsent ? 0 : nil)
+                    }
+                } catch {
+                    guard error.code == .preconditionFailed else { throw error }
+                    isLeft = true
+                }
+                result.withLock { [isLeft] in
+                    if isLeft { $0.unchanged += 1 } else if now == nil { $0.added += 1 } else { $0.replaced += 1 }
+                }
+                restoration.progress.add(value.count)
+            }
+            guard page.more, keys.count == page.kvs.count, let last = keys.last else { return result.withLock { $0 } }
+            next = last.key + [0]
+        }
+    }
+}

@@ -1,0 +1,196 @@
+internal import ArgumentParser
+internal import Foundation
+internal import Holdfast
+
+/// `backup list`.
+struct BackupList: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "list",
+        abstract: "List the backups, their proofs, and the moments that can be restored.",
+        discussion: """
+            The number that counts is the age of the newest backup that was proven.
+
+            Example:
+              holdfast backup list
+              holdfast backup list --repository file:///mnt/backups --key backup.key
+            """)
+
+    /// Without `--wide`, the table has the newest so many.
+    private static let rowsMax = 20
+
+    @OptionGroup
+    var place: RepositoryOptions
+
+    @OptionGroup(title: "Global options")
+    var global: GlobalOptions
+
+    func run() async throws {
+        try await place.each(global) { backups, own in
+            if let own, !global.json { StandardOutput.unbroken("Repository '\(own.name)': \(own.url)") }
+            let catalog: BackupCatalog
+            do {
+                catalog = try await backups.catalog()
+            } catch {
+                if let own, !global.json {
+                    Report.print(
+                        ["The repository cannot be read. This is what the cluster last saw there:"]
+                            + Self.proofs(own.standing.provenMilliseconds))
+                }
+                throw error
+            }
+            if global.json { return StandardOutput.json(RepositoryDocument(repository: own?.name, body: catalog)) }
+            print(catalog)
+            Report.print(warnings(catalog, own))
+        }
+    }
+
+    private func print(_ catalog: BackupCatalog) {
+        guard !catalog.backups.isEmpty else { return Report.print(["There is no backup yet."]) }
+        let hasSeveral = Set(catalog.backups.map(\.clusterID)).count > 1
+        var table = Table(
+            [
+                ("ID", .left), ("TIME", .left), ("CLUSTER", .left), ("KIND", .left), ("REVISION", .right),
+                ("SIZE", .right), ("SENT", .right), ("PROVEN", .left),
+            ],
+            wideOnly: hasSeveral ? ["KIND", "REVISION", "SENT"] : ["CLUSTER", "REVISION", "SENT"])
+        let shown = catalog.backups.suffix(Screen.isWide ? .max : Self.rowsMax)
+        for backup in shown {
+            table.add([
+                backup.id, Units.time(milliseconds: backup.timeMilliseconds), String(backup.clusterID.prefix(8)),
+                backup.kind.rawValue, String(backup.revision), Units.bytes(backup.bytes), Units.bytes(backup.sentBytes),
+                (backup.damage != nil ? "DAMAGED" : backup.proven?.rawValue ?? "-")
+                    + (backup.exclude.isEmpty ? "" : " *"),
+            ])
+        }
+        table.print()
+        var lines =
+            shown.count < catalog.backups.count
+            ? ["Add --wide to see the \(catalog.backups.count - shown.count) older ones."] : []
+        if shown.contains(where: { !$0.exclude.isEmpty }) { lines.append("* This backup leaves out some models.") }
+        let ranges = catalog.ranges.filter { $0.keysUntilMilliseconds > $0.fromMilliseconds }
+        if !ranges.isEmpty { lines += ["", "Every moment can be restored:"] }
+        for range in ranges.suffix(Screen.isWide ? .max : 8) {
+            if lines.last?.hasPrefix("  ") == true, !hasSeveral { lines.append("  (a gap)") }
+            lines.append(
+                "  from \(Units.time(milliseconds: range.fromMilliseconds + 999)) until \(Units.time(milliseconds: range.keysUntilMilliseconds))"
+                    + (hasSeveral ? " of \(range.clusterID.prefix(8))" : ""))
+            if range.modelsUntilMilliseconds < range.keysUntilMilliseconds {
+                lines.append(
+                    "    with all models only until \(Units.time(milliseconds: range.modelsUntilMilliseconds))")
+            }
+        }
+        Report.print(lines + [""] + Self.proofs(catalog.provenMilliseconds))
+    }
+
+    /// The age of the newest proven backup, by level.
+    private static func proofs(_ proven: [String: UInt64]) -> [String] {
+        let now = Date().timeIntervalSince1970
+        return ["Age of the newest backup that was proven:"]
+            + BackupLevel.allCases.dropFirst().map { level in
+                let age = proven[level.rawValue].map { Units.age(seconds: now - Double($0) / 1e3) } ?? "none is"
+                return "  " + level.rawValue.padding(toLength: 11, withPad: " ", startingAt: 0) + age
+            }
+    }
+
+    private func warnings(_ catalog: BackupCatalog, _ own: BackupRepository?) -> [String] {
+        var lines: [String] = []
+        if let schedule = own?.schedule, schedule.verifySeconds > 0, schedule.sampleBytes > 0,
+            let bytes = catalog.backups.map(\.bytes).max()
+        {
+            let rounds = (Double(bytes) / Double(schedule.sampleBytes)).rounded(.up)
+            lines.append(
+                "The samples need \(Units.age(seconds: rounds * Double(schedule.verifySeconds))) to read the largest backup once."
+            )
+        }
+        lines += catalog.unreadable.map { "WARNING: Backup \($0) is damaged, and cannot be listed." }
+        lines += catalog.backups.compactMap { backup in
+            backup.damage.map { "WARNING: Backup \(backup.id) is damaged. \($0)" }
+        }.suffix(5)
+        return lines + (own?.warnings ?? [])
+    }
+}
+
+extension BackupRepository {
+    /// What needs a person.
+    var warnings: [String] {
+        var lines = standing.failures.sorted { $0.key < $1.key }.map {
+            "WARNING: The last \($0.key) has failed. \($0.value)"
+        }
+        if standing.hasGap { lines.append("WARNING: The archive has a gap, which only the next backup ends.") }
+        if let id = standing.vanished {
+            lines.append(
+                "WARNING: Backup \(id) has disappeared. If you know why, end this warning: holdfast backup forget \(id) --repository \(name)"
+            )
+        }
+        if !isOwn {
+            lines.append(
+                "WARNING: This cluster was restored or recovered, so it writes nothing here. If it takes the place of "
+                    + "the old one, allow it: holdfast backup schedule resume --repository \(name)")
+        } else if schedule.isPaused {
+            lines.append("The schedule is paused. Start it with: holdfast backup schedule resume --repository \(name)")
+        }
+        return lines
+    }
+}
+
+/// `backup show ID`.
+struct BackupShow: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "show",
+        abstract: "Show what one backup holds.",
+        discussion: """
+            With --wide, it also shows the settings of the nodes.
+
+            Example:
+              holdfast backup show 3f9c2a71d4e8b605
+            """)
+
+    @Argument(help: "The backup. Its first four digits are enough.")
+    var id: String
+
+    @OptionGroup
+    var place: RepositoryOptions
+
+    @OptionGroup(title: "Global options")
+    var global: GlobalOptions
+
+    func run() async throws {
+        try await place.each(global, isSingle: true) { backups, _ in
+            let details = try await backups.details(of: id)
+            if global.json { return StandardOutput.json(details) }
+            let backup = details.backup
+            let nodes = details.nodes.sorted { ($0.key.count, $0.key) < ($1.key.count, $1.key) }
+            var lines: [String] = [
+                "backup    \(backup.id), \(backup.kind.rawValue)",
+                "time      \(Units.time(milliseconds: backup.timeMilliseconds))",
+                "cluster   \(backup.cluster) (\(Table.hash(backup.clusterID))), at revision \(backup.revision)",
+                "hash      \(Table.hash(backup.hash))",
+                "keys      \(Units.bytes(details.rowBytes)), with their history",
+                "size      \(Units.bytes(backup.bytes)), of which it sent \(Units.bytes(backup.sentBytes))",
+                "release   \(backup.release)\(details.hasProgram ? ", with its program" : "")",
+                "proven    " + (backup.damage.map { "DAMAGED. \($0)" } ?? backup.proven?.rawValue ?? "not yet"),
+            ]
+            for (id, settings) in nodes {
+                lines.append(
+                    "node \(id)\(String(repeating: " ", count: max(1, 5 - id.count)))\(settings["listen", default: ""])"
+                )
+                if Screen.isWide { lines += settings.map { "  \($0): \($1)" }.sorted() }
+            }
+            Report.print(lines)
+            guard !details.versions.isEmpty else { return }
+            var table = Table(
+                [("MODEL", .left), ("SIZE", .right), ("ALIASES", .left), ("NOTE", .left), ("ROOT", .left)],
+                wideOnly: ["ROOT"])
+            for version in details.versions {
+                let notes = (version.isDeleted ? ["deleted"] : []) + (version.isLeftOut ? ["LEFT OUT"] : [])
+                table.add([
+                    "\(version.name)@\(version.version)", Units.bytes(version.bytes),
+                    version.aliases.joined(separator: ","),
+                    notes.joined(separator: ", "), version.root,
+                ])
+            }
+            StandardOutput.line("")
+            table.print()
+        }
+    }
+}

@@ -1,0 +1,180 @@
+internal import ArgumentParser
+internal import Holdfast
+
+/// `backup restore [ID] --data DIR`.
+struct BackupRestore: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "restore",
+        abstract: "Make a new cluster of one node from a backup.",
+        discussion: """
+            With an ID it restores that backup. Without one, it restores the newest moment that the repository has. \
+            The directory must be new or empty. If the command is interrupted, run it again.
+
+            Example:
+              holdfast backup restore --data ./restored
+              holdfast backup restore --data ./restored --at "2026-12-17 09:41:30"
+            """)
+
+    @Argument(help: "The backup.")
+    var id: String?
+
+    @Option(help: ArgumentHelp("The directory to make.", valueName: "dir"), completion: .directory)
+    var data: String
+
+    @OptionGroup
+    var moment: MomentOptions
+
+    @Option(help: ArgumentHelp("Where the node will be reached.", valueName: "host:port"))
+    var listen = "127.0.0.1:7001"
+
+    @Option(help: ArgumentHelp("The name of the new cluster (default: the old name).", valueName: "name"))
+    var cluster: String?
+
+    @Flag(help: "Restore the rest if the repository lacks something.")
+    var allowMissing = false
+
+    @Flag(help: "Fetch only the models, for a node that will join the restored one.")
+    var forJoining = false
+
+    @Option(
+        help: ArgumentHelp("Fetch at most so much each second, such as 50MB.", valueName: "size"),
+        transform: BackupCommand.rate)
+    var limitRate: UInt64?
+
+    @OptionGroup
+    var place: RepositoryOptions
+
+    @OptionGroup(title: "Global options")
+    var global: GlobalOptions
+
+    func run() async throws {
+        guard !data.isEmpty else { throw Failure.usage("--data is empty. Name a directory.") }
+        let point = try moment.point(of: id)
+        var options = RestoreOptions(endpoint: try Endpoint.check(listen, portZero: false))
+        (options.cluster, options.allowsMissing, options.isForJoining) = (cluster, allowMissing, forJoining)
+        options.bytesPerSecond = limitRate ?? 0
+        try await place.each(global, isSingle: true) { backups, _ in
+            let result = try await BackupCommand.showing("backup restore", json: global.json) {
+                try await backups.restore(point, into: data, options, progress: $0)
+            }
+            if global.json { StandardOutput.json(result) } else { Report.print(lines(of: result)) }
+            if !result.isProtected {
+                StandardError.line(
+                    "The repository took no write, so nothing kept others from deleting what was being read.")
+            }
+            if let shortfall = result.shortfall { StandardError.line("WARNING: \(shortfall)") }
+            SnapshotCommand.warn(result.excludedVersions, "These versions were left out of the backup. Push them again")
+            SnapshotCommand.warn(result.unsavedVersions, "No backup has saved these versions. Push them again")
+            SnapshotCommand.warn(
+                result.damagedVersions, "The repository has lost parts of these versions. Push them again")
+        }
+    }
+
+    private func lines(of result: RestoreResult) -> [String] {
+        let versions = Report.count(result.versions, "version")
+        guard !forJoining else {
+            return [
+                "Fetched \(versions) into \(data). When the restored node runs, join it:",
+                "  " + Invitation.serve(data) + " --join HOST --join-token TOKEN",
+            ]
+        }
+        return [
+            "Restored revision \(result.revision) with \(versions) into \(data). The state has the recorded hash.",
+            "It began with backup \(result.backup.id)."
+                + (result.revision > 0
+                    ? " Its last write is from \(Units.time(milliseconds: result.lastWriteMilliseconds))." : ""),
+        ] + SnapshotCommand.nextSteps(in: data) + [
+            "The new cluster makes no backups until you run backup init there, with --key."
+        ]
+    }
+}
+
+/// `backup extract [ID] --model NAME | --keys PREFIX`.
+struct BackupExtract: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "extract",
+        abstract: "Bring a model or some keys from a backup into the cluster.",
+        discussion: """
+            A model comes from the newest backup that has it. If its version was deleted, it gets the next number.
+
+            Keys come from the newest backup, or from a moment. They replace the present values, and no key is deleted.
+
+            Example:
+              holdfast backup extract --model llama@3
+              holdfast backup extract --keys config/ --at 20m --dry-run
+            """)
+
+    @Argument(help: "The backup.")
+    var id: String?
+
+    @Option(help: ArgumentHelp("A model, with or without a version or an alias.", valueName: "name"))
+    var model: String?
+
+    @Option(help: ArgumentHelp("All keys that begin with this.", valueName: "prefix"))
+    var keys: String?
+
+    @Option(name: .customLong("as"), help: ArgumentHelp("Another name, or another prefix.", valueName: "name"))
+    var newName: String?
+
+    @Flag(help: "Leave alone what the cluster has.")
+    var ifAbsent = false
+
+    @Flag(help: "Only say what would happen.")
+    var dryRun = false
+
+    @OptionGroup
+    var moment: MomentOptions
+
+    @OptionGroup
+    var place: RepositoryOptions
+
+    @OptionGroup(title: "Global options")
+    var global: GlobalOptions
+
+    func run() async throws {
+        guard (model == nil) != (keys == nil) else { throw Failure.usage("Give either --model NAME or --keys PREFIX.") }
+        guard model == nil || (moment.at == nil && moment.revision == nil) else {
+            throw Failure.usage("A version never changes, so it needs no moment. Name it as NAME@VERSION.")
+        }
+        let (reference, point) = (try model.map(ModelReference.init(parsing:)), try moment.point(of: id))
+        var options = ExtractOptions()
+        (options.newName, options.isIfAbsent, options.isDryRun) = (newName, ifAbsent, dryRun)
+        try await global.withStore(creating: !dryRun) { store in
+            try await place.each(global, at: store, isSingle: true) { backups, _ in
+                let result = try await BackupCommand.showing("backup extract", json: global.json) { progress in
+                    if let reference {
+                        return try await store.extract(
+                            model: reference, from: backups, backup: id, options, progress: progress)
+                    }
+                    return try await store.extract(
+                        keys: Key(keys ?? ""), from: backups, at: point, options, progress: progress)
+                }
+                if global.json { StandardOutput.json(result) } else { Report.print(lines(of: result)) }
+                guard result.added + result.replaced + result.unchanged > 0 else {
+                    throw HoldfastError(
+                        .notFound, "No key had this prefix then. Name an older backup, or a moment with --at.")
+                }
+            }
+        }
+    }
+
+    private func lines(of result: ExtractResult) -> [String] {
+        guard let source = result.source, let target = result.target else {
+            return [
+                "\(dryRun ? "This would add" : "Added") \(Report.count(result.added, "key")), and \(dryRun ? "replace" : "replaced") \(result.replaced). "
+                    + "\(result.unchanged) stay\(result.unchanged == 1 ? "s" : "") as before."
+            ]
+        }
+        if result.added == 0 {
+            return ["The cluster has \(target) already." + (ifAbsent || dryRun ? "" : " It has all of its bytes now.")]
+        }
+        if dryRun { return ["This would publish \(source) from backup \(result.backup) as a version of \(target)."] }
+        let aliases =
+            result.aliases.isEmpty
+            ? []
+            : [
+                "In the backup it has these aliases, which are not set again: \(result.aliases.joined(separator: ", "))."
+            ]
+        return ["Published \(source) from backup \(result.backup) as \(target)."] + aliases
+    }
+}

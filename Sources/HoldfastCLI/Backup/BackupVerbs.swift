@@ -1,0 +1,154 @@
+internal import ArgumentParser
+internal import Holdfast
+
+/// `backup run`.
+struct BackupRun: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "run",
+        abstract: "Make a backup now.",
+        discussion: """
+            It has every write that was confirmed before the command began. If it is interrupted, the next one goes on.
+
+            Every backup restores by itself. An incremental one uses all that the repository has. A differential one \
+            uses only the last full one. A full one sends everything again.
+
+            Example:
+              holdfast backup run
+            """)
+
+    @Option(help: "Which older objects to use.")
+    var kind = Choice(BackupKind.incremental)
+
+    @Option(
+        help: ArgumentHelp("Leave out the bytes of a model, or of all with a prefix: 'hub/*'.", valueName: "pattern"))
+    var exclude: [String] = []
+
+    @Option(
+        help: ArgumentHelp("Send at most so much each second, such as 50MB.", valueName: "size"),
+        transform: BackupCommand.rate)
+    var limitRate: UInt64?
+
+    @OptionGroup
+    var place: RepositoryOptions
+
+    @OptionGroup(title: "Global options")
+    var global: GlobalOptions
+
+    func run() async throws {
+        var options = BackupOptions()
+        (options.kind, options.exclude, options.bytesPerSecond) = (kind.value, exclude, limitRate ?? 0)
+        if place.isDirect { options.program = BackupCommand.program }
+        try await global.withStore { store in
+            try await place.each(global, at: store) { backups, own in
+                let made = try await BackupCommand.showing("backup run", json: global.json) {
+                    try await store.backUp(to: backups, options, progress: $0)
+                }
+                if global.json { return StandardOutput.json(RepositoryDocument(repository: own?.name, body: made)) }
+                Report.print(
+                    [
+                        "Made the \(made.kind.rawValue) backup \(made.id)\(own.map { " in '\($0.name)'" } ?? "").",
+                        "It has revision \(made.revision) and \(Report.count(made.versions, "version")), \(Units.bytes(made.bytes)) in all. "
+                            + "It sent \(Units.bytes(made.sentBytes)) in \(Units.seconds(Double(made.milliseconds) / 1e3)).",
+                    ]
+                        + (made.exclude.isEmpty
+                            ? [] : ["It leaves out the bytes of \(made.exclude.joined(separator: ", "))."]))
+            }
+        }
+    }
+}
+
+/// `backup verify [ID]`.
+struct BackupVerify: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "verify",
+        abstract: "Prove that backups can be restored.",
+        discussion: """
+            metadata   reads all that describes the backups.
+            existence  also looks for every object, and at its size.
+            sample     also reads the next 10 GB.
+            all        reads every byte.
+            drill      restores the newest backup, loads a model and writes a key.
+
+            The exit status is 1 if something is damaged.
+
+            Example:
+              holdfast backup verify --level drill
+            """)
+
+    @Argument(help: "One backup (default: all).")
+    var id: String?
+
+    @Option(help: "How much to check.")
+    var level = Choice(BackupLevel.existence)
+
+    @OptionGroup
+    var place: RepositoryOptions
+
+    @OptionGroup(title: "Global options")
+    var global: GlobalOptions
+
+    func run() async throws {
+        try await place.each(global, isSingle: id != nil) { backups, own in
+            let verdict = try await BackupCommand.showing("backup verify", json: global.json) {
+                try await backups.verify(level.value, of: id, progress: $0)
+            }
+            if global.json {
+                StandardOutput.json(RepositoryDocument(repository: own?.name, body: verdict))
+            } else {
+                Report.print(lines(of: verdict, in: own))
+            }
+            guard verdict.hasPassed else { throw ExitCode(ExitStatus.failed) }
+        }
+    }
+
+    private func lines(of verdict: BackupVerdict, in own: BackupRepository?) -> [String] {
+        let subject =
+            verdict.passed.count == 1 ? "Backup \(verdict.passed[0])" : Report.count(verdict.passed.count, "backup")
+        var lines = [
+            "\(subject)\(own.map { " in '\($0.name)'" } ?? "") passed the level \(verdict.level.rawValue). "
+                + "The check \(verdict.readBytes > 0 ? "read \(Units.bytes(verdict.readBytes)) in" : "took") \(Units.seconds(Double(verdict.milliseconds) / 1e3))."
+        ]
+        if verdict.level == .drill, verdict.hasPassed {
+            lines.append(
+                "The copy had the recorded hash\(verdict.loadedModel.map { ", loaded \($0)," } ?? "") and took a write."
+            )
+        }
+        lines += verdict.failed.sorted { $0.key < $1.key }.map { "DAMAGED: backup \($0.key). \($0.value)" }
+        if verdict.hasDamagedArchive { lines.append("DAMAGED: the archive. Some moments can no longer be restored.") }
+        if let reason = verdict.unrecorded { lines.append("The repository did not take the proof. \(reason)") }
+        if !verdict.hasPassed { lines.append("The next backup sends the damaged parts again: holdfast backup run") }
+        return lines
+    }
+}
+
+/// `backup forget ID`.
+struct BackupForget: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "forget",
+        abstract: "Remove a backup, and free its space.",
+        discussion: """
+            No other backup suffers. The newest proven backup always stays (exit status 2).
+
+            Example:
+              holdfast backup forget 3f9c2a71d4e8b605
+            """)
+
+    @Argument(help: "The backup.")
+    var id: String
+
+    @OptionGroup
+    var place: RepositoryOptions
+
+    @OptionGroup(title: "Global options")
+    var global: GlobalOptions
+
+    func run() async throws {
+        try await place.each(global, isSingle: true) { backups, _ in
+            let freed = try await BackupCommand.showing("backup forget", json: global.json) { _ in
+                try await backups.forget(id)
+            }
+            if global.json { return StandardOutput.json(["freedBytes": freed]) }
+            Report.print(["Forgot backup \(id). This has freed \(Units.bytes(freed))."])
+        }
+    }
+}
