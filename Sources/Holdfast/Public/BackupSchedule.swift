@@ -2,18 +2,23 @@ internal import ReplicaCore
 
 /// What a cluster does with a repository by itself. A time or a number of 0 means "none of these".
 public struct BackupSchedule: Codable, Sendable, Hashable {
-    /// The time between two backups, and between two full ones.
+    /// The time between two backups.
     public var everySeconds: UInt64 = 86_400
+    /// The time between two full backups.
     public var fullEverySeconds: UInt64 = 0
-    /// How often new revisions are archived, and for how long every moment can be restored.
+    /// How often new revisions are archived.
     public var archiveSeconds: UInt64 = 10
+    /// For how long every moment can be restored.
     public var keepMomentsSeconds: UInt64 = 14 * 86_400
-    /// For so many days, weeks and months that have a backup, the newest one stays.
+    /// For so many days that have a backup, the newest one of the day stays.
     public var keepDaily = 14
+    /// The same for weeks.
     public var keepWeekly = 8
+    /// The same for months.
     public var keepMonthly = 12
-    /// How often the existence of all objects is checked, and how many bytes are read then.
+    /// How often the existence of all objects is checked.
     public var verifySeconds: UInt64 = 86_400
+    /// How many bytes are read then.
     public var sampleBytes: UInt64 = 10_000_000_000
     /// How often the newest backup is restored and tried out.
     public var drillSeconds: UInt64 = 7 * 86_400
@@ -96,10 +101,13 @@ public struct BackupSchedule: Codable, Sendable, Hashable {
 public struct BackupRepository: Codable, Sendable {
     /// What the leader last saw there. Times are milliseconds since 1970, and never later than the truth.
     public struct Standing: Codable, Sendable, Hashable {
-        /// The newest backup that has all that the schedule wants: its ID, time, duration and size.
+        /// The ID of the newest backup that has all that the schedule wants.
         public var newest: String?
+        /// Its time.
         public var newestMilliseconds: UInt64?
+        /// How long it took.
         public var durationMilliseconds: UInt64?
+        /// Its size.
         public var bytes: UInt64?
         /// For each level, the time of the newest backup that has passed this level or a higher one.
         public var provenMilliseconds: [String: UInt64] = [:]
@@ -113,9 +121,11 @@ public struct BackupRepository: Codable, Sendable {
         public var vanished: String?
         /// Why the last try of each kind of work has failed: `backup`, `archive`, `verification`, `cleanup` or `listing`.
         public var failures: [String: String] = [:]
-        /// All drills of this site, and how long the last one took that passed.
+        /// How many drills of this site have passed.
         public var drillsPassed = 0
+        /// How many have failed.
         public var drillsFailed = 0
+        /// How long the last one took that passed.
         public var drillMilliseconds: UInt64?
     }
 

@@ -5,9 +5,11 @@ internal import ReplicaCore
 public struct BackupLocation: Codable, Sendable {
     /// The access key of an S3 bucket.
     public struct Credentials: Codable, Sendable {
-        /// What `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY` and `AWS_SESSION_TOKEN` hold.
+        /// What `AWS_ACCESS_KEY_ID` holds.
         public var accessKey: String
+        /// What `AWS_SECRET_ACCESS_KEY` holds.
         public var secretKey: String
+        /// What `AWS_SESSION_TOKEN` holds, if the credentials are temporary.
         public var sessionToken: String?
 
         /// Credentials from their parts.
@@ -96,8 +98,9 @@ public struct BackupOptions: Codable, Sendable {
 
 /// How far a backup, a restore or a verification is.
 public struct BackupProgress: Codable, Sendable, Hashable {
-    /// The objects that are to be moved, as far as they are known yet, and those that are done.
+    /// The objects that are to be moved, as far as they are known yet.
     public var objects = 0
+    /// Those that are done.
     public var doneObjects = 0
     /// The bytes that were moved.
     public var bytes: UInt64 = 0
@@ -109,8 +112,9 @@ public struct BackupProgress: Codable, Sendable, Hashable {
 public struct BackupSummary: Codable, Sendable, Hashable {
     /// 16 hex digits.
     public var id: String
-    /// The name of the cluster that it is of, and its ID. Both sites of a pair have the same ID here.
+    /// The name of the cluster that it is of.
     public var cluster: String
+    /// The ID of that cluster. Both sites of a pair have the same one here.
     public var clusterID: String
     /// Which older objects it relies on.
     public var kind: BackupKind
@@ -118,15 +122,17 @@ public struct BackupSummary: Codable, Sendable, Hashable {
     public var timeMilliseconds: UInt64
     /// How long it took.
     public var milliseconds: UInt64
-    /// Its revision, and the chain hash after it.
+    /// Its revision.
     public var revision: Revision
+    /// The chain hash after that revision.
     public var hash: String
     /// The patterns of the models that it leaves out.
     public var exclude: [String]
     /// The versions that it holds, without deleted ones.
     public var versions: Int
-    /// The bytes of all objects that it needs, and of those that it had to send.
+    /// The bytes of all objects that it needs.
     public var bytes: UInt64
+    /// The bytes of those that it had to send.
     public var sentBytes: UInt64
     /// The release that wrote it.
     public var release: String
@@ -156,8 +162,9 @@ public struct MomentRange: Codable, Sendable, Hashable {
     public var keysUntilMilliseconds: UInt64
     /// The same for the bytes of models. It is earlier while a new version is on its way.
     public var modelsUntilMilliseconds: UInt64
-    /// Its first and its last revision.
+    /// Its first revision.
     public var fromRevision: Revision
+    /// Its last revision.
     public var throughRevision: Revision
 }
 
@@ -177,12 +184,17 @@ public struct BackupCatalog: Codable, Sendable {
 public struct BackupDetails: Codable, Sendable {
     /// One version of a model.
     public struct Version: Codable, Sendable {
-        /// As in `ModelVersion`.
+        /// The model's name.
         public var name: String
+        /// Its version.
         public var version: String
+        /// The aliases that named it.
         public var aliases: [String]
+        /// The hash of its manifest: equal roots are equal models.
         public var root: String
+        /// The bytes of all its files.
         public var bytes: UInt64
+        /// Whether it was deleted, and could still be undeleted.
         public var isDeleted: Bool
         /// Whether the backup has only its name and its hashes.
         public var isLeftOut: Bool
@@ -212,8 +224,9 @@ public struct BackupVerdict: Codable, Sendable {
     public var hasDamagedArchive = false
     /// The version that a drill has loaded.
     public var loadedModel: String?
-    /// How much it has read, and how long it took.
+    /// How much it has read.
     public var readBytes: UInt64 = 0
+    /// How long it took.
     public var milliseconds: UInt64 = 0
     /// Why the proof could not be written into the repository; nil if it was.
     public var unrecorded: String?
@@ -226,9 +239,11 @@ public struct BackupVerdict: Codable, Sendable {
 public struct RestorePoint: Codable, Sendable {
     /// The ID of a backup, or its first four digits or more. Without a moment, this means exactly that backup.
     public var backup: String?
-    /// A moment: a time in milliseconds since 1970, a revision, or the end of the archive.
+    /// A moment by its time, in milliseconds since 1970.
     public var milliseconds: UInt64?
+    /// A moment by its revision.
     public var revision: Revision?
+    /// The last moment that the archive has.
     public var isLatest: Bool
     /// Without an ID, take the newest backup that has `model`, and nothing from the archive.
     var isBackupAlone = false
@@ -244,10 +259,11 @@ public struct RestorePoint: Codable, Sendable {
 
 /// What the restored node is to be.
 public struct RestoreOptions: Sendable {
-    /// Its ID, and where it will be reached, `HOST:PORT`.
+    /// Its ID.
     public var node: UInt64 = 1
+    /// Where it will be reached, `HOST:PORT`.
     public var endpoint: String
-    /// The name of the new cluster; nil keeps the old name.
+    /// The name of the new cluster.
     public var cluster: String?
     /// Whether to restore the rest if the repository lacks something.
     public var allowsMissing = false
@@ -266,22 +282,27 @@ public struct RestoreResult: Codable, Sendable {
     public var backup: BackupSummary
     /// The name of the new cluster, and its new ID.
     public var cluster: String
+    /// Its new ID.
     public var clusterID: String
-    /// The restored revision, the chain hash after it, and its time in milliseconds since 1970.
+    /// The restored revision.
     public var revision: Revision
+    /// The chain hash after it.
     public var hash: String
+    /// Its time, in milliseconds since 1970.
     public var lastWriteMilliseconds: UInt64
     /// Why the state is older than the one that was asked for; nil if it is not.
     public var shortfall: String?
     /// Whether a claim kept others from deleting what the restore was reading.
     public var isProtected: Bool
-    /// The versions that can be pulled, and the bytes that were fetched.
+    /// How many versions can be pulled.
     public var versions = 0
+    /// The bytes that were fetched.
     public var bytes: UInt64 = 0
-    /// Versions that nobody can pull until they are pushed again: they were left out on request, no backup has saved
-    /// them yet, or the repository has lost parts of them.
+    /// Versions that were left out on request. Nobody can pull them, or the next two kinds, until they are pushed again.
     public var excludedVersions: [String] = []
+    /// Versions that no backup has saved yet.
     public var unsavedVersions: [String] = []
+    /// Versions of which the repository has lost parts.
     public var damagedVersions: [String] = []
     /// The only versions that a drill had room for; nil for all.
     var keptVersions: [String]?

@@ -20,14 +20,17 @@ public struct ExtractOptions: Sendable {
 public struct ExtractResult: Codable, Sendable {
     /// The ID of the backup.
     public var backup: String
-    /// The version in the backup, and the one that it is in the cluster. In a dry run, a new version has no number.
+    /// The version in the backup.
     public var source: String?
+    /// The version that it is in the cluster. In a dry run, a new version has no number.
     public var target: String?
     /// The aliases that named the version. They are not set again.
     public var aliases: [String] = []
-    /// The keys or versions that were added, that got another value, and that were left as they are.
+    /// How many keys or versions were added.
     public var added = 0
+    /// How many keys got another value.
     public var replaced = 0
+    /// How many were left as they are.
     public var unchanged = 0
 }
 
