@@ -130,6 +130,8 @@ struct BackupProof: Codable, Sendable {
     var failed: [String: String]
     /// The last object that a sample has read.
     var cursor: String?
+    /// True if moments that the archive should have cannot be restored.
+    var damagedArchive: Bool?
 }
 
 /// `marks/TIMELINE-NODE`: how far the archive of a timeline should reach. Only marks are ever overwritten.
@@ -188,7 +190,7 @@ struct Inventory: Sendable {
     func sound(_ name: String) -> StoredCopy? { copies(like: name).first { $0.isSound && $0.name == name } }
 }
 
-/// `feed/TIMELINE/AFTER-THROUGH-TIME-RUN`: the revisions above `after`, up to `through`.
+/// `feed/TIMELINE/AFTER-THROUGH-TIME-RUN`: the revisions above `after`, up to `through`. RUN ends with a seal.
 struct ArchivePiece: Sendable, Hashable {
     var copy: StoredCopy
     var timeline: String

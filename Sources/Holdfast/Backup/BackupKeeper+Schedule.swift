@@ -66,7 +66,13 @@ extension BackupKeeper {
             guard let kind = due(in: try await catalog()) else { return try await cleanUp() }
             var options = BackupOptions()
             options.kind = kind
-            _ = try await backUp(options, meter)
+            do throws(HoldfastError) {
+                _ = try await backUp(options, meter)
+            } catch {
+                // Old backups may be what fills the repository. A failure of this shows in the standing.
+                try? await cleanUp()
+                throw error
+            }
             // The next look must see the new backup.
             if !standing.failures.isEmpty { try await catalog() }
         }
@@ -135,11 +141,7 @@ extension BackupKeeper {
         try await repository.vault.write(mark, at: "marks/" + markName, replacing: true)
         let known = state.withLock { state in
             state.catalog?.marks[markName] = mark
-            if let catalog = state.catalog,
-                let newest = catalog.backups.first(where: { $0.id == state.standing.newest })
-            {
-                state.standing.restorableMilliseconds = catalog.range(from: newest).keysUntilMilliseconds
-            }
+            if let catalog = state.catalog { state.standing.takeRange(in: catalog) }
             return state.catalog
         }
         if let known { noteGap(in: known, timeline) }

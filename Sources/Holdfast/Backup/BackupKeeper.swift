@@ -59,7 +59,7 @@ final class BackupKeeper: Sendable {
     let state: Mutex<State>
     let (writing, proving) = (Lane(), Lane())
     private let reading = Lane()
-    unowned let service: BackupService
+    let service: BackupService
 
     init(name: String, _ repository: Repository, _ settings: RepositorySettings, service: BackupService) {
         (self.name, self.repository, self.service) = (name, repository, service)
@@ -92,7 +92,7 @@ final class BackupKeeper: Sendable {
         }
     }
 
-    /// Ends the schedule, and closes the connections.
+    /// Ends the schedule, the connections and the threads. This waits for ever if a mount hangs.
     func stop() async {
         let tasks = state.withLock { state in
             state.duty = nil
@@ -101,6 +101,7 @@ final class BackupKeeper: Sendable {
         tasks?.cancel()
         await tasks?.value
         await repository.vault.store.close()
+        repository.vault.threads.pool.shutdownGracefully { _ in }
     }
 
     /// The timeline that this node may write to now.
@@ -170,13 +171,12 @@ final class BackupKeeper: Sendable {
         let state = state.withLock { $0 }
         guard let duty = state.duty else { return }
         var noted = state.noted
-        if let old = noted.restorableMilliseconds, let new = state.standing.restorableMilliseconds,
-            (old..<old + 60_000).contains(new)
-        {
-            noted.restorableMilliseconds = new
+        for time in [\BackupRepository.Standing.restorableMilliseconds, \.modelsRestorableMilliseconds] {
+            guard let old = noted[keyPath: time], let new = state.standing[keyPath: time] else { continue }
+            if new >= old, new - old < 60_000 { noted[keyPath: time] = new }
         }
         guard noted != state.standing else { return }
-        let note = RepositoryNote(id: repository.id, owner: duty.timeline.owner, standing: state.standing)
+        let note = RepositoryNote(id: repository.id, timeline: duty.timeline, standing: state.standing)
         try await service.propose(.note(name: name, document: Array(buffer: try JSONForm.encode(note))[...]))
     }
 
@@ -217,14 +217,15 @@ final class BackupKeeper: Sendable {
     private func draft(_ options: BackupOptions, in directory: String) async throws(HoldfastError) -> BackupDraft {
         let nodes = await service.memberSettings()
         let time = try await confirmedTime()
-        var draft = try await repository.vault.threads.run { [rows = service.rows, node] in
+        var draft = try await repository.vault.threads.run {
+            [rows = service.rows, node, threads = repository.vault.threads] in
             let checkpoint = try Checkpoint.make(of: rows, cluster: node.directory.identity.cluster, below: directory)
             var reading = RowStoreOptions()
             (reading.isReadOnly, reading.blockCacheBytes, reading.openFilesMax) = (true, 4 << 20, 16)
             return try BackupDraft(
                 checkpoint.manifest, rows: try RowStore(path: checkpoint.path + "/rows", options: reading),
                 path: { checkpoint.path + "/rows/" + $0.name }, time: time, options: options, source: node.chunks,
-                threads: .gentle)
+                threads: threads)
         }
         draft.nodes = nodes
         return draft
@@ -330,7 +331,19 @@ extension BackupRepository.Standing {
             last?.id, last?.time, last?.milliseconds, last?.bytes
         )
         provenMilliseconds = catalog.summary(for: owner, exclude: schedule.exclude).provenMilliseconds
-        restorableMilliseconds = last.map { catalog.range(from: $0).keysUntilMilliseconds }
+        takeRange(in: catalog)
+        hasDamagedArchive =
+            catalog.proofs.last { $0.passed.contains { id in own.contains { $0.id == id } } }?.damagedArchive == true
         damaged = catalog.unreadable.count + own.count { verdicts[$0.id]?.damage != nil }
+    }
+
+    /// Takes how far the archive leads on from the newest backup.
+    mutating func takeRange(in catalog: Catalog) {
+        var alone = catalog
+        alone.backups.removeAll { $0.id != newest }
+        let range = alone.ranges.first
+        (restorableMilliseconds, modelsRestorableMilliseconds) = (
+            range?.keysUntilMilliseconds, range?.modelsUntilMilliseconds
+        )
     }
 }

@@ -38,32 +38,30 @@ enum BackupLimits {
     static let abandonedWait = TimeAmount.seconds(5)
     /// How long the answer of a job is kept for a caller who lost it.
     static let finishedWait = TimeAmount.seconds(60)
+    /// How long a node that stops waits for the end of its work on backups.
+    static let stopWait = Duration.seconds(3)
     /// How long one question about a job waits for its end.
     static let pollWait = Duration.milliseconds(500)
     /// The longest pause after a scheduled job has failed, and between two readings of a repository.
     static let retryMillisecondsMax: UInt64 = 600_000
 }
 
-/// The threads on which backups hash, encrypt and wait for disks. They live as long as the process.
+/// The threads on which backups hash, encrypt and wait for disks.
 struct BackupThreads: Sendable {
-    /// For somebody who waits for a restore.
+    /// For somebody who waits for a restore. They live as long as the process.
     static let normal = BackupThreads(pool: started())
 
-    /// For a node, whose puts come first. The kernel gives these threads a tenth of a busy processor, and the disk's
-    /// lowest ordinary priority.
-    static let gentle: BackupThreads = {
-        // On Linux the priority belongs to a thread, and the threads that it starts inherit it.
-        let starter = NIOThreadPool(numberOfThreads: 1)
-        let pool = NIOThreadPool(numberOfThreads: BackupLimits.window)
-        starter.start()
-        starter.submit { _ in
-            _ = nice(10)
-            pool.start()
+    /// New threads for one repository of a node, so that a mount that hangs holds up no other one. Puts come first: the
+    /// kernel gives these threads a tenth of a busy processor, and a lower priority at the disk.
+    static func gentle() async -> BackupThreads {
+        await withCheckedContinuation { continuation in
+            // On Linux the priority belongs to a thread, and the threads that it starts inherit it.
+            LaneThread.start("hf-backup") {
+                _ = nice(10)
+                continuation.resume(returning: BackupThreads(pool: started()))
+            }
         }
-        // This waits for the work above, and fails only if it is called twice.
-        try? starter.syncShutdownGracefully()
-        return BackupThreads(pool: pool)
-    }()
+    }
 
     let pool: NIOThreadPool
 

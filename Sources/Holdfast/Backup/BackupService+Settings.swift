@@ -85,6 +85,12 @@ extension BackupService {
             throw HoldfastError(
                 .alreadyExists, "\(address) holds a repository already. To use it, name its key with --key FILE.")
         }
+        if let old, old.url == address.description, old.owner == timeline?.owner, found == nil {
+            throw HoldfastError(
+                .preconditionFailed,
+                "The repository is no longer at \(address). Mount it. If it is lost, begin with: holdfast backup schedule remove --repository \(name)"
+            )
+        }
         // The same repository may have moved. A restored cluster may give the name to another one.
         if let old, old.url != address.description, old.id != found?.id, old.owner == timeline?.owner {
             throw HoldfastError(
@@ -248,6 +254,7 @@ extension BackupRepository {
                 "Some work on '\(name)' has failed: \(standing.failures.keys.sorted().joined(separator: ", ")).")
         }
         if standing.damaged > 0 { add(.backupDamaged, "'\(name)' has damaged backups: \(standing.damaged).") }
+        if standing.hasDamagedArchive { add(.backupDamaged, "The archive in '\(name)' has lost some moments.") }
         if let id = standing.vanished { add(.backupDamaged, "Backup \(id) has disappeared from '\(name)'.") }
         guard schedule.keepMomentsSeconds > 0, !schedule.isPaused else { return found }
         if standing.hasGap {

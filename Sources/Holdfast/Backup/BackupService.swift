@@ -22,7 +22,7 @@ struct RepositorySettings: Codable, Sendable, Hashable {
 /// repository is away.
 struct RepositoryNote: Codable, Sendable {
     var id: Identifier
-    var owner: Lineage
+    var timeline: Timeline
     var standing: BackupRepository.Standing
 }
 
@@ -83,8 +83,20 @@ final class BackupService: Sendable {
                 try await pruneSecrets()
             }
         }
-        await jobs.stop()
-        for keeper in keepers { await keeper.stop() }
+        let last = entries.withLock { exchange(&$0, with: [:]) }.values.compactMap(\.keeper)
+        // A mount that hangs must not keep the node from stopping.
+        await withCheckedContinuation { (continuation: CheckedContinuation<Void, Never>) in
+            let end = Once(continuation)
+            let limit = Task { [node] in if await node.sleeps(BackupLimits.stopWait) { end.resume(()) } }
+            Task { [jobs] in
+                await withDiscardingTaskGroup { group in
+                    group.addTask { await jobs.stop() }
+                    for keeper in last { group.addTask { await keeper.stop() } }
+                }
+                end.resume(())
+                limit.cancel()
+            }
+        }
     }
 
     private var keepers: [BackupKeeper] { entries.withLock { $0.values.compactMap(\.keeper) } }
@@ -111,8 +123,10 @@ final class BackupService: Sendable {
         for (name, document, noted) in documents {
             let settings = try Vault.decode(RepositorySettings.self, from: ByteBuffer(bytes: document))
             let note = noted.flatMap { try? Vault.decode(RepositoryNote.self, from: ByteBuffer(bytes: $0)) }
-            let isCurrent = note?.id == settings.id && note?.owner == timeline?.owner
+            let isCurrent = note?.id == settings.id && note?.timeline.owner == timeline?.owner
             var entry = Entry(settings: settings, standing: (isCurrent ? note?.standing : nil) ?? .init())
+            // The other site may have forgotten that backup meanwhile, with every right.
+            if note?.timeline != timeline { entry.standing.newest = nil }
             if let known = old[name], known.settings.secrets == settings.secrets {
                 (entry.keeper, entry.askedAt) = (known.keeper, known.askedAt)
             }
@@ -122,11 +136,12 @@ final class BackupService: Sendable {
             }
             new[name] = entry
         }
+        guard !node.member.now.isStopped else { return }
         entries.withLock { [new] in $0 = new }
         for (name, entry) in old where new[name]?.settings.secrets != entry.settings.secrets {
             formerNames.withLock { _ = $0.insert(name) }
             pruneAt.withLock { $0 = $0 ?? .now() }
-            await entry.keeper?.stop()
+            Task { await entry.keeper?.stop() }
         }
         let term = isInCharge ? node.ledTerm : nil
         for entry in new.values {
@@ -141,7 +156,7 @@ final class BackupService: Sendable {
         var location = try await secrets.all()[settings.secrets.hex]
         if location == nil, settings.owner == timeline?.owner { location = try await secrets.fetch(settings.secrets) }
         guard let location else { return nil }
-        let repository = Repository(try location.vault(threads: .gentle).0, id: settings.id)
+        let repository = Repository(try location.vault(threads: await .gentle()).0, id: settings.id)
         return BackupKeeper(name: name, repository, settings, service: self)
     }
 

@@ -58,9 +58,11 @@ struct Catalog: Sendable {
         return newest
     }
 
-    /// The backups of an owner in groups that leave out the same models. No backup stands in for one of another group.
+    /// For each set of patterns that a backup of the owner leaves out, all backups that leave out no more. Only these can
+    /// stand in for it.
     func groups(of owner: Lineage) -> [[BackupManifest]] {
-        Array(Dictionary(grouping: backups(of: owner), by: \.exclude).values)
+        let own = backups(of: owner)
+        return Set(own.map(\.exclude)).map { exclude in own.filter { $0.exclude.allSatisfy(exclude.contains) } }
     }
 
     /// The backups that nobody may forget: the newest proven one of each level and group.
@@ -99,7 +101,8 @@ struct Catalog: Sendable {
     var ranges: [MomentRange] {
         var ranges: [MomentRange] = []
         var last: [Timeline: Int] = [:]
-        for backup in backups.sorted(by: {
+        let verdicts = verdicts
+        for backup in backups.filter({ verdicts[$0.id]?.damage == nil }).sorted(by: {
             $0.revision < $1.revision || ($0.revision == $1.revision && $0.precedes($1))
         }) {
             if last[backup.timeline].map({ backup.revision > ranges[$0].throughRevision }) ?? true {
@@ -107,9 +110,8 @@ struct Catalog: Sendable {
                 ranges.append(range(from: backup))
             }
             guard let place = last[backup.timeline] else { continue }
-            let marked = marks.values.filter {
-                $0.timeline == backup.timeline && $0.revision <= ranges[place].throughRevision
-                    && $0.published <= backup.revision
+            let marked = lastMarks(in: backup.timeline, through: ranges[place].throughRevision).filter {
+                $0.published <= backup.revision
             }
             let until = marked.map(\.time).reduce(backup.time, max)
             ranges[place].keysUntilMilliseconds = max(ranges[place].keysUntilMilliseconds, until)
@@ -122,11 +124,18 @@ struct Catalog: Sendable {
     func range(from backup: BackupManifest) -> MomentRange {
         let end = chain(in: backup.timeline, from: backup.revision).last
         let revision = end?.through ?? backup.revision
-        let marked = marks.values.filter { $0.timeline == backup.timeline && $0.revision <= revision }
+        let marked = lastMarks(in: backup.timeline, through: revision)
         return MomentRange(
             clusterID: backup.timeline.owner.hex, timeline: backup.timeline.name, fromMilliseconds: backup.time,
             keysUntilMilliseconds: marked.map(\.time).reduce(max(backup.time, end?.time ?? 0), max),
             modelsUntilMilliseconds: backup.time, fromRevision: backup.revision, throughRevision: revision)
+    }
+
+    /// The marks with the highest revision up to this one. An earlier leader's mark may have a later time, by a wrong clock.
+    private func lastMarks(in timeline: Timeline, through revision: UInt64) -> [ArchiveMark] {
+        let reached = marks.values.filter { $0.timeline == timeline && $0.revision <= revision }
+        let highest = reached.map(\.revision).max()
+        return reached.filter { $0.revision == highest }
     }
 
     /// Whether the archive of a timeline should have, or has, revisions above this one.

@@ -56,8 +56,8 @@ struct FeedArchive: Sendable {
 
     private func store(_ segments: [FeedSegment], time: UInt64) async throws(HoldfastError) -> ArchivePiece {
         let (after, through) = (segments[0].after.revision, segments[segments.count - 1].through.revision)
-        let name = "feed/\(timeline.name)/\(after)-\(through)-\(time)-\(Repository.newRun())"
         let vault = repository.vault
+        let name = vault.sealed(name: "feed/\(timeline.name)/\(after)-\(through)-\(time)-\(Repository.newRun())")
         let body = await vault.threads.compute { ByteBuffer(bytes: segments.encoded()) }
         let copy = try await vault.upload(await vault.threads.compute { vault.sealed(body, as: name) }, as: name)
         // Soon this is the only copy of these revisions outside the cluster, so it is read back.

@@ -74,19 +74,34 @@ extension Repository {
         let unneeded = (Array(inventory.all) + pieces).filter { !needed.contains($0.name) }
 
         var freed: UInt64 = 0
-        if !unneeded.isEmpty || !dead.isEmpty {
-            let record = "deleting/" + Self.newRun()
-            try await vault.write(DeletionRecord(objects: unneeded.map(\.storedName).sorted(), runs: dead), at: record)
+        var rest = unneeded.sorted { $0.storedName < $1.storedName }[...]
+        while !rest.isEmpty || !dead.isEmpty {
+            let (record, unneeded) = try await announce(rest, ending: dead)
+            defer { (rest, dead) = (rest.dropFirst(unneeded.count), []) }
             let finishedNow = Set(try await vault.names(in: "backups/"))
             try await vault.delete(dead.filter { !finishedNow.contains($0) }.map { "needs/" + $0 })
             let neededNow = try await needs(of: try await vault.names(in: "needs/"), finished: finishedNow, &lists)
             let leaving = unneeded.filter { !neededNow.contains($0.name) }
             try await vault.delete(leaving.map(\.storedName).sorted())
             try await vault.delete([record])
-            freed = leaving.reduce(0) { $0 + $1.bytes }
+            freed += leaving.reduce(0) { $0 + $1.bytes }
         }
         try await removeLeftovers(withObjects: withObjects)
         return freed
+    }
+
+    /// Step 3: writes a record, and returns its name with the objects in it. A full store gets a shorter one.
+    private func announce(
+        _ objects: ArraySlice<StoredCopy>, ending runs: [String]
+    ) async throws(HoldfastError) -> (name: String, objects: ArraySlice<StoredCopy>) {
+        let name = "deleting/" + Self.newRun()
+        do throws(HoldfastError) {
+            try await vault.write(DeletionRecord(objects: objects.map(\.storedName), runs: runs), at: name)
+            return (name, objects)
+        } catch {
+            guard error.code == .resourceExhausted, objects.count > 16 else { throw error }
+            return try await announce(objects.prefix(max(objects.count / 16, 16)), ending: runs)
+        }
     }
 
     /// Step 7: what crashed runs have left, and markers of objects that are gone.

@@ -100,10 +100,18 @@ final class Repository: Sendable {
         // The marks come first, so that the pieces reach at least as far.
         let marks = try await documents(
             try await vault.names(in: "marks/"), in: "marks/", known: [String: ArchiveMark]())
+        // A mark from the future was written with a wrong clock. Numbers are added to, so they must leave room.
+        let soon = WallClock.milliseconds + 60_000
+        let absurd = manifests.found.filter { max($1.number, $1.time, $1.revision) >= 1 << 62 }.keys
         return Catalog(
-            backups: manifests.found.values.sorted { $0.precedes($1) }, unreadable: manifests.damaged.sorted(),
-            proofs: proofs.found.values.sorted { ($0.number, $0.time) < ($1.number, $1.time) }, marks: marks.found,
-            pieces: try await inventory(of: "feed/").all.compactMap(ArchivePiece.init))
+            backups: manifests.found.filter { !absurd.contains($0.key) }.values.sorted { $0.precedes($1) },
+            unreadable: (manifests.damaged + absurd).sorted(),
+            proofs: proofs.found.values.filter { $0.number < 1 << 62 }.sorted {
+                ($0.number, $0.time) < ($1.number, $1.time)
+            },
+            marks: marks.found.filter { $0.value.time < soon },
+            pieces: try await inventory(of: "feed/").all.filter { vault.isSealed(name: $0.name) }.compactMap(
+                ArchivePiece.init))
     }
 
     private func documents<Document: Decodable & Sendable>(

@@ -49,6 +49,8 @@ struct RestorePlan: Codable, Sendable {
         let end = catalog.pieces.first { $0.copy.name == pieces.last }?.through ?? base.revision
         let later = own.filter { $0.timeline == base.timeline && $0.revision > base.revision }
         donors = later.filter { $0.revision < end }.suffix(2) + later.filter { $0.revision >= end }.prefix(2)
+        // After a failover, the new primary's first backup has what the old one could no longer save.
+        donors += own.filter { $0.timeline != base.timeline && base.precedes($0) }.prefix(1)
         if !base.exclude.isEmpty, let fuller = own.last(where: { $0.exclude.count < base.exclude.count }) {
             donors.append(fuller)
         }
@@ -72,9 +74,14 @@ struct RestorePlan: Codable, Sendable {
             pieces.append(piece.copy.name)
             (time, revision) = (piece.time, piece.through)
         }
-        if untilMilliseconds == nil, untilRevision == nil, catalog.goesBeyond(range.throughRevision, in: base.timeline)
-        {
+        guard untilMilliseconds == nil, untilRevision == nil else { return }
+        let successors = catalog.marks.values.map(\.timeline).filter {
+            $0.owner == base.timeline.owner && $0.epoch > base.timeline.epoch
+        }
+        if catalog.goesBeyond(range.throughRevision, in: base.timeline) {
             shortfall = "The archive has a gap, so it leads only to \(reach)."
+        } else if successors.contains(where: { catalog.goesBeyond(range.throughRevision, in: $0) }) {
+            shortfall = "The sites have changed their roles since this backup, so the archive leads only to \(reach)."
         }
     }
 }

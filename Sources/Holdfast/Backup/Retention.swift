@@ -21,20 +21,27 @@ struct Retention: Sendable {
         let since = now - min(now, schedule.keepMomentsSeconds * 1_000)
         var kept = catalog.indispensable(of: current.owner)
         var bases: [BackupManifest] = []
-        for all in catalog.groups(of: current.owner) {
-            // A damaged backup may still have most things, but it takes no place from a sound one.
-            for group in [all, all.filter { verdicts[$0.id]?.damage == nil }] {
-                kept.formUnion(group.suffix(1).map(\.id))
-                kept.formUnion(Self.newest(in: group, ofEach: { $0 }, count: schedule.keepDaily))
-                // The first of January 1970 was a Thursday, and a week begins on Monday.
-                kept.formUnion(Self.newest(in: group, ofEach: { ($0 + 3) / 7 }, count: schedule.keepWeekly))
-                kept.formUnion(Self.newest(in: group, ofEach: Self.month, count: schedule.keepMonthly))
-                guard schedule.keepMomentsSeconds > 0 else { continue }
-                bases += group.filter { $0.time < since }.suffix(1) + group.filter { $0.time >= since }
-            }
+        let own = catalog.backups(of: current.owner)
+        // A damaged backup may still have most things, but it takes no place from a sound one.
+        func andSound(_ group: [BackupManifest]) -> [[BackupManifest]] {
+            [group, group.filter { verdicts[$0.id]?.damage == nil }]
+        }
+        for group in catalog.groups(of: current.owner).flatMap(andSound) {
+            kept.formUnion(group.suffix(1).map(\.id))
+            kept.formUnion(Self.newest(in: group, ofEach: { $0 }, count: schedule.keepDaily))
+            // The first of January 1970 was a Thursday, and a week begins on Monday.
+            kept.formUnion(Self.newest(in: group, ofEach: { ($0 + 3) / 7 }, count: schedule.keepWeekly))
+            kept.formUnion(Self.newest(in: group, ofEach: Self.month, count: schedule.keepMonthly))
+        }
+        let wanted = own.filter(schedule.isMet)
+        // Without it, the next full backup would be due at once.
+        if schedule.fullEverySeconds > 0 { kept.formUnion(wanted.filter { $0.kind == .full }.suffix(1).map(\.id)) }
+        if schedule.keepMomentsSeconds > 0 {
+            bases =
+                andSound(wanted).flatMap { $0.filter { $0.time < since }.suffix(1) } + own.filter { $0.time >= since }
         }
         kept.formUnion(bases.map(\.id))
-        forgotten = catalog.backups(of: current.owner).filter { !kept.contains($0.id) }
+        forgotten = own.filter { !kept.contains($0.id) }
         self.bases = Set(bases).sorted { $0.precedes($1) }
         (self.catalog, self.current, keepsMoments) = (catalog, current, schedule.keepMomentsSeconds > 0)
     }
@@ -62,8 +69,10 @@ struct Retention: Sendable {
         let (gone, used) = (Set(forgotten.map(\.id)), Set(catalog.pieces.map(\.timeline)))
         let kept = catalog.backups.filter { !gone.contains($0.id) }
         let marks = catalog.marks.filter { _, mark in
-            mark.timeline.owner == current.owner && mark.timeline != current && !used.contains(mark.timeline.name)
-                && !kept.contains { $0.timeline == mark.timeline }
+            guard mark.timeline.owner == current.owner else { return false }
+            let isUsed = mark.timeline == current || used.contains(mark.timeline.name)
+            // Without its pieces, a mark would tell a restore of a gap.
+            return !keepsMoments || !(isUsed || bases.contains { $0.timeline == mark.timeline })
         }
         var open = Dictionary(uniqueKeysWithValues: BackupLevel.allCases.map { ($0, Set(kept.map(\.id))) })
         let proofs = catalog.proofs.reversed().filter { proof in

@@ -7,7 +7,13 @@ extension Vault {
     /// Whether the store removes an object when it is asked to.
     func deletes() async throws(HoldfastError) -> Bool {
         let name = "probes/" + Repository.newRun()
-        try await put(name, ByteBuffer())
+        do throws(HoldfastError) {
+            try await put(name, ByteBuffer())
+        } catch {
+            // A full store is the best reason to delete. The deletion itself will tell.
+            guard error.code == .resourceExhausted else { throw error }
+            return true
+        }
         do throws(HoldfastError) {
             try await delete([name])
         } catch {

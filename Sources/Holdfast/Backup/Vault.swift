@@ -37,10 +37,17 @@ final class Vault: Sendable {
             + run
     }
 
+    /// The name with a short seal at its end. What the name of a piece says is believed before anybody reads the piece.
+    func sealed(name: String) -> String { name + HMAC.sha256(key: sealKey, Array(name.utf8)).hex.prefix(16) }
+
+    func isSealed(name: String) -> Bool { sealed(name: String(name.dropLast(16))) == name }
+
     // MARK: The store
 
     func list(_ prefix: String) async throws(HoldfastError) -> [StoredObject] {
+        // Callers add the sizes up, and a store may state any size.
         try await asking { () throws(Refusal) in try await store.list(prefix) }
+            .map { StoredObject(name: $0.name, bytes: min($0.bytes, 1 << 40)) }
     }
 
     /// The names in a folder, without the folder.

@@ -33,8 +33,17 @@ struct Verification: Sendable {
         if level == .drill {
             backups = backups.max { $0.precedes($1) }.map { [$0] } ?? []
             try await drill(backups[0], &verdict)
+            // The drill knows which versions are damaged, but not which copies. Those need their markers.
+            var closer = BackupVerdict(level: .all)
+            if !verdict.failed.isEmpty { _ = try await check(backups, in: catalog, &closer) }
         } else {
             cursor = try await check(backups, in: catalog, &verdict)
+        }
+        if verdict.level > .metadata, let newest = backups.max(by: { $0.precedes($1) }),
+            catalog.backups.last(where: { $0.timeline == newest.timeline }) == newest,
+            catalog.goesBeyond(catalog.range(from: newest).throughRevision, in: newest.timeline)
+        {
+            verdict.hasDamagedArchive = true
         }
         // A backup that was forgotten meanwhile may lack anything.
         let listed = Set(try await repository.listed())
@@ -45,7 +54,8 @@ struct Verification: Sendable {
         verdict.readBytes = progress.now.bytes
         let proof = BackupProof(
             level: verdict.level, number: (catalog.proofs.last?.number ?? 0) + 1, time: time,
-            milliseconds: verdict.milliseconds, passed: verdict.passed, failed: verdict.failed, cursor: cursor)
+            milliseconds: verdict.milliseconds, passed: verdict.passed, failed: verdict.failed, cursor: cursor,
+            damagedArchive: verdict.hasDamagedArchive ? true : nil)
         do throws(HoldfastError) {
             try await repository.vault.write(proof, at: "proofs/" + proof.id)
         } catch {

@@ -94,7 +94,9 @@ final class FigureSampler: Sendable {
         for (name, standing, sentBytes) in backups.figures {
             let label = [("repository", name)]
             gauge("backup_age_seconds", age(standing.newestMilliseconds), label)
-            gauge("backup_recovery_point_seconds", age(standing.restorableMilliseconds), label)
+            gauge("backup_recovery_point_seconds", age(standing.restorableMilliseconds), label + [("of", "keys")])
+            gauge(
+                "backup_recovery_point_seconds", age(standing.modelsRestorableMilliseconds), label + [("of", "models")])
             for level in BackupLevel.allCases.map(\.rawValue) {
                 gauge("backup_proven_age_seconds", age(standing.provenMilliseconds[level]), label + [("level", level)])
             }

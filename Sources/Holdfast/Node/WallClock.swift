@@ -11,7 +11,8 @@ enum WallClock {
         var (seconds, parts) = (time_t(milliseconds / 1_000), tm())
         var text = [UInt8](repeating: 0, count: 32)
         gmtime_r(&seconds, &parts)
-        return String(decoding: text.prefix(strftime(&text, 32, "%Y-%m-%d %H:%M:%SZ", &parts)), as: UTF8.self)
+        let count = strftime(&text, 32, "%Y-%m-%d %H:%M:%SZ", &parts)
+        return String(decoding: text.prefix(count), as: UTF8.self)
     }
 
     fileprivate static func nanoseconds(of clock: clockid_t) -> UInt64 {

@@ -113,6 +113,10 @@ public struct BackupRepository: Codable, Sendable {
         public var provenMilliseconds: [String: UInt64] = [:]
         /// Every write before this time can be restored.
         public var restorableMilliseconds: UInt64?
+        /// The same for the bytes of models.
+        public var modelsRestorableMilliseconds: UInt64?
+        /// Whether the last verification found that the archive has lost moments.
+        public var hasDamagedArchive = false
         /// Whether the archive lacks revisions that the cluster has forgotten, and no backup has followed yet.
         public var hasGap = false
         /// How many backups are damaged.

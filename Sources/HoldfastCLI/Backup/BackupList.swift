@@ -116,6 +116,9 @@ extension BackupRepository {
         var lines = standing.failures.sorted { $0.key < $1.key }.map {
             "WARNING: The last \($0.key) has failed. \($0.value)"
         }
+        if standing.hasDamagedArchive {
+            lines.append("WARNING: The last check found that the archive has lost some moments.")
+        }
         if standing.hasGap { lines.append("WARNING: The archive has a gap, which only the next backup ends.") }
         if let id = standing.vanished {
             lines.append(
