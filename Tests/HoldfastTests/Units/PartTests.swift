@@ -156,7 +156,8 @@ extension ClusterTests {
                 .appendingPathComponent("../../../Docs/Reference/Metrics.md")
             let parts = try String(contentsOf: page, encoding: .utf8).split(separator: "`")
             let names = Set(parts.filter { $0.hasPrefix("holdfast_") }.map { String($0) })
-            return names.sorted()
+            // A node has the metrics of backups only when its cluster has a repository.
+            return names.filter { !$0.hasPrefix("holdfast_backup_") }.sorted()
         }
 
         @Test func everyDocumentedMetricIsThereAndNoOther() async throws {
