@@ -86,6 +86,8 @@ struct RecoverVerb: AsyncParsableCommand {
             "Then start each other node with a new token and an empty directory:",
             "  holdfast access token create --join --local \(Shell.word(data))",
             "  holdfast serve --data DIR --join \(place) --join-token TOKEN",
+            "If the cluster made backups, start them again:",
+            "  holdfast backup schedule resume --local \(Shell.word(data))",
         ])
     }
 

@@ -58,7 +58,8 @@ extension Vault {
         findings.append(
             deletes
                 ? "It allows deletions, so old backups are removed. A thief with an administrator's token could remove them too."
-                : "It refuses deletions. Nobody can remove a backup through the cluster, and no space is ever freed.")
+                : "It refuses deletions, so no space is ever freed. Against thieves, it must also keep what is overwritten."
+        )
         if !refusesSecondWrite {
             findings.append("It lets an object be overwritten. Holdfast does not depend on that.")
         }

@@ -74,7 +74,8 @@ struct RepositoryOptions: ParsableArguments {
     /// The words of a command line that name a repository; nil if a suggested command names one itself.
     static func words(in arguments: [String], for suggested: [String]) -> [String]? {
         guard !suggested.contains(where: ["--repository", "init"].contains) else { return nil }
-        return GlobalOptions.words(of: ["--repository", "--key"], in: arguments)
+        let isNamed = !GlobalOptions.words(of: ["--repository"], in: arguments).isEmpty && !arguments.contains("init")
+        return isNamed ? GlobalOptions.words(of: ["--repository", "--key"], in: arguments) : []
     }
 
     /// A URL with the key from the file, and the credentials from the environment.
@@ -158,7 +159,7 @@ struct RepositoryOptions: ParsableArguments {
                 if first == nil {
                     first = failure
                 } else {
-                    StandardError.text(global.json ? failure.json : failure.text())
+                    StandardError.text(global.json ? failure.json : failure.text(after: CommandLine.arguments))
                 }
             }
         }

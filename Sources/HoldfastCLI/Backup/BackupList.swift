@@ -31,7 +31,7 @@ struct BackupList: AsyncParsableCommand {
             do {
                 catalog = try await backups.catalog()
             } catch {
-                if let own, !global.json {
+                if let own, own.isOwn, !global.json {
                     Report.print(
                         ["The repository cannot be read. This is what the cluster last saw there:"]
                             + Self.proofs(own.standing.provenMilliseconds))
