@@ -101,6 +101,7 @@ let package = Package(
             name: "TransportTests",
             dependencies: ["Transport", "Certificates", .product(name: "NIOEmbedded", package: "swift-nio")]),
         .testTarget(name: "ObjectStoresTests", dependencies: ["ObjectStores"]),
+        .testTarget(name: "BackupTests", dependencies: ["Holdfast"], exclude: ["Golden"]),
         .testTarget(name: "ModelTests", dependencies: ["Holdfast"]),
         .testTarget(
             name: "HoldfastTests",
@@ -127,7 +128,7 @@ let package = Package(
 
 // The fuzzer: our targets with coverage counters, and a program of libFuzzer's that feeds their decoders. See Tests/fuzz.
 if Context.environment["HOLDFAST_FUZZ"] == "1" {
-    let counted = ["RaftCore", "ReplicaCore", "Storage", "Transport", "Holdfast"]
+    let counted = ["RaftCore", "ReplicaCore", "Storage", "Transport", "ObjectStores", "Holdfast"]
     for target in package.targets where counted.contains(target.name) {
         target.swiftSettings = (target.swiftSettings ?? []) + [.unsafeFlags(["-sanitize=fuzzer"])]
     }
