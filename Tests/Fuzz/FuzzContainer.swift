@@ -1,134 +1,93 @@
 import Foundation
+import NIOPosix
+import TestRows
 
-@testable import RaftCore
+@testable import ObjectStores
 @testable import ReplicaCore
-@testable import Storage
 
-/// The file of `holdfast snapshot save`. The input is either the file, or a program that writes one with right digests and any fields,
-/// and then damages bytes: random bytes alone would never pass the first digest.
+/// What backups are kept in: the tar file of `holdfast snapshot save`, and the segments of the archive. The first byte
+/// chooses.
 enum FuzzContainer {
-    /// In memory where there is such a place: each input is a file, and some are unpacked.
-    private static let folder: String = {
-        let path = "\(access("/dev/shm", W_OK) == 0 ? "/dev/shm" : NSTemporaryDirectory())/holdfast-fuzz-\(getpid())"
-        do {
-            try FileManager.default.createDirectory(atPath: path, withIntermediateDirectories: true)
-        } catch {
-            preconditionFailure("'\(path)' cannot be made: \(error)")
-        }
-        atexit { try? FileManager.default.removeItem(atPath: FuzzContainer.folder) }
-        return path
+    /// In memory where there is such a place, because each input is a file.
+    private static let path: String = {
+        atexit { unlink(FuzzContainer.path) }
+        return "\(access("/dev/shm", W_OK) == 0 ? "/dev/shm" : NSTemporaryDirectory())/holdfast-fuzz-\(getpid())"
     }()
 
     static func run(_ bytes: [UInt8]) {
         var input = Input(bytes)
-        let isProgram = input.byte() & 1 == 1
-        var isHonest = isProgram
-        let file = isProgram ? program(&input, &isHonest) : input.rest()
-        let path = "\(folder)/in"
-        write(file, to: path)
-        do throws(SnapshotError) {
-            let again = try copy(of: path)
-            precondition(again == file, "a snapshot file has two forms")
-        } catch {
-            precondition(!isHonest, "a whole snapshot file is refused: \(error.message)")
+        switch input.below(4) {
+        case 0: _ = opens(input.rest())
+        case 1: tar(&input)
+        case 2: for segment in (try? [FeedSegment](decoding: input.rest())) ?? [] { replay(segment) }
+        default: archive(&input)
         }
     }
 
-    /// Reads a file in every way, and writes what was read into another one.
-    private static func copy(of path: String) throws(SnapshotError) -> [UInt8] {
-        let reader = try SnapshotFileReader(path)
-        let staging = SnapshotStaging(DataLayout("\(folder)/unpacked"))
-        do throws(SnapshotError) {
-            try reader.unpack(into: staging)
-        } catch {
-            precondition((try? reader.verifyFiles()) == nil, "unpacking refuses what the check lets pass")
-            throw error
-        }
-        try reader.verifyFiles()
-        let (names, hasBytes) = try reader.chunks()
-        let writer = try SnapshotFileWriter("\(folder)/out", reader.manifest, from: staging)
-        try writer.add(chunks: names, bytes: hasBytes)
-        var seen: [ChunkID] = []
-        try reader.forEachChunk { name, chunk throws(SnapshotError) in
-            seen.append(name)
-            try writer.add(chunk: chunk)
-        }
-        precondition(seen == (hasBytes ? names : []), "chunks are left out")
-        let count = try writer.finish()
-        precondition(count == reader.bytes, "a file is longer than what is in it")
+    private static func opens(_ file: [UInt8]) -> Bool {
         do {
-            return Array(try Data(contentsOf: URL(fileURLWithPath: "\(folder)/out")))
-        } catch {
-            preconditionFailure("what was written cannot be read: \(error)")
-        }
-    }
-
-    private static func write(_ bytes: [UInt8], to path: String) {
-        do {
-            try Data(bytes).write(to: URL(fileURLWithPath: path))
+            try Data(file).write(to: URL(fileURLWithPath: path))
         } catch {
             preconditionFailure("'\(path)' cannot be written: \(error)")
         }
+        return (try? TarStore(reading: path, threads: .singleton)) != nil
     }
 
-    /// Writes the three parts, each with its digest over whatever it says, then flips, cuts or adds bytes.
-    private static func program(_ input: inout Input, _ isHonest: inout Bool) -> [UInt8] {
-        func lie(_ input: inout Input) -> Bool {
-            let lies = input.byte() == 0xEE
-            if lies { isHonest = false }
-            return lies
+    /// Writes headers with right checksums, and then flips, cuts or adds bytes.
+    private static func tar(_ input: inout Input) {
+        var file: [UInt8] = []
+        for number in 0..<input.below(4) {
+            let content = input.take(input.below(64))
+            file += TarFormat.header(name: "objects/\(number)", bytes: content.count) + content
+            file += [UInt8](repeating: 0, count: TarFormat.padding(after: content.count))
         }
-        var state = AppliedState()
-        state.index = input.number() % Limits.countsEnd
-        var contents: [UInt8] = []
-        var files: [SnapshotManifest.File] = []
-        for name in ["000012.sst", "000013.sst", "CURRENT", "MANIFEST-000004"].prefix(1 + input.below(4)) {
-            let bytes = input.take(input.below(64))
-            contents += bytes
-            files.append(
-                SnapshotManifest.File(
-                    name: lie(&input) ? String(decoding: input.take(input.below(70)), as: UTF8.self) : name,
-                    bytes: lie(&input) ? input.number() : UInt64(bytes.count),
-                    digest: lie(&input) ? .zero : SHA256.digest(of: bytes)))
-        }
-        let head = SnapshotHead(
-            state: state, members: Members(voters: [1, 2, 3]), lineage: Lineage(1, 2), featureVersion: 2)
-        let manifest = SnapshotManifest(cluster: "demo", head: head, files: files).encoded()
-        let length = lie(&input) ? input.number() : UInt64(manifest.count)
-        let first = (lie(&input) ? input.take(8) : SnapshotFile.magic) + SnapshotFile.number(length) + manifest
-        let file = first + SHA256.digest(of: first).bytes + contents + chunks(&input, lie)
-        return damaged(file, &input, &isHonest)
-    }
-
-    private static func chunks(_ input: inout Input, _ lie: (inout Input) -> Bool) -> [UInt8] {
-        let contents = (0..<input.below(4)).map { _ in input.take(input.below(64)) }
-        var chunks = Dictionary(contents.map { (SHA256.digest(of: $0), $0) }) { first, _ in first }
-            .sorted { $0.key.hex < $1.key.hex }
-        if lie(&input) { chunks.reverse() }
-        let hasBytes = input.byte() & 1 == 1
-        var list = SnapshotFile.number(lie(&input) ? input.number() : UInt64(chunks.count))
-        list += SnapshotFile.number(lie(&input) ? input.number() : hasBytes ? 1 : 0)
-        for (name, _) in chunks { name.append(to: &list) }
-        var bytes = list + SHA256.digest(of: list).bytes
-        guard hasBytes else { return bytes }
-        for (_, chunk) in chunks {
-            let count = lie(&input) ? input.number() : UInt64(chunk.count)
-            bytes += SnapshotFile.number(count)[..<4] + chunk
-        }
-        return bytes
-    }
-
-    private static func damaged(_ bytes: [UInt8], _ input: inout Input, _ isHonest: inout Bool) -> [UInt8] {
-        var bytes = bytes
+        file += TarFormat.end
+        precondition(opens(file), "a whole file is refused")
         while !input.isEmpty {
-            isHonest = false
-            let place = (input.below(256) << 8 | input.below(256)) % max(bytes.count, 1)
+            let place = (input.below(256) << 8 | input.below(256)) % max(file.count, 1)
             switch input.below(3) {
-            case 0 where !bytes.isEmpty: bytes[place] ^= input.byte()
-            case 1: bytes.removeSubrange(place...)
-            default: bytes.append(input.byte())
+            case 0 where !file.isEmpty: file[place] ^= input.byte()
+            case 1: file.removeSubrange(place...)
+            default: file.append(input.byte())
             }
         }
-        return bytes
+        _ = opens(file)
+    }
+
+    /// Makes a segment with right hashes over any keys and values. Random bytes alone would never pass the hashes.
+    private static func archive(_ input: inout Input) {
+        var (position, entries) = (SitePosition.start, [FeedEntry]())
+        while !input.isEmpty, entries.count < 8 {
+            let (kind, key) = (input.below(3), input.take(input.below(32))[...])
+            let effect: FeedEntry.Effect =
+                kind == 0
+                ? .delete(.user, .prefix(key))
+                : .put(kind == 1 ? .user : .system, key: key, value: input.take(input.below(256))[...], lease: 0)
+            let entry = FeedEntry(revision: position.revision + 1, effects: [effect])
+            position = SitePosition(revision: entry.revision, hash: entry.hash(after: position.hash, digest))
+            entries.append(entry)
+        }
+        guard var segment = try? FeedSegment(after: 0, bytesMax: 1, at: AppliedState(), rows: ArrayRows()) else {
+            preconditionFailure("an empty feed has no segment")
+        }
+        (segment.entries, segment.through) = (entries, position)
+        replay(segment)
+    }
+
+    private static func replay(_ segment: FeedSegment) {
+        precondition((try? FeedSegment(decoding: segment.encoded())) == segment, "a segment changes when it is stored")
+        var (rows, batch) = (ArrayRows(), WriteBatch())
+        Applier.format(members: Members(voters: [1]), into: &batch)
+        guard (try? rows.write(batch)) != nil, var applier = try? Applier(loading: rows) else {
+            preconditionFailure("new rows cannot be read")
+        }
+        guard (try? applier.replay(segment, rows: rows, digest, while: { _, _ in true })) != nil else { return }
+        precondition(segment.through.revision == 0 || applier.position == segment.through, "a replay ends elsewhere")
+    }
+
+    private static func digest(_ bytes: UnsafeRawBufferPointer) -> Digest {
+        var hash = FuzzHash()
+        hash.update(bytes)
+        return hash.finish()
     }
 }

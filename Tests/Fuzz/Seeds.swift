@@ -185,14 +185,11 @@ enum Seeds {
         return [SnapshotManifest(cluster: "demo", head: head, files: files).encoded()]
     }
 
-    /// Programs of two files and two chunks: with the chunks' bytes, without, with a lie in one field, and damaged.
+    /// A tar file of two objects, whole and damaged, and a segment with a put, a system key and a deletion.
     private static var container: [[UInt8]] {
-        let files: [UInt8] = [3, 97, 98, 99, 0, 0, 0, 2, 100, 101, 0, 0, 0]
-        let chunks: [UInt8] = [2, 5, 1, 2, 3, 4, 5, 1, 6, 0]
-        let whole = [1, 9, 1] + files + [0, 0] + chunks + [1, 0, 0, 0, 0]
-        let named = [1, 9, 1] + files + [0, 0] + chunks + [0, 0, 0]
-        let lie = [1, 9, 1] + files + [0xEE, 255, 127, 0, 0, 0, 0, 0, 0, 0, 0] + chunks + [1, 0, 0, 0, 0]
-        return [whole, named, lie, whole + [0, 40, 0, 1], whole + [0, 90, 1], whole + [0, 0, 2, 7], [0]]
+        let whole: [UInt8] = [1, 2, 3, 97, 98, 99, 2, 100, 101]
+        let segment: [UInt8] = [3, 1, 1, 107, 1, 118, 2, 1, 115, 1, 118, 0, 1, 107]
+        return [whole, whole + [0, 130, 0, 1], whole + [2, 0, 1], whole + [0, 0, 2, 7], segment, [2, 0], [0]]
     }
 
     private static var safetensors: [[UInt8]] {

@@ -45,6 +45,14 @@ import Transport
         for link in SiteStatus.Link.allCases { found += site { $0.link = link }.conditions }
         found += site { $0.isReplaced = true }.conditions + site { $0.role = .standby }.conditions
         found += site { $0.peerRole = .fenced }.conditions
+        var repository = BackupRepository(
+            name: "main", url: "", schedule: BackupSchedule(), isOwn: true, deletes: true, addedMilliseconds: 0,
+            standing: .init(hasGap: true, damaged: 1, failures: ["backup": "The disk is full."]))
+        found += repository.conditions(at: 1 << 40)
+        repository.standing = .init(newestMilliseconds: 1 << 40, restorableMilliseconds: 0)
+        found += repository.conditions(at: 1 << 40)
+        repository.isOwn = false
+        found += repository.conditions(at: 0)
         #expect(Set(found.map(\.id)) == Set(ConditionFacts.Kind.allCases.map(\.rawValue)))
         #expect(found.filter { $0.id == "node-silent" }.map(\.node) == [1, 3])
         #expect(found.first { $0.id == "quarantined" }?.command == "holdfast cluster rebuild 2")

@@ -26,7 +26,8 @@ import Testing
         let names = RequestTable.handlers.filter { $0.access == .members }.map(\.name)
         #expect(
             Set(names) == [
-                "cluster.forgetProgress", "node.compare", "node.differs", "node.feedHash", "node.forgetOrphans",
+                "backup.node", "backup.visit", "cluster.forgetProgress", "node.compare", "node.differs",
+                "node.feedHash", "node.forgetOrphans",
                 "node.look", "node.needs", "node.position", "node.seal",
             ])
     }
@@ -126,7 +127,58 @@ import Testing
             try same(NodeRequests.settleOrphans, #"{"node":1}"#, "{}"),
             try same(NodeRequests.forgetOrphans, #"{"node":1}"#, "{}"),
         ]
-        #expect(Set(kept + (try keptOfSites())) == Set(RequestTable.handlers.filter { $0.kind == .call }.map(\.name)))
+        let all = kept + (try keptOfSites()) + (try keptOfBackups())
+        #expect(Set(all) == Set(RequestTable.handlers.filter { $0.kind == .call }.map(\.name)))
+    }
+
+    private func keptOfBackups() throws -> [String] {
+        let (zero, id) = (Digest.zero.hex, Identifier(1, 2).hex)
+        let location = #"{"credentials":{"accessKey":"a","secretKey":"s","sessionToken":"t"},"key":"k","url":"u"}"#
+        let schedule =
+            #"{"archiveSeconds":3,"bytesPerSecond":11,"drillSeconds":10,"everySeconds":1,"exclude":["m*"],"fullEverySeconds":2,"isPaused":false,"keepDaily":5,"keepMomentsSeconds":4,"keepMonthly":7,"keepWeekly":6,"sampleBytes":9,"verifySeconds":8}"#
+        let repository =
+            #"{"addedMilliseconds":1,"deletes":true,"isOwn":true,"name":"main","schedule":\#(schedule),"standing":{"bytes":3,"damaged":0,"drillMilliseconds":5,"drillsFailed":0,"drillsPassed":1,"durationMilliseconds":2,"failures":{"backup":"f"},"hasDamagedArchive":false,"hasGap":false,"newest":"ab","newestMilliseconds":1,"provenMilliseconds":{"all":1},"restorableMilliseconds":4,"vanished":"cd"},"url":"u"}"#
+        let summary =
+            #"{"bytes":4,"cluster":"c","clusterID":"cd","damage":"d","exclude":[],"hash":"ef","id":"ab","kind":"full","milliseconds":2,"proven":"drill","release":"1","revision":3,"sentBytes":5,"timeMilliseconds":1,"versions":1}"#
+        let manifest =
+            #"{"bytes":5,"cluster":"c","contents":{"hash":"\#(zero)","name":"o"},"exclude":[],"hash":"\#(zero)","id":"ab","kind":"differential","lastWrite":1,"milliseconds":3,"number":1,"release":"1","revision":4,"sentBytes":6,"time":2,"timeline":{"epoch":1,"owner":"\#(id)","site":"\#(id)"},"versions":1}"#
+        func job<Input, Answer>(_ request: Request<Input, Answer>, _ input: String, _ answer: String) throws -> String {
+            let failure = #""failure":{"code":"notFound","details":{"a":"b"},"message":"t"}"#
+            return try same(
+                request, #"{"id":"\#(id)","input":\#(input),"repository":"main"}"#,
+                #"{"answer":\#(answer),\#(failure),"progress":{"bytes":3,"doneObjects":1,"isWaiting":false,"objects":2}}"#
+            )
+        }
+        return [
+            try job(
+                BackupRequests.add, #"{"isKeyNew":true,"isPaused":false,"location":\#(location)}"#,
+                #"{"findings":["f"],"hasSentKey":true,"repository":\#(repository)}"#),
+            try job(
+                BackupRequests.schedule, #"{"isDryRun":false,"removes":true,"resumes":false,"schedule":\#(schedule)}"#,
+                #"{"backups":[\#(summary)]}"#),
+            try job(BackupRequests.remove, "{}", "{}"),
+            try job(BackupRequests.forget, #"{"id":"ab"}"#, #"{"bytes":1}"#),
+            try job(
+                BackupRequests.list, "{}",
+                #"{"backups":[\#(summary)],"provenMilliseconds":{"sample":1},"ranges":[{"clusterID":"cd","fromMilliseconds":1,"fromRevision":4,"keysUntilMilliseconds":3,"modelsUntilMilliseconds":2,"throughRevision":5,"timeline":"t"}],"unreadable":["cd"]}"#
+            ),
+            try job(BackupRequests.run, #"{"bytesPerSecond":1,"exclude":["m*"],"kind":"incremental"}"#, summary),
+            try job(
+                BackupRequests.verify, #"{"id":"ab","level":"existence"}"#,
+                #"{"failed":{"cd":"f"},"hasDamagedArchive":false,"level":"metadata","loadedModel":"m","milliseconds":2,"passed":["ab"],"readBytes":1,"unrecorded":"u"}"#
+            ),
+            try job(
+                BackupRequests.plan,
+                #"{"backup":"ab","isBackupAlone":false,"isLatest":false,"milliseconds":1,"model":"m","revision":2}"#,
+                #"{"base":\#(manifest),"claim":"c","donors":[\#(manifest)],"pieces":["p"],"shortfall":"s","untilMilliseconds":1,"untilRevision":2}"#
+            ),
+            try job(BackupRequests.release, #"{"id":"ab"}"#, "{}"),
+            try same(BackupRequests.repositories, "{}", #"{"repositories":[\#(repository)]}"#),
+            try same(BackupRequests.nodes, "{}", #"{"nodes":{"1":{"listen":"h:1"}},"time":1}"#),
+            try same(BackupRequests.node, "{}", #"{"settings":{"listen":"h:1"}}"#),
+            try same(BackupRequests.secrets, #"{"id":"ab"}"#, #"{"location":\#(location)}"#),
+            try same(BackupRequests.visit, #"{"index":1,"repository":"main"}"#, "{}"),
+        ]
     }
 
     private func keptOfSites() throws -> [String] {
