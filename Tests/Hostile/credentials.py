@@ -122,7 +122,8 @@ def the_list_of_requests_is_whole(cluster):
     """These attacks know every request that a node counts."""
     counted = set(re.findall(r'requests_total\{[^}]*"(\w+\.\w+)"', cluster.run("node", "metrics").stdout.decode()))
     with_own_frames = {"key.range", "key.watch", "key.stopWatch", "chunk.message", "chunk.put", "chunk.get",
-                       "snapshot.part", "site.poll", "site.chunks", "site.seed", "site.rows", "site.chunk"}
+                       "snapshot.part", "site.poll", "site.chunks", "site.seed", "site.rows", "site.chunk",
+                       "backup.object"}
     missing = counted - with_own_frames - {each.name.replace(", ", ".") for each in MESSAGES}
     if missing or len(counted) < 50:
         raise Broken(f"of {len(counted)} requests, kinds.py lacks {sorted(missing)}")

@@ -4,6 +4,7 @@ A new kind is one line here: the boundary attacks are made from these tables. Th
 nodes 1 to 3.
 """
 
+import hashlib
 from dataclasses import dataclass
 
 from fields import (Field, byte, document, fixed, long, many, optional, record, string, string16, tag, varint, whole,
@@ -144,6 +145,10 @@ COMMANDS = [
     command(48, "audit, page", tag(3), position, many(record("row", varint("revision", 2), string("row")))),
     command(56, "policy, change", tag(1), policy, policy),
     command(56, "policy, endorse", tag(2), name, string("version", "1"), root, many(chunk), many(chunk)),
+    command(64, "backup, settings", tag(1), name, string("document", "{}"), string("action", "backup.init"),
+            string("detail", "d")),
+    command(64, "backup, note", tag(2), name, string("document", "{}")),
+    command(64, "backup, unknown", tag(255)),
     command(38, "raise", word("feature version", 1)),
     *(command(kind, f"unknown, {kind}", varint("value")) for kind in (0, 15, 16, 39, 42, 127, 255)),
     site_command(1, "enroll", fixed("token", CHUNK), varint("expires")),
@@ -202,10 +207,22 @@ def named(name, without=(), /, **honest):
                    document(honest, without))
 
 
+def job(name, **honest):
+    """A request about backups that starts a job. Each form has its own ID, or it would get the answer of the first."""
+    each = named(name, id=UPLOAD.hex(), repository="hostile", input=honest)
+
+    def with_own_id(data): return data.replace(UPLOAD.hex().encode(), hashlib.sha256(data).hexdigest()[:32].encode())
+    odd = [(what, with_own_id(data)) for what, data in each.field.odd]
+    return Message(each.kind, each.purpose, Field(each.name, each.field.honest, odd))
+
+
 def chunk_request(form, name, *fields): return request(56, f"chunkMessage, {name}", tag(1), tag(form), *fields)
 
 
 applied = varint("applied index")
+schedule = dict(everySeconds=0, fullEverySeconds=0, archiveSeconds=10, keepMomentsSeconds=60, keepDaily=1, keepWeekly=1,
+                keepMonthly=1, verifySeconds=0, sampleBytes=1, drillSeconds=0, exclude=["unused/*"], bytesPerSecond=0,
+                isPaused=False)
 MESSAGES = [
     request(32, "command", byte("format", 1, 0, 2, 255), long("session"), long("sequence"), long("lowest unanswered"),
             long("time"), Field("put", COMMANDS[0].honest, [])),
@@ -232,6 +249,22 @@ MESSAGES = [
     named("model.room"),
     named("model.publish", upload=UPLOAD.hex(), name="hostile", version="1", root=CHUNK.hex(), bytes=1, files=1,
           chunks=1),
+    # Nobody can make this directory.
+    job("backup.add", isKeyNew=False, isPaused=True, location={
+        "url": "file:///proc/hostile", "key": "AGE-SECRET-KEY-19ZQFA7UDXG2HSHJK45CZ8UVKXQER8WNTH005QKM6N65SMR0LN2VQLRL4H3", "credentials": {"accessKey": "a", "secretKey": "s", "sessionToken": "t"}}),
+    job("backup.run", kind="incremental", exclude=["unused/*"], bytesPerSecond=0, program="/dev/zero"),
+    job("backup.list"),
+    job("backup.verify", level="metadata", id="0123456789abcdef"),
+    job("backup.plan", backup=None, milliseconds=None, revision=None, isLatest=False, isBackupAlone=False, model="hostile"),
+    job("backup.release", id="restore-0123456789abcdef"),
+    job("backup.forget", id="0123456789abcdef"),
+    job("backup.schedule", schedule=schedule, resumes=False, removes=True, isDryRun=False),
+    job("backup.remove"),
+    named("backup.repositories"),
+    named("backup.nodes"),
+    named("backup.node"),
+    named("backup.secrets", id=UPLOAD.hex()),
+    named("backup.visit", repository="hostile", index=1),
     named("cluster.status"),
     named("cluster.members"),
     named("cluster.join", MEMBERS, endpoint=NOWHERE, incarnation="01" * 16, key="AAAA", replaces=97),
@@ -303,7 +336,7 @@ MESSAGES = [
     request(73, "siteChunks", upload, varint("number"), varint("first ordinal")),
     request(88, "siteSeed", report),
     request(89, "siteRows", varint("epoch", 1), position, string("bound", b"\x6b"), many(leaf)),
-    request(60, "unknown kind 60"),
+    request(61, "unknown kind 61"),
     request(255, "unknown kind 255"),
     message(17, "success that nobody asked for", REQUEST, varint("value")),
     message(18, "failure that nobody asked for", REQUEST, byte("code"), string16("why")),
@@ -313,7 +346,8 @@ MESSAGES = [
     message(58, "getChunk", BULK, timeout, chunk),
     message(59, "snapshotPart", BULK, timeout, chunk, word("file"), long("offset"), word("bytes", 1)),
     message(80, "siteChunk", BULK, timeout, chunk),
-    message(60, "unknown bulk kind", BULK, timeout),
+    message(60, "backupObject", BULK, timeout, document({"repository": "hostile", "object": "objects/0-0", "offset": 0})),
+    message(61, "unknown bulk kind", BULK, timeout),
     message(20, "logFloor", CONSENSUS, long("index")),
     message(21, "snapshotRefused", CONSENSUS, long("index"), byte("wrong")),
     message(22, "memory, remembered", CONSENSUS, tag(1), long("term", 1), long("heard term", 1),

@@ -6,6 +6,7 @@ import shutil
 import signal
 import socket
 import subprocess
+import sys
 import time
 
 # An attack may cause a change of leader, or fill a queue for a moment, but nothing worse.
@@ -19,6 +20,19 @@ processes = []
 
 class Broken(Exception):
     """A rule did not hold."""
+
+
+def program():
+    """The program of HOLDFAST_BIN, else the debug build."""
+    place = os.environ.get("HOLDFAST_BIN")
+    if not place:
+        repository = pathlib.Path(__file__).resolve().parents[2]
+        place = subprocess.run(["swift", "build", "--show-bin-path"], cwd=repository, check=True, capture_output=True,
+                               text=True).stdout.strip()
+    path = pathlib.Path(place).resolve() / "holdfast"
+    if not path.exists():
+        sys.exit(f"there is no {path}; run 'swift build --product holdfast', or set HOLDFAST_BIN to its directory")
+    return path
 
 
 def until(what, condition, seconds=SOON):
@@ -59,9 +73,9 @@ class Node:
 
     def __str__(self): return f"node {self.number}"
 
-    def start(self, program, files=None, unread=False):
+    def start(self, program, files=None, unread=False, arguments=()):
         """`files` limits its open files. With `unread`, its standard error is a pipe that nobody reads."""
-        command = [program, "serve", "--data", self.directory]
+        command = [program, "serve", "--data", self.directory, *arguments]
         if files:
             command = ["sh", "-c", f'ulimit -n {files} && exec "$0" "$@"', *command]
         environment = os.environ | BACKTRACE | {"XDG_CONFIG_HOME": str(self.directory.parent)}

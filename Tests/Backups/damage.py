@@ -1,0 +1,217 @@
+"""Targets that lose, change, refuse or run full. A restore succeeds exactly, or it says what is missing."""
+
+import itertools
+
+from places import Bucket
+from world import eventually, expect, same, test
+
+
+def flipped(data): return data[:-20] + bytes([data[-20] ^ 1]) + data[-19:]
+
+
+def two_models(world):
+    site, place = world.site(), world.bucket()
+    site.write("key")
+    site.publish("sound@1", files=1)
+    return site, place, site.publish("hurt@1"), site.back_up(*place.options)
+
+
+@test
+def a_damaged_model_is_named_and_the_next_backup_mends_it(world):
+    """Wrong bytes, a missing, a cut or two swapped objects. The rest can be restored, and then the old backup is whole again."""
+    site, base, files, backup = two_models(world)
+    [first], [second] = base.holding(files["0.bin"]), base.holding(files["1.bin"])
+    for level, changes in (
+            ("all", {first: flipped(base.read(first))}), ("existence", {first: None}),
+            ("existence", {first: base.read(first)[:9000]}), ("all", {first: base.read(second), second: base.read(first)})):
+        place = base.copy()
+        for name, data in changes.items():
+            place.write(name, data)
+        world.refuses(place, status=1, says="hurt@1")
+        result = world.restores(place, site.state, "--allow-missing", lacking=["hurt@1"])
+        same(result["damagedVersions"], ["hurt@1"], "the damaged versions are")
+        world("backup", "verify", "--level", level, *place.options, status=1, says="hurt@1")
+        same(world.catalog(place)["provenMilliseconds"], {}, "the proofs of a damaged backup are")
+        site.back_up(*place.options)
+        world("backup", "verify", "--level", "all", *place.options)
+        world.restores(place, site.state, backup["id"])
+
+
+@test
+def no_object_can_be_changed_without_notice(world):
+    """One bit changes in each small object in turn. The restore is exact, or it fails and says that something is damaged."""
+    site, base, _, backup = two_models(world)
+    for name in [name for name in base.names() if name == "repository" or name not in world.seed.objects]:
+        place, directory = base.copy(), world.path("restored")
+        place.write(name, flipped(base.read(name)))
+        done = world("backup", "restore", "--data", directory, *place.options, status=None)
+        if done.status == 0:
+            world.holds(site.state, "--local", directory)
+        else:
+            says = any(word in done.text for word in ("damaged", "lacks parts", "cannot be read", "does not open"))
+            expect(done.status > 0 and says and not (directory / "identity").exists(), f"with a changed {name}: {done.text}")
+        world("backup", "verify", "--level", "all", *place.options, status="failure")
+        place.drop()
+
+
+@test
+def a_cut_or_moved_manifest_never_gives_an_older_state_in_silence(world):
+    """The list names the damaged backup. The older one restores by its ID, and the damaged one can be forgotten."""
+    site, base, _, old = two_models(world)
+    state = site.state
+    site.write("key", "newer")
+    new = site.back_up(*base.options)["id"]
+    manifest = base.read(f"backups/{new}")
+    for data in (b"", manifest[:len(manifest) // 2], manifest[:-1], base.read(f"backups/{old['id']}")):
+        place = base.copy()
+        place.write(f"backups/{new}", data)
+        same(world.json("backup", "list", *place.options, status=None)["unreadable"], [new], "the unreadable backups are")
+        world.refuses(place, status=1, says=new)
+        world("backup", "verify", "--level", "metadata", *place.options, status=1, says=new)
+    world.restores(place, state, old["id"])
+    world("backup", "forget", new, *place.options)
+    world.restores(place, state)
+
+
+@test
+def the_cluster_mends_damage_that_it_has_found(world):
+    """A verification finds wrong bytes. The status warns, and the schedule makes a backup that ends the warning."""
+    site, place = world.site(), world.folder()
+    data = site.publish("model@1")["0.bin"]
+    site.adopt(place)
+    old = site.back_up()["id"]
+    [name] = place.holding(data)
+    place.write(name, flipped(place.read(name)))
+    site("backup", "verify", "--level", "drill", status=1, says="model@1")
+    site("backup", "verify", "--level", "all", status=1, says="model@1")
+    eventually("the status warned", lambda: site.condition("backup-damaged"))
+    site("backup", "schedule", "resume")
+    eventually("the warning ended", lambda: not site.condition("backup-damaged"))
+    world.restores(place, site.state, old)
+
+
+@test
+def a_full_target_fails_the_backup_and_can_be_freed(world):
+    """The older backups restore. Forgetting one needs only a little room, and then the backup goes on."""
+    site, place = world.site(), world.bucket()
+    site.publish("big@1", files=10, size=100_000)
+    old, state = site.back_up(*place.options)["id"], site.state
+    site.delete("big@1")
+    kept = site.back_up(*place.options)["id"]
+    site.publish("next@1", files=10, size=100_000)
+
+    def used(): return sum(map(len, list(place.liar.objects.values())))
+    room = used() + 350_000
+    place.liar.hook = lambda request: "full" if request.method == "PUT" and used() + len(request.body) > room else None
+    site("backup", "run", *place.options, status="failure", says="full")
+    same(world.listed(place), [old, kept], "the backups are")
+    world.restores(place, state, old)
+    world("backup", "forget", old, *place.options)
+    site.back_up(*place.options)
+    world.restores(place, site.state)
+
+
+@test
+def a_target_without_a_free_byte_can_be_restored_and_freed(world):
+    """The target takes no upload until something is deleted. A restore works, and forgetting a backup frees its space."""
+    site, place = world.site(), world.bucket()
+    site.publish("big@1", files=4, size=100_000)
+    old, state = site.back_up(*place.options)["id"], site.state
+    site.delete("big@1")
+    site.back_up(*place.options)
+
+    def used(): return sum(map(len, list(place.liar.objects.values())))
+    room = used()
+    place.liar.hook = lambda request: "full" if request.method == "PUT" and used() + len(request.body) >= room else None
+    world.restores(place, state, old)
+    world("backup", "forget", old, *place.options)
+    expect(used() < room - 400_000, f"only {room - used()} bytes were freed")
+
+
+@test
+def credentials_that_expire_halfway_are_replaced_by_init(world):
+    """The backup fails, and the status says so. With new credentials it goes on where it was."""
+    site, place, passing = world.site(), world.bucket(), iter(range(10))
+    site.publish("model@1", files=20)
+    site.adopt(place)
+    liar = place.liar
+    liar.hook = lambda request: "expired" if place.asks(request, "PUT", "objects/") and next(passing, None) is None else None
+    site("backup", "run", status="failure", says="expired")
+    eventually("the status warned", lambda: site.condition("backup-failed"))
+    same(world.listed(place), [], "the backups are")
+    liar.secret_key, liar.hook = "a-new-secret", None
+    site("backup", "run", status="failure")
+    world.environment["AWS_SECRET_ACCESS_KEY"] = liar.secret_key
+    site("backup", "init", place.url)
+    place.sends_only_what_is_missing(site.back_up)
+    world.restores(place, site.state)
+    eventually("the warning ended", lambda: not site.condition("backup-failed"))
+
+
+@test
+def init_refuses_a_target_that_lies(world):
+    """Listings that are old now and then, changed bytes or lost uploads. No repository comes of it."""
+    site, liar = world.site(), world.liar()
+    for method, fault, says in (("LIST", "stale", "does not list"), ("GET", "flip", "other bytes"), ("PUT", "lose", "does not list")):
+        place, numbers = Bucket(liar, None, {}), itertools.count(1)
+        liar.hook = lambda request: fault if place.asks(request, method, "probes/") and next(numbers) % 50 == 0 else None
+        for options in ([], ["--standalone"]):
+            site("backup", "init", place.url, *options, status="failure", says=says)
+            same(place.names(), [], "the objects are")
+    site("backup", "run", status=3, says="no repository")
+
+
+@test
+def two_clusters_share_objects_and_forget_only_their_own_backups(world):
+    """A shared model is stored once. It outlives the backups of the cluster that sent it. A restore asks which cluster is meant."""
+    first, second, place = world.site(), world.site(), world.folder()
+    files = first.publish("shared@1", size=500_000)
+    second.publish("same@1", content=files)
+    for site in (first, second):
+        site.write("who", site.work.name)
+        site.adopt(place)
+    one, two = first.back_up()["id"], second.back_up()["id"]
+    same(len(place.holding(files["0.bin"])), 1, "the number of copies is")
+    second("backup", "forget", one, status=2, says="Another cluster")
+    first.delete("shared@1")
+    both = [site.begin("backup", "run", "--json") for site in (first, second)]
+    newest = [command.end().json["id"] for command in both]
+    first("backup", "schedule", "set", "--keep-moments", 0, "--keep-daily", 0, "--verify-every", 0, "--drill-every", 0, "--yes")
+    first("backup", "schedule", "resume")
+    last = first.back_up()["id"]
+    same(world.listed(place), [two, newest[1], last], "the backups are")
+    world.restores(place, second.state, two)
+    world.restores(place, first.state, last)
+    world.refuses(place, says="Several clusters")
+
+
+@test
+def a_target_that_allows_no_deletion_takes_backups(world):
+    """Init says so, and forget refuses. Backups, the archive, drills and restores work without a warning."""
+    site, place = world.site(), world.bucket()
+    place.liar.hook = lambda request: "denied" if request.method == "DELETE" else None
+    site.publish("model@1")
+    site("backup", "init", place.url, "--key", place.key, "--paused", says="refuses deletions")
+    old = site.back_up()["id"]
+    site.adopt(place, "--archive-every", "1s", "--keep-daily", 1)
+    site.back_up()
+    site("backup", "verify", "--level", "drill")
+    for fault in ("denied", "deny-keys", "lose"):
+        place.liar.hook = lambda request, fault=fault: fault if request.method == "DELETE" else None
+        site("backup", "forget", old, status=2, says="no deletion")
+    site.write("key")
+    site.archived(place)
+    same(site.condition("backup-failed"), None, "the warning is")
+    expect(old in world.listed(place), "the backup is gone")
+    world.restores(place, site.state)
+
+
+@test
+def credentials_that_only_read_are_enough_for_a_restore(world):
+    """The restore says that it had no claim. A verification works, and says that it left no proof."""
+    site, place, _, _ = two_models(world)
+    place.liar.hook = lambda request: "denied" if request.method in ("PUT", "DELETE") else None
+    directory = world.path("restored")
+    world("backup", "restore", "--data", directory, *place.options, says="took no write")
+    world.holds(site.state, "--local", directory)
+    world("backup", "verify", "--level", "drill", *place.options, says="did not take the proof")

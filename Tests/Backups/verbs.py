@@ -1,0 +1,133 @@
+"""What the verbs promise when nothing fails: extract, the kinds of backup, two repositories, and who may do what."""
+
+from places import Folder
+from stories import lose_chunk
+from world import eventually, expect, moment, now, same, test
+
+
+@test
+def extract_brings_one_model_back(world):
+    """By name, version or alias, from the newest backup that has it. --dry-run and --if-absent change nothing."""
+    site, place = world.site(), world.folder()
+    one, two = site.publish("model@1"), site.publish("model@2")
+    site("model", "alias", "set", "model", "prod", 1)
+    site.adopt(place)
+    site.back_up()
+    revision = site.json("cluster", "status")["revision"]
+    site("backup", "extract", "--model", "model@1", "--if-absent", says="already")
+    site("backup", "extract", "--model", "model@1", "--as", "other", "--dry-run", says="would")
+    site("backup", "extract", "--model", "nothing", status=3, says="No backup has")
+    same(site.json("cluster", "status")["revision"], revision, "the revision is")
+    site.delete("model@1")
+    site.delete("model@2")
+    site.back_up()
+    site("backup", "extract", "--model", "model@prod", "--as", "other", says="prod")
+    site("backup", "extract", "--model", "model", says="model@3")
+    expect((site.pull("other"), site.pull("model@3")) == (one, two), "the extracted versions have other bytes")
+    site("backup", "extract", "--model", "model@2", "--if-absent")
+    same(len(site.versions()), 2, "the number of versions is")
+    world("backup", "extract", "--model", "model@1", "--local", "elsewhere", *place.options)
+    expect(world.pull("model", "--local", "elsewhere") == one, "another store got other bytes")
+
+
+@test
+def extract_mends_a_version_that_lost_a_chunk(world):
+    """No node has the chunk. After the extract, the same version can be pulled again."""
+    site, place = world.site(), world.folder()
+    files = site.publish("model@1")
+    site.adopt(place)
+    site.back_up()
+    lose_chunk(site, files["0.bin"])
+    site.nodes[0].kill()
+    site.start(site.nodes[0])
+    site("backup", "extract", "--model", "model@1", says="all of its bytes")
+    site.holds(site.state)
+
+
+@test
+def extract_replaces_keys_and_deletes_none(world):
+    """From a backup or a moment, and only below the prefix. --as, --if-absent and --dry-run leave the present values."""
+    site, place = world.site(), world.folder()
+    for key in ("a/changed", "a/deleted", "b/outside"):
+        site.write(key, "old")
+    site.adopt(place, "--archive-every", "1s")
+    site.archived(place)
+    site.write("a/changed", "middle")
+    time = now()
+    for key in ("a/changed", "a/added", "b/outside"):
+        site.write(key, "new")
+    site("key", "delete", "a/deleted")
+    site.archived(place)
+    keys = site.keys()
+    for options, changes in (
+            (["--dry-run"], {}), (["--as", "c/"], {"c/changed": "old", "c/deleted": "old"}), (["--if-absent"], {"a/deleted": "old"}),
+            (["--at", moment(time)], {"a/changed": "middle"}), ([], {"a/changed": "old"})):
+        site("backup", "extract", "--keys", "a/", *options)
+        keys |= changes
+        same(site.keys(), keys, f"after {options}, the keys are")
+    site("backup", "extract", "--keys", "nothing/", status=3, says="No key")
+
+
+@test
+def the_kinds_differ_only_in_what_they_send(world):
+    """Incremental sends what is new, differential all since the last full one, and full everything. Each restores alone."""
+    site, place, made = world.site(), world.folder(), []
+    site.adopt(place)
+    for number, (kind, models) in enumerate((("incremental", 1), ("incremental", 1), ("differential", 2), ("incremental", 1)), 1):
+        site.publish(f"model@{number}", files=1, size=1_000_000)
+        backup = site.back_up("--kind", kind)
+        same((backup["kind"], backup["sentBytes"] // 1_000_000), (kind if made else "full", models), "the kind and the MB are")
+        made.append((backup["id"], site.state))
+    full = site.back_up("--kind", "full")
+    expect(full["sentBytes"] > full["bytes"] * 0.99, f"a full backup sent only a part: {full}")
+    for backup, state in made:
+        world.restores(place, state, backup)
+        site("backup", "forget", backup)
+    same({name.split("-")[1][:16] for name in place.names("objects/")}, {full["id"]}, "the objects are those of")
+    world.restores(place, site.state)
+
+
+@test
+def two_repositories_have_their_own_schedules_and_failures(world):
+    """A run goes to both. If one is away, the other gets its backups, and the command fails."""
+    # Two copies of the seed would be the same repository.
+    site, near, far = world.site(), Folder(world.path("repository"), world.seed.key), world.bucket()
+    site.publish("hub/model@1")
+    site.adopt(near, "--archive-every", "1s", name="near")
+    site.adopt(far, "--exclude", "hub/*", name="far")
+    eventually("both had a backup", lambda: near.names("backups/") and far.names("backups/"))
+    site("backup", "run")
+    same([[each["exclude"] for each in world.catalog(place)["backups"]] for place in (near, far)],
+         [[[]] * 2, [["hub/*"]] * 2], "the backups leave out")
+    site("backup", "schedule", "set", "--every", "1h", status="failure", says="--repository")
+    far.liar.hook = lambda request: "denied"
+    site("backup", "run", status="failure", says="far")
+    same(len(world.listed(near)), 3, "the number of near backups is")
+    site.write("key")
+    site.archived(near)
+    world.restores(near, site.state)
+    far.liar.hook = None
+    site("backup", "schedule", "remove", "--repository", "far")
+    site.back_up()
+    same(len(world.listed(far)), 2, "the number of far backups is")
+
+
+@test
+def only_an_administrator_decides_where_backups_go_and_when_they_end(world):
+    """A reader may do nothing with backups. The role backup may make and check them, and not more."""
+    site, place, elsewhere = world.site(), world.folder(), world.path("elsewhere")
+    site.publish("model@1")
+    site.adopt(place)
+    old, _ = site.back_up()["id"], site.back_up()
+    reading = [["run"], ["run", *place.options], ["list"], ["show", old], ["verify"], ["schedule", "show"],
+               ["restore", "--data", world.path("restored")]]
+    deciding = [["init", f"file://{elsewhere}", "--name", "mine"], ["forget", old], ["schedule", "set", "--every", "1h"],
+                ["schedule", "resume"], ["schedule", "remove", "--repository", "main"],
+                ["extract", "--model", "model", "--as", "mine"]]
+    for role, allowed, refused in (("reader", [], reading + deciding), ("backup", reading, deciding)):
+        token = site("access", "token", "create", role, "--role", role).output.decode().strip()
+        for verb in refused:
+            site("backup", *verb, status="failure", says="token", HOLDFAST_TOKEN=token)
+        for verb in allowed:
+            site("backup", *verb, HOLDFAST_TOKEN=token)
+    expect(not elsewhere.exists() and len(world.listed(place)) == 4, "a refused command has changed something")
