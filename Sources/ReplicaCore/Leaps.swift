@@ -119,6 +119,10 @@ extension Leaps {
     package static func refusal<Rows: RowReader & ~Copyable>(
         ofWatchFrom first: UInt64, at point: ReadPoint, rows: borrowing Rows
     ) throws(RowError) -> Refusal? {
+        // The next write leaps, so the revisions between will never be made.
+        if first > point.revision + 1, try rows.get(RowKey.leapDue) != nil {
+            return refusal(of: first, in: Gap(after: point.revision, first: .max))
+        }
         guard first > 1, try gap(around: first, at: point, rows: rows) != nil else { return nil }
         return try gap(around: first - 1, at: point, rows: rows).map { refusal(of: first, in: $0) }
     }

@@ -108,6 +108,8 @@ import Testing
 
     @Test mutating func `nobody guesses between two clusters that ran side by side`() throws {
         catalog.add("successor", at: 4_000, in: .other)
+        #expect(refusal() == .invalidArgument)
+        catalog.backups[1].succeeds = Succession(owners: [Timeline.own.owner], since: 3_500)
         #expect(try plan().base.id == "successor")
         catalog.mark(30, at: 4_001)
         #expect(refusal() == .invalidArgument)

@@ -37,11 +37,18 @@ struct BackupManifest: Codable, Sendable, Hashable {
     var sentBytes: UInt64 = 0
     var release = HoldfastVersion.number
     var contents = ObjectReference(hash: .zero, name: "")
+    var succeeds: Succession?
 
     /// Whether this backup is older than the other one of the same owner.
     func precedes(_ other: BackupManifest) -> Bool {
         (timeline.epoch, number, time, id) < (other.timeline.epoch, other.number, other.time, other.id)
     }
+}
+
+/// The clusters whose place a restored cluster has taken in a repository, and since when.
+struct Succession: Codable, Sendable, Hashable {
+    var owners: [Lineage]
+    var since: UInt64
 }
 
 /// Names an object, and says which bytes it must have.

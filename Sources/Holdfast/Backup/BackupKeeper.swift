@@ -227,7 +227,7 @@ final class BackupKeeper: Sendable {
                 path: { checkpoint.path + "/rows/" + $0.name }, time: time, options: options, source: node.chunks,
                 threads: threads)
         }
-        draft.nodes = nodes
+        (draft.nodes, draft.manifest.succeeds) = (nodes, settings.succeeds)
         return draft
     }
 

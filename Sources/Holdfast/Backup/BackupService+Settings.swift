@@ -32,7 +32,7 @@ extension BackupService {
         var new = RepositorySettings(
             url: location.url, id: opened.id, secrets: Identifier(.random(in: 1 ... .max), .random(in: 0 ... .max)),
             owner: owner, deletes: opened.deletes, added: (isSame ? old?.added : nil) ?? WallClock.milliseconds,
-            schedule: old?.schedule ?? BackupSchedule())
+            schedule: old?.schedule ?? BackupSchedule(), succeeds: old?.succession(of: owner))
         if wish.isPaused { new.schedule.isPaused = true }
         // The secrets are durable before any settings name them.
         pruneAt.withLock { $0 = .now() + .seconds(30) }
@@ -172,6 +172,7 @@ extension BackupService {
         }
         if wish.resumes, new.owner != timeline.owner {
             _ = try keeper(of: name)
+            new.succeeds = new.succession(of: timeline.owner)
             (new.owner, new.added) = (timeline.owner, WallClock.milliseconds)
         }
         if !wish.isDryRun, removed.isEmpty || wish.removes, new != settings[name] {

@@ -16,6 +16,13 @@ struct RepositorySettings: Codable, Sendable, Hashable {
     var deletes: Bool
     var added: UInt64
     var schedule: BackupSchedule
+    var succeeds: Succession?
+
+    /// What `succeeds` is once this cluster is the owner.
+    func succession(of cluster: Lineage) -> Succession? {
+        guard cluster != owner else { return succeeds }
+        return Succession(owners: (succeeds?.owners ?? []) + [owner], since: WallClock.milliseconds)
+    }
 }
 
 /// What the leader last saw in a repository. It is replicated, so that a new leader knows the ages even if the

@@ -108,14 +108,13 @@ extension Catalog {
         if let owner, fitting.contains(where: { $0.timeline.owner == owner }) {
             return fitting.filter { $0.timeline.owner == owner }
         }
-        // A restored cluster takes the place of one that had ended before. Two that ran side by side may be anything.
-        let begun = backups(of: newest.timeline.owner).map(\.time).min() ?? 0
-        let others = backups.filter { $0.timeline.owner != newest.timeline.owner && fits($0) }
-        let owners = Set(others.map(\.timeline.owner))
+        // A restored cluster takes the place of those that had ended before. Any other two clusters may be anything.
+        let owners = Set(fitting.map(\.timeline.owner)).subtracting([newest.timeline.owner])
+        let succession = backups(of: newest.timeline.owner).compactMap(\.succeeds).first
         let times =
             backups.filter { owners.contains($0.timeline.owner) }.map(\.time)
             + marks.values.filter { owners.contains($0.timeline.owner) }.map(\.time)
-        guard others.allSatisfy({ $0.cluster == newest.cluster }), times.allSatisfy({ $0 < begun }) else {
+        guard owners.isSubset(of: succession?.owners ?? []), times.allSatisfy({ $0 < succession?.since ?? 0 }) else {
             throw HoldfastError(
                 .invalidArgument,
                 "Several clusters have backups in this repository. Name the ID of a backup from: holdfast backup list")

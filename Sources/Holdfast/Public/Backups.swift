@@ -3,6 +3,7 @@ internal import NIOCore
 internal import ObjectStores
 internal import ReplicaCore
 internal import Storage
+internal import Synchronization
 
 /// One repository of backups: opened with its key, or one of a cluster's own (`Store.backups(named:)`).
 ///
@@ -101,8 +102,10 @@ public struct Backups: Sendable {
     ) async throws(HoldfastError) -> BackupVerdict {
         switch place {
         case .direct(let repository):
-            try await Verification(repository: repository, scratch: Self.scratch(), progress: BackupMeter(progress))
-                .run(level, of: id)
+            try await Self.withScratch { (scratch) throws(HoldfastError) in
+                try await Verification(repository: repository, scratch: scratch, progress: BackupMeter(progress)).run(
+                    level, of: id)
+            }
         case .cluster(let cluster):
             try await cluster.work(BackupRequests.verify, ProofWish(level: level, id: id), progress: progress)
         }
@@ -156,10 +159,24 @@ public struct Backups: Sendable {
         return try result.get()
     }
 
-    /// A path on this machine where nothing is yet.
-    static func scratch() -> String {
+    /// Removes the temporary directories of all backup work in this process. Call it only when the process is about to
+    /// end without waiting for that work.
+    public static func removeTemporaryFiles() {
+        // Nothing can be done about a failure any more.
+        for path in scratches.withLock({ $0 }) { try? RestoreDirectory.remove(path) }
+    }
+
+    private static let scratches = Mutex<[String]>([])
+
+    /// Lends `body` a path on this machine where nothing is yet.
+    static func withScratch<Value>(
+        _ body: (String) async throws(HoldfastError) -> Value
+    ) async throws(HoldfastError) -> Value {
         let named = getenv("TMPDIR").map { String(cString: $0) } ?? ""
-        return (named.isEmpty ? "/var/tmp" : named) + "/holdfast-" + Repository.newRun()
+        let path = (named.isEmpty ? "/var/tmp" : named) + "/holdfast-" + Repository.newRun()
+        scratches.withLock { $0.append(path) }
+        defer { scratches.withLock { $0.removeAll { $0 == path } } }
+        return try await working(in: path) { () throws(HoldfastError) in try await body(path) }
     }
 
     /// Removes a directory that `body` works in, whatever comes of it.

@@ -77,8 +77,7 @@ extension Store {
         switch backups.place {
         case .cluster(let cluster): return try await cluster.work(BackupRequests.run, options, progress: progress)
         case .direct(let repository):
-            let scratch = Backups.scratch()
-            return try await Backups.working(in: scratch) { () throws(HoldfastError) in
+            return try await Backups.withScratch { (scratch) throws(HoldfastError) in
                 let draft = try await draft(options, .linearizable, in: scratch)
                 return BackupSummary(try await repository.backUp(draft, options, progress: BackupMeter(progress)))
             }

@@ -121,12 +121,12 @@ extension Store {
     ) async throws(HoldfastError) -> ExtractResult {
         var point = point
         point.isBackupAlone = !point.hasMoment
-        let scratch = Backups.scratch()
+
         return try await backups.reading(point, progress: progress) { (restoration) throws(HoldfastError) in
             if let shortfall = restoration.plan.shortfall {
                 throw HoldfastError(.corrupted, shortfall + " Name it with --revision.")
             }
-            return try await Backups.working(in: scratch) { () throws(HoldfastError) in
+            return try await Backups.withScratch { (scratch) throws(HoldfastError) in
                 let directory = try await restoration.threads.run { try RestoreDirectory(at: scratch) }
                 return try await restoration.withRows(of: try await restoration.contents(), in: directory) {
                     (rows) throws(HoldfastError) in try await write(prefix, from: rows, restoration, options)

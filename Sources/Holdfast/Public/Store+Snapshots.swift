@@ -26,7 +26,7 @@ extension Store {
         guard access(path, F_OK) != 0 else {
             throw HoldfastError(.alreadyExists, "The file \(path) exists already. Choose another name.")
         }
-        let file = try await SnapshotFile.onDisk(path) {
+        let file = try await SnapshotFile.onDisk(path, failure: "The file \(path) cannot be written. ") {
             try TarStore(creating: path, threads: BackupThreads.normal.pool)
         }
         var options = BackupOptions()
@@ -130,13 +130,14 @@ private struct SnapshotFile {
     }
 
     /// Opens the caller's own file. An error has the detail `file`.
-    static func onDisk(_ path: String, _ open: @escaping @Sendable () throws -> TarStore) async throws(HoldfastError)
+    static func onDisk(_ path: String, failure: String = "", _ open: @escaping @Sendable () throws -> TarStore)
+        async throws(HoldfastError)
         -> TarStore
     {
         do throws(HoldfastError) {
             return try await BackupThreads.normal.run(open)
         } catch {
-            throw HoldfastError(error.code, error.message, details: ["file": path])
+            throw HoldfastError(error.code, failure + error.message, details: ["file": path])
         }
     }
 

@@ -22,16 +22,23 @@ struct BackupCommand: ParsableCommand {
     /// The file of this program, also if an upgrade has replaced it.
     static let program = "/proc/self/exe"
 
-    /// Shows how far `body` is.
+    /// Shows how far `body` is. Ctrl-C ends the program, and leaves no temporary files.
     static func showing<Result>(
         _ title: String, json: Bool, _ body: (@escaping Backups.Progress) async throws -> Result
     ) async rethrows -> Result {
         try await Progress.showing(title, json: json) { progress in
-            try await body { now in
-                let share =
-                    now.objects == 0
-                    ? "looking" : "\(now.doneObjects) of \(now.objects) parts, \(Units.bytes(now.bytes))"
-                progress.note(now.isWaiting ? "waiting for other work (\(share))" : share)
+            try await Interrupt.guarding {
+                try await body { now in
+                    let share =
+                        now.objects == 0
+                        ? "looking" : "\(now.doneObjects) of \(now.objects) parts, \(Units.bytes(now.bytes))"
+                    progress.note(now.isWaiting ? "waiting for other work (\(share))" : share)
+                }
+            } onInterrupt: {
+                progress.finish()
+                Backups.removeTemporaryFiles()
+                StandardError.text("Interrupted. Nothing is lost. To go on, run the same command again.")
+                return ExitStatus.interrupted
             }
         }
     }
