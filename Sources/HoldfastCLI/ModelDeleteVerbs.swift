@@ -107,7 +107,7 @@ extension ModelDeletion {
                 ? "This frees no space: other versions have the same bytes."
                 : "Each node frees \(bytes.map(Units.bytes) ?? "the bytes") \(when).")
         if hasSecondSite { StandardOutput.line("The second site deletes its copy too, once it has caught up.") }
-        StandardOutput.line("Copies remain in saved snapshots and in pulled directories.")
+        StandardOutput.line("Copies remain in backups, saved snapshots and pulled directories.")
         guard freedAfterMilliseconds != nil else { return }
         let target = versions.count == 1 ? "\(name)@\(versions[0])" : name
         let rest = [target] + GlobalOptions.placeWords(in: CommandLine.arguments)

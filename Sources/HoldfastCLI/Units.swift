@@ -62,6 +62,12 @@ enum Units {
         let whole = fraction.isEmpty ? time : time.replacing(fraction, with: "")
         var date = ["", "Z", ":00Z", "T00:00:00Z"].lazy.compactMap { try? Date(whole + $0, strategy: .iso8601) }.first
         if let seconds = Units.seconds(in: text) { date = now - Double(seconds) }
+        // The parser turns the 31st of February into a day in March.
+        if let day = time.prefixMatch(of: /[0-9]{4}-[0-9]{2}-[0-9]{2}/).map({ $0.0 + "T00:00:00Z" }),
+            (try? Date(String(day), strategy: .iso8601))?.formatted(.iso8601) != String(day)
+        {
+            date = nil
+        }
         guard let date else {
             throw .usage("'\(text)' is not a time. Write it like 30m, 12h, 7d, 2026-01-31 or 2026-01-31T08:15:00Z.")
         }

@@ -127,7 +127,8 @@ package final class DirectoryStore: ObjectStore {
         do throws(FileError) {
             return try OpenFile(name, in: folder, O_RDONLY | O_DIRECTORY)
         } catch {
-            guard error.findsNothing else { throw error }
+            // A link in place of a folder is not followed, and must not pass for an empty folder.
+            guard error.number == ENOENT else { throw error }
             return nil
         }
     }

@@ -59,8 +59,8 @@ struct S3Trouble {
             case .tooLarge: "\(server) sends an answer that is too large. Check the server."
             case .unreachable(let reason): "\(server) cannot be reached: \(reason). Check the address and the network."
             case .untrusted:
-                "\(server) has no certificate for its name that this machine trusts. Check the endpoint, or add "
-                    + "ca=/path/to/ca.pem to the address."
+                "\(server) has no certificate for its name that this machine trusts. Add ca=/path/to/ca.pem to the "
+                    + "address. If the server does not speak TLS, write http:// in the endpoint."
             }
         refusal = Refusal(.unavailable, message)
         isTransient = ![.cancelled, .tooLarge, .untrusted].contains(failure.cause)

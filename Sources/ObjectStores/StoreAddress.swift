@@ -23,7 +23,8 @@ package enum StoreAddress: Sendable, Hashable, CustomStringConvertible {
             guard !parts.contains("..") else { throw .address("The path has '..' in it. Write the path without it.") }
             self = .directory("/" + parts.joined(separator: "/"))
         } else {
-            throw .address("This is not the address of a store. Write file:///absolute/path or s3://bucket/prefix.")
+            throw .address(
+                "This is not the address of a repository. Write file:///absolute/path or s3://bucket/prefix.")
         }
     }
 

@@ -123,6 +123,8 @@ import Testing
         #expect(try plan(RestorePoint(revision: 15), owner: owner).donors.map(\.id) == ["second"])
         catalog.add("thin", at: 3_000, revision: 30, exclude: ["*"])
         #expect(try plan(owner: owner).donors.map(\.id) == ["second"])
+        catalog.add("thinner", at: 3_000, revision: 30, exclude: ["*", "other"])
+        #expect(try plan(owner: owner).donors.map(\.id) == ["second", "thin"])
     }
 }
 

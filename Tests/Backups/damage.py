@@ -215,3 +215,47 @@ def credentials_that_only_read_are_enough_for_a_restore(world):
     world("backup", "restore", "--data", directory, *place.options, says="took no write")
     world.holds(site.state, "--local", directory)
     world("backup", "verify", "--level", "drill", *place.options, says="did not take the proof")
+
+
+@test
+def a_drill_also_proves_what_was_deleted_after_the_backup(world):
+    """The restored copy does not need that model, but the backup is the only place that has it."""
+    site, place = world.site(), world.folder()
+    files = site.publish("hurt@1", files=1)
+    site.adopt(place, "--archive-every", "1s")
+    site.archived(place)
+    [name] = place.holding(files["0.bin"])
+    place.write(name, flipped(place.read(name)))
+    site.delete("hurt@1")
+    site.archived(place)
+    world("backup", "verify", "--level", "drill", *place.options, status=1, says="hurt@1")
+
+
+@test
+def an_archive_that_was_emptied_is_written_again(world):
+    """Nobody has to list the repository for the leader to notice."""
+    site, place = world.site(), world.folder()
+    site.adopt(place, "--archive-every", "1s")
+    site.archived(place)
+    site.write("first")
+    site.archived(place)
+    for name in place.names("feed/"):
+        place.write(name, None)
+    site.write("second")
+    site.archived(place)
+    world.restores(place, site.state)
+
+
+@test
+def a_slow_backup_steps_aside_for_the_schedule(world):
+    """A caller's limit cannot keep a new model from being saved."""
+    site, place = world.site(), world.folder()
+    site.publish("old@1")
+    site.adopt(place, "--archive-every", "1s")
+    site.archived(place)
+    claims = place.names("needs/")
+    site.begin("backup", "run", "--kind", "full", "--limit-rate", 1)
+    eventually("the slow backup was under way", lambda: place.names("needs/") != claims)
+    site.publish("new@1")
+    site.archived(place)
+    world.restores(place, site.state)

@@ -61,7 +61,7 @@ extension BackupKeeper {
         let isNewHour = state.withLock { $0.joinedAt / hour != WallClock.milliseconds / hour }
         guard due(in: try await recentCatalog()) != nil || isNewHour else { return }
         let meter = BackupMeter()
-        try await writing.run(meter) { () throws(HoldfastError) in
+        try await writing.run(meter, isUrgent: true) { () throws(HoldfastError) in
             // Keeps (1).
             guard let kind = due(in: try await catalog()) else { return try await cleanUp() }
             var options = BackupOptions()
@@ -107,8 +107,10 @@ extension BackupKeeper {
     private func archive(_ schedule: BackupSchedule, _ timeline: Timeline) async throws(HoldfastError) {
         // The gap shows also while the repository is away.
         if let known = state.withLock({ $0.catalog }) { noteGap(in: known, timeline) }
-        let catalog = try await recentCatalog()
+        let markName = "\(timeline.name)-\(node.commands.node)"
+        var catalog = try await recentCatalog()
         try await requireRepository()
+        if try await !endsAsKnown(catalog, timeline, markName: markName) { catalog = try await self.catalog() }
         let time = try await confirmedTime()
         let replicated = node.state
         let applied = replicated.applied
@@ -137,7 +139,6 @@ extension BackupKeeper {
         }
         let mark = ArchiveMark(
             timeline: timeline, time: time, revision: applied.revision, published: replicated.publishedRevision)
-        let markName = "\(timeline.name)-\(node.commands.node)"
         try await repository.vault.write(mark, at: "marks/" + markName, replacing: true)
         let known = state.withLock { state in
             state.catalog?.marks[markName] = mark
@@ -145,6 +146,20 @@ extension BackupKeeper {
             return state.catalog
         }
         if let known { noteGap(in: known, timeline) }
+    }
+
+    /// Whether the repository still has this node's last mark and the last piece. Somebody may have emptied it, or put an
+    /// older copy in its place.
+    private func endsAsKnown(_ catalog: Catalog, _ timeline: Timeline, markName: String) async throws(HoldfastError)
+        -> Bool
+    {
+        // If the mark cannot be read, the new reading tells why.
+        let mark = try? await repository.vault.read(ArchiveMark.self, at: "marks/" + markName)
+        guard mark?.time == catalog.marks[markName]?.time else { return false }
+        let name = timeline.name
+        let own = catalog.pieces.filter { $0.timeline == name && $0.copy.isSound }
+        guard let last = own.max(by: { $0.through < $1.through })?.copy else { return true }
+        return try await repository.vault.list(last.storedName).first?.bytes == last.bytes
     }
 
     private func noteGap(in catalog: Catalog, _ timeline: Timeline) {

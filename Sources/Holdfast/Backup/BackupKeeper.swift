@@ -39,11 +39,20 @@ final class BackupKeeper: Sendable {
         private let turn = ByteBudget(bytes: 1)
         private let running = Mutex<BackupMeter?>(nil)
 
-        func run<Value>(_ meter: BackupMeter, _ body: () async throws(HoldfastError) -> Value)
+        private let urgent = Atomic(0)
+
+        /// Whether urgent work waits.
+        var isWanted: Bool { urgent.load(ordering: .relaxed) > 0 }
+
+        func run<Value>(_ meter: BackupMeter, isUrgent: Bool = false, _ body: () async throws(HoldfastError) -> Value)
             async throws(HoldfastError) -> Value
         {
-            meter.follow(running.withLock { $0 })
-            try await turn.take(1)
+            do {
+                urgent.add(isUrgent ? 1 : 0, ordering: .relaxed)
+                meter.follow(running.withLock { $0 })
+                defer { urgent.subtract(isUrgent ? 1 : 0, ordering: .relaxed) }
+                try await turn.take(1)
+            }
             meter.follow(nil)
             running.withLock { $0 = meter }
             defer {
@@ -181,6 +190,31 @@ final class BackupKeeper: Sendable {
     }
 
     // MARK: Work
+
+    /// Makes a backup for a caller. One with a limit of its own may take any time, so it steps aside for the schedule and
+    /// for callers without a limit, and then goes on.
+    func backUp(asked options: BackupOptions, _ meter: BackupMeter) async throws(HoldfastError) -> BackupManifest {
+        let isSlow = options.bytesPerSecond > 0
+        while true {
+            let made = try await writing.run(meter, isUrgent: !isSlow) { () async throws(HoldfastError) in
+                try await withTaskGroup(of: Result<BackupManifest?, any Error>.self) { group in
+                    group.addTask { [self] in
+                        do { return .success(try await backUp(options, meter)) } catch { return .failure(error) }
+                    }
+                    if isSlow {
+                        group.addTask { [self] in
+                            while await node.sleeps(.seconds(1)), !writing.isWanted {}
+                            return .success(nil)
+                        }
+                    }
+                    defer { group.cancelAll() }
+                    return await group.next()
+                }?.mapError(HoldfastError.init(wrapping:)).get()
+            }
+            if let made { return made }
+            if Task.isCancelled { throw HoldfastError(wrapping: CancellationError()) }
+        }
+    }
 
     /// Makes a backup, and then removes what the schedule no longer keeps. Call it in the lane `writing`.
     func backUp(_ wished: BackupOptions, _ meter: BackupMeter) async throws(HoldfastError) -> BackupManifest {

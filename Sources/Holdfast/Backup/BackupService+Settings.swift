@@ -228,7 +228,8 @@ extension BackupRepository {
         }
         guard isOwn else {
             add(
-                .backupStopped, "This cluster writes no backups to '\(name)' until somebody allows it.",
+                .backupStopped,
+                "This cluster was restored or recovered, so it writes no backups to '\(name)'. See how to start them.",
                 "holdfast backup schedule show")
             return found
         }

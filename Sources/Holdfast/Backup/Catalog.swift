@@ -142,7 +142,7 @@ struct Catalog: Sendable {
     func goesBeyond(_ revision: UInt64, in timeline: Timeline) -> Bool {
         let name = timeline.name
         return marks.values.contains { $0.timeline == timeline && $0.revision > revision }
-            || pieces.contains { $0.timeline == name && $0.through > revision && $0.copy.isSound }
+            || pieces.contains { $0.timeline == name && $0.through > revision }
     }
 
     // MARK: For callers

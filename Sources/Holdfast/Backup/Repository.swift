@@ -140,7 +140,10 @@ final class Repository: Sendable {
         let damaged = Set(try await vault.list("damaged/").map(\.name))
         let listed = try await vault.list(folder)
         return await vault.threads.compute {
-            Inventory(listed.compactMap { StoredCopy($0.name, bytes: $0.bytes, damaged: damaged) })
+            // What lies deeper is not ours, so no sweep may see it: it can be another repository.
+            let depth = folder == "feed/" ? 2 : 1
+            let own = listed.filter { $0.name.utf8.count { $0 == UInt8(ascii: "/") } == depth }
+            return Inventory(own.compactMap { StoredCopy($0.name, bytes: $0.bytes, damaged: damaged) })
         }
     }
 

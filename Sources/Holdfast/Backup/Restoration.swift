@@ -18,6 +18,8 @@ struct Restoration: Sendable {
     var threads = BackupThreads.normal
     var rate: SendRate?
     var progress = BackupMeter()
+    /// Hears of each object that has arrived with the right hash.
+    var checked: @Sendable (Digest) -> Void = { _ in }
 
     /// Makes the data directory of the only member of a new cluster.
     ///
@@ -278,6 +280,7 @@ struct Restoration: Sendable {
             },
             write: { (item, bytes) throws(HoldfastError) in
                 try await write(item, bytes)
+                checked(item.reference.hash)
                 progress.add(bytes.readableBytes)
             },
             failed: { (item, error) throws(HoldfastError) in

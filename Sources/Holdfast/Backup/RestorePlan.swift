@@ -47,13 +47,16 @@ struct RestorePlan: Codable, Sendable {
         try followArchive(in: catalog)
         let own = catalog.backups(of: base.timeline.owner)
         let end = catalog.pieces.first { $0.copy.name == pieces.last }?.through ?? base.revision
-        let later = own.filter { $0.timeline == base.timeline && $0.revision > base.revision }
-        donors = later.filter { $0.revision < end }.suffix(2) + later.filter { $0.revision >= end }.prefix(2)
+        // Backups that leave models out must not push aside those that have them.
+        let patterns = Set(own.map(\.exclude)).sorted { ($0.count, $0.joined()) < ($1.count, $1.joined()) }
+        for exclude in patterns.prefix(4) {
+            let alike = own.filter { $0.exclude == exclude }
+            let later = alike.filter { $0.timeline == base.timeline && $0.revision > base.revision }
+            donors += later.filter { $0.revision < end }.suffix(2) + later.filter { $0.revision >= end }.prefix(2)
+            if !base.exclude.allSatisfy(exclude.contains) { donors += alike.filter { !later.contains($0) }.suffix(1) }
+        }
         // After a failover, the new primary's first backup has what the old one could no longer save.
         donors += own.filter { $0.timeline != base.timeline && base.precedes($0) }.prefix(1)
-        if !base.exclude.isEmpty, let fuller = own.last(where: { $0.exclude.count < base.exclude.count }) {
-            donors.append(fuller)
-        }
     }
 
     private mutating func followArchive(in catalog: Catalog) throws(HoldfastError) {
@@ -103,7 +106,8 @@ extension Catalog {
                 .notFound,
                 backups.isEmpty
                     ? "The repository has no backup yet. Make one with: holdfast backup run"
-                    : "All backups are newer than that moment. See them with: holdfast backup list")
+                    : "All backups are newer than that moment, and times are in UTC. See them with: holdfast backup list"
+            )
         }
         if let owner, fitting.contains(where: { $0.timeline.owner == owner }) {
             return fitting.filter { $0.timeline.owner == owner }
@@ -172,7 +176,8 @@ extension Repository {
         let own = try catalog.candidates(owner: owner)
         guard let name = point.model else { return RestorePoint(backup: own[own.count - 1].id) }
         let reference = try ModelReference(parsing: name)
-        for backup in own.reversed() {
+        let ancestors = own.compactMap(\.succeeds).first?.owners ?? []
+        for backup in (ancestors.flatMap(catalog.backups(of:)) + own).reversed() {
             do throws(HoldfastError) {
                 if try await contents(of: backup).version(reference) != nil { return RestorePoint(backup: backup.id) }
             } catch {

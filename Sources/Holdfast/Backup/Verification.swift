@@ -32,10 +32,12 @@ struct Verification: Sendable {
         var cursor: String?
         if level == .drill {
             backups = backups.max { $0.precedes($1) }.map { [$0] } ?? []
-            try await drill(backups[0], &verdict)
-            // The drill knows which versions are damaged, but not which copies. Those need their markers.
-            var closer = BackupVerdict(level: .all)
-            if !verdict.failed.isEmpty { _ = try await check(backups, in: catalog, &closer) }
+            let whole = try await drill(backups[0], &verdict)
+            // A restore skips the program and versions that were deleted since. And damaged copies need their markers.
+            var rest = BackupVerdict(level: .all)
+            _ = try await check(backups, in: catalog, skipping: verdict.failed.isEmpty ? whole : [], &rest)
+            verdict.failed.merge(rest.failed) { first, _ in first }
+            verdict.hasDamagedArchive = rest.hasDamagedArchive
         } else {
             cursor = try await check(backups, in: catalog, &verdict)
         }
@@ -76,8 +78,10 @@ struct Verification: Sendable {
     }
 
     /// Returns the last object that a sample has read.
+    ///
+    /// - Parameter skipping: objects that were just read and found whole.
     private func check(
-        _ backups: [BackupManifest], in catalog: Catalog, _ verdict: inout BackupVerdict
+        _ backups: [BackupManifest], in catalog: Catalog, skipping: Set<Digest> = [], _ verdict: inout BackupVerdict
     ) async throws(HoldfastError) -> String? {
         var inventory = try await repository.remember()
         var parts: [String: [Part]] = [:]
@@ -97,7 +101,9 @@ struct Verification: Sendable {
         }
         var cursor: String?
         if verdict.level >= .sample {
-            let needed = Set(objects.values.flatMap { $0 ?? [] })
+            let needed = Set(objects.values.flatMap { $0 ?? [] }).filter {
+                !skipping.contains($0.hash) || !inventory.copies(like: $0.name).allSatisfy(\.isSound)
+            }
             let damaged: [String: Bool]
             (damaged, cursor) = try await read(needed, inventory, catalog, &verdict)
             inventory = Inventory(
@@ -213,7 +219,12 @@ struct Verification: Sendable {
     // MARK: Drills
 
     /// Restores the backup and the archive after it, starts the copy, loads a model from it and writes to it.
-    private func drill(_ backup: BackupManifest, _ verdict: inout BackupVerdict) async throws(HoldfastError) {
+    ///
+    /// - Returns: the objects that it has read and found whole.
+    private func drill(_ backup: BackupManifest, _ verdict: inout BackupVerdict) async throws(HoldfastError) -> Set<
+        Digest
+    > {
+        let whole = Mutex<Set<Digest>>([])
         let threads = repository.vault.threads
         try await threads.run { try RestoreDirectory.remove(scratch) }
         let plan = try await repository.plan(RestorePoint(backup: backup.id, isLatest: true), owner: nil)
@@ -222,7 +233,8 @@ struct Verification: Sendable {
             var options = RestoreOptions(endpoint: NodeIdentity.noAddress)
             options.allowsMissing = true
             let result = try await Restoration(
-                plan: plan, reader: repository, threads: threads, rate: rate, progress: progress
+                plan: plan, reader: repository, threads: threads, rate: rate, progress: progress,
+                checked: { hash in whole.withLock { _ = $0.insert(hash) } }
             )
             .restore(into: scratch, options, isDrill: true)
             guard result.damagedVersions.isEmpty else {
@@ -237,9 +249,11 @@ struct Verification: Sendable {
             try await threads.run { try RestoreDirectory.remove(scratch) }
             if let claim = plan.claim { try await repository.release([claim]) }
         }.result.mapError(HoldfastError.init(wrapping:)).get()
-        guard let failure else { return }
-        guard failure.isDamage else { throw failure }
-        verdict.failed[backup.id] = failure.message
+        if let failure {
+            guard failure.isDamage else { throw failure }
+            verdict.failed[backup.id] = failure.message
+        }
+        return whole.withLock { $0 }
     }
 
     /// Returns the version that it has loaded.

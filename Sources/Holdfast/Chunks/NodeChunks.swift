@@ -84,7 +84,10 @@ package final class NodeChunks: Sendable {
             mayHaveFreed.store(true, ordering: .relaxed)
         }
         if output.hasFreed { sweeper.bell.ring() }
-        if !output.models.isEmpty || output.compacted != nil || output.rewound != nil { watch.modelsChanged() }
+        if !output.models.isEmpty || output.compacted != nil || output.rewound != nil || !output.configurations.isEmpty
+        {
+            watch.modelsChanged()
+        }
     }
 
     /// The rows were quarantined, or are relied on again: the cluster hears how far this node is complete now. Never blocks.

@@ -104,7 +104,11 @@ extension Member {
     private func show(_ snapshot: ReplicatedState) {
         record(snapshot.lineage)
         keyring.take(snapshot)
-        // Completeness hears of what was published before its index shows.
+        // Completeness hears of what was published before its index shows. It must already find that this node is a member,
+        // or it tells nobody, and a new node never gets its vote.
+        var facts = snapshot
+        facts.applied = state.now.applied
+        state.update { [facts] in $0.take(facts) }
         chunks.installed()
         state.update { values in
             values.take(snapshot)

@@ -34,7 +34,9 @@ public struct Backups: Sendable {
         do throws(HoldfastError) {
             guard let repository = try await Repository.open(vault, at: address.description) else {
                 throw HoldfastError(
-                    .notFound, "There is no repository at \(address). Check the URL, and that it is mounted.")
+                    .notFound,
+                    "There is no repository at \(address). Check the URL"
+                        + (address.description.hasPrefix("file:") ? ", and that it is mounted." : "."))
             }
             place = .direct(repository)
         } catch {

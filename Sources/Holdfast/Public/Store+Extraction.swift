@@ -32,6 +32,8 @@ public struct ExtractResult: Codable, Sendable {
     public var replaced = 0
     /// How many were left as they are.
     public var unchanged = 0
+    /// Up to 20 of the keys that were added or replaced, for people to read.
+    public var keys: [String] = []
 }
 
 // Taking a part of a backup into a cluster that runs.
@@ -162,6 +164,7 @@ extension Store {
                 }
                 result.withLock { [isLeft] in
                     if isLeft { $0.unchanged += 1 } else if now == nil { $0.added += 1 } else { $0.replaced += 1 }
+                    if !isLeft { $0.keys = Array(($0.keys + [key.description]).sorted().prefix(20)) }
                 }
                 restoration.progress.add(value.count)
             }

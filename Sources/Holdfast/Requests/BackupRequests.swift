@@ -54,9 +54,7 @@ enum BackupRequests {
             },
             work(run) { (options, keeper, meter) throws(HoldfastError) in
                 try BackupOptions.check(exclude: options.exclude)
-                return try await keeper.writing.run(meter) { () throws(HoldfastError) in
-                    BackupSummary(try await keeper.backUp(options, meter))
-                }
+                return BackupSummary(try await keeper.backUp(asked: options, meter))
             },
             work(verify) { (asked, keeper, meter) throws(HoldfastError) in
                 try await keeper.proving.run(meter) { () throws(HoldfastError) in

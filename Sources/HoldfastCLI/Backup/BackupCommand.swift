@@ -178,7 +178,8 @@ struct RepositoryOptions: ParsableArguments {
 struct MomentOptions: ParsableArguments {
     @Option(
         help: ArgumentHelp(
-            "A time in UTC, such as '2026-12-17 09:41:30'; an age, such as 20m; or latest.", valueName: "time"))
+            "A time in UTC or with an offset, such as '2026-12-17 09:41:30+01:00'; an age, such as 20m; or latest.",
+            valueName: "time"))
     var at: String?
 
     @Option(help: ArgumentHelp("The state after this revision.", valueName: "n"))
@@ -187,7 +188,14 @@ struct MomentOptions: ParsableArguments {
     func point(of backup: String?) throws(Failure) -> RestorePoint {
         guard at == nil || revision == nil else { throw .usage("Give --at or --revision, but not both.") }
         var point = RestorePoint(backup: backup, revision: revision, isLatest: at == "latest")
-        if let at, at != "latest" { point.milliseconds = try Units.milliseconds(of: at, now: Date()) }
+        guard let at, at != "latest" else { return point }
+        let (time, now) = (try Units.milliseconds(of: at, now: Date()), UInt64(Date().timeIntervalSince1970 * 1_000))
+        guard time < now + 60_000 else {
+            throw .usage(
+                "That time is in the future. Times are in UTC, where it is \(Units.time(milliseconds: now)) now. For local time, add its offset, such as +01:00."
+            )
+        }
+        point.milliseconds = time
         return point
     }
 }

@@ -25,8 +25,12 @@ struct BackupList: AsyncParsableCommand {
     var global: GlobalOptions
 
     func run() async throws {
+        var isFirst = true
         try await place.each(global) { backups, own in
-            if let own, !global.json { StandardOutput.unbroken("Repository '\(own.name)': \(own.url)") }
+            if let own, !global.json {
+                if !exchange(&isFirst, with: false) { StandardOutput.line("") }
+                StandardOutput.unbroken("Repository '\(own.name)': \(own.url)")
+            }
             let catalog: BackupCatalog
             do {
                 catalog = try await backups.catalog()
@@ -67,7 +71,7 @@ struct BackupList: AsyncParsableCommand {
             shown.count < catalog.backups.count
             ? ["Add --wide to see the \(catalog.backups.count - shown.count) older ones."] : []
         if shown.contains(where: { !$0.exclude.isEmpty }) { lines.append("* This backup leaves out some models.") }
-        let ranges = catalog.ranges.filter { $0.keysUntilMilliseconds > $0.fromMilliseconds }
+        let ranges = catalog.ranges.filter { $0.keysUntilMilliseconds / 1_000 >= ($0.fromMilliseconds + 999) / 1_000 }
         if !ranges.isEmpty { lines += ["", "Every moment can be restored:"] }
         for range in ranges.suffix(Screen.isWide ? .max : 8) {
             if lines.last?.hasPrefix("  ") == true, !hasSeveral { lines.append("  (a gap)") }
@@ -87,7 +91,7 @@ struct BackupList: AsyncParsableCommand {
         let now = Date().timeIntervalSince1970
         return ["Age of the newest backup that was proven:"]
             + BackupLevel.allCases.dropFirst().map { level in
-                let age = proven[level.rawValue].map { Units.age(seconds: now - Double($0) / 1e3) } ?? "none is"
+                let age = proven[level.rawValue].map { Units.age(seconds: now - Double($0) / 1e3) } ?? "none is proven"
                 return "  " + level.rawValue.padding(toLength: 11, withPad: " ", startingAt: 0) + age
             }
     }
@@ -99,7 +103,7 @@ struct BackupList: AsyncParsableCommand {
         {
             let rounds = (Double(bytes) / Double(schedule.sampleBytes)).rounded(.up)
             lines.append(
-                "The samples need \(Units.age(seconds: rounds * Double(schedule.verifySeconds))) to read the largest backup once."
+                "The regular checks read every byte of a backup within \(Units.age(seconds: rounds * Double(schedule.verifySeconds)))."
             )
         }
         lines += catalog.unreadable.map { "WARNING: Backup \($0) is damaged, and cannot be listed." }
@@ -128,7 +132,7 @@ extension BackupRepository {
         if !isOwn {
             lines.append(
                 "WARNING: This cluster was restored or recovered, so it writes nothing here. If it takes the place of "
-                    + "the old one, allow it: holdfast backup schedule resume --repository \(name)")
+                    + "the old one, give it the key: holdfast backup init '\(url)' --key FILE")
         } else if schedule.isPaused {
             lines.append("The schedule is paused. Start it with: holdfast backup schedule resume --repository \(name)")
         }

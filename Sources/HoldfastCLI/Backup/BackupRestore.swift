@@ -84,7 +84,8 @@ struct BackupRestore: AsyncParsableCommand {
                 + (result.revision > 0
                     ? " Its last write is from \(Units.time(milliseconds: result.lastWriteMilliseconds))." : ""),
         ] + SnapshotCommand.nextSteps(in: data) + [
-            "The new cluster makes no backups until you run backup init there, with --key."
+            "New revisions get much higher numbers, so that none is mistaken for a lost one.",
+            "The new cluster makes no backups until you run backup init there, with --key.",
         ]
     }
 }
@@ -160,13 +161,19 @@ struct BackupExtract: AsyncParsableCommand {
 
     private func lines(of result: ExtractResult) -> [String] {
         guard let source = result.source, let target = result.target else {
+            let changed = result.added + result.replaced
+            let moment = moment.at == nil && moment.revision == nil ? "backup \(result.backup)" : "that moment"
             return [
-                "\(dryRun ? "This would add" : "Added") \(Report.count(result.added, "key")), and \(dryRun ? "replace" : "replaced") \(result.replaced). "
-                    + "\(result.unchanged) stay\(result.unchanged == 1 ? "s" : "") as before."
-            ]
+                "\(dryRun ? "This would write" : "Wrote") \(Report.count(changed, "key")) from \(moment): \(result.added) added, "
+                    + "\(result.replaced) replaced, \(result.unchanged) left alone. Newer keys are not deleted."
+            ] + result.keys.map { "  " + $0 }
+                + (changed > result.keys.count ? ["  and \(changed - result.keys.count) more"] : [])
         }
         if result.added == 0 {
-            return ["The cluster has \(target) already." + (ifAbsent || dryRun ? "" : " It has all of its bytes now.")]
+            return [
+                "The cluster has \(source) already" + (source == target ? "." : ", as \(target).")
+                    + (ifAbsent || dryRun ? "" : " None of its bytes is missing.")
+            ]
         }
         if dryRun { return ["This would publish \(source) from backup \(result.backup) as a version of \(target)."] }
         let aliases =

@@ -75,7 +75,9 @@ extension PlanOptions {
         let speed = try inputs.choose("bandwidth", .speed, bandwidth, assumed: 125e6)
         let copySeconds = Reliability.copySeconds(bytes: bytes, bytesPerSecond: speed)
         let (hasStandby, lag) = try secondSite(with: known, &inputs)
-        let backups = noBackups ? KnownFacts() : known
+        var backups = noBackups ? KnownFacts() : known
+        // What the cluster has measured holds only for its own size.
+        if size != nil { (backups.backupSeconds, backups.backupBytes, backups.drillSeconds) = (nil, nil, nil) }
         let (interval, archive) = try schedule(with: backups, &inputs)
         let hasBackups = interval != nil || archive != nil
         func backup(
