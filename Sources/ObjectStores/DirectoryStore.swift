@@ -117,7 +117,11 @@ package final class DirectoryStore: ObjectStore {
     private func open(_ folders: [String]) throws -> OpenFile? {
         var folder = try openRoot()
         for name in folders {
-            guard let next = try Self.open(name, in: folder) else { return nil }
+            guard let next = try Self.open(name, in: folder) else {
+                // A link is not followed, and must not pass for an empty folder.
+                guard try folder.entry(name).map({ $0.st_mode & S_IFMT }) == S_IFLNK else { return nil }
+                throw Refusal(.unavailable, "\(folder.path)/\(name) is a link. Put the directory itself there.")
+            }
             folder = next
         }
         return folder
@@ -127,8 +131,7 @@ package final class DirectoryStore: ObjectStore {
         do throws(FileError) {
             return try OpenFile(name, in: folder, O_RDONLY | O_DIRECTORY)
         } catch {
-            // A link in place of a folder is not followed, and must not pass for an empty folder.
-            guard error.number == ENOENT else { throw error }
+            guard error.findsNothing else { throw error }
             return nil
         }
     }

@@ -159,6 +159,7 @@ def only_the_primary_backs_up_also_after_a_failover(world):
     world.restores(place, before, old)
     primary.start(primary.nodes[0])
     eventually("the old primary heard of the new one", lambda: primary.json("site", "status")["role"] != "primary")
+    eventually("the old primary had its settings", lambda: b"holdfast_backup_sent_bytes" in primary("node", "metrics").output)
     sent, count = primary.metric(primary.nodes[0], "backup_sent_bytes"), len(place.names("backups/"))
     eventually("the new primary made two more backups", lambda: len(place.names("backups/")) >= count + 2)
     same(primary.metric(primary.nodes[0], "backup_sent_bytes"), sent, "the bytes that the old primary has sent are")

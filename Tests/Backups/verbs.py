@@ -40,7 +40,7 @@ def extract_mends_a_version_that_lost_a_chunk(world):
     lose_chunk(site, files["0.bin"])
     site.nodes[0].kill()
     site.start(site.nodes[0])
-    site("backup", "extract", "--model", "model@1", says="all of its bytes")
+    site("backup", "extract", "--model", "model@1", says="None of its bytes is missing")
     site.holds(site.state)
 
 
