@@ -3,6 +3,7 @@ internal import NIOCore
 internal import NIOPosix
 internal import Storage
 internal import ReplicaCore
+internal import Synchronization
 
 /// Bounds of what backups hold and try, with the sums that led to them.
 enum BackupLimits {
@@ -27,6 +28,8 @@ enum BackupLimits {
     static let joinedMilliseconds: UInt64 = 3_600_000
     /// Requests to a store that are under way at once.
     static let window = 8
+    /// How long after a write a node's backups go on giving way.
+    static let quietWait = TimeAmount.milliseconds(100)
     /// How often an object is sent, or read, before the store counts as failed.
     static let triesMax = 3
     /// How often a backup begins again because a sweep or a faulty store took something away.
@@ -53,17 +56,48 @@ struct BackupThreads: Sendable {
 
     /// New threads for one repository of a node, so that a mount that hangs holds up no other one. Puts come first: the
     /// kernel gives these threads a tenth of a busy processor, and a lower priority at the disk.
-    static func gentle() async -> BackupThreads {
+    ///
+    /// - Parameter revision: the node's newest revision. While it rises, only one of the threads works at a time.
+    static func gentle(beside revision: @escaping @Sendable () -> UInt64) async -> BackupThreads {
         await withCheckedContinuation { continuation in
             // On Linux the priority belongs to a thread, and the threads that it starts inherit it.
             LaneThread.start("hf-backup") {
                 _ = nice(10)
-                continuation.resume(returning: BackupThreads(pool: started()))
+                continuation.resume(returning: BackupThreads(pool: started(), writes: Writes(revision)))
+            }
+        }
+    }
+
+    /// Tells whether the node has taken a write a moment ago.
+    final class Writes: Sendable {
+        let turn = ByteBudget(bytes: 1)
+        private let revision: @Sendable () -> UInt64
+        private let last: Mutex<(revision: UInt64, seen: NIODeadline)>
+
+        init(_ revision: @escaping @Sendable () -> UInt64) {
+            self.revision = revision
+            last = Mutex((revision(), .distantPast))
+        }
+
+        var areUnderWay: Bool {
+            let (newest, now) = (revision(), NIODeadline.now())
+            return last.withLock { last in
+                if last.revision != newest { last = (newest, now) }
+                return now < last.seen + BackupLimits.quietWait
             }
         }
     }
 
     let pool: NIOThreadPool
+    private(set) var writes: Writes?
+
+    /// Runs work that keeps a processor or a disk busy. Beside the node's writes, it waits until no other such work runs.
+    func givingWay<Value, Failure>(_ body: () async throws(Failure) -> Value) async throws(Failure) -> Value {
+        // Work that is cancelled does not wait.
+        guard let writes, writes.areUnderWay, (try? await writes.turn.take(1)) != nil else { return try await body() }
+        defer { writes.turn.give(1) }
+        return try await body()
+    }
 
     private static func started() -> NIOThreadPool {
         let pool = NIOThreadPool(numberOfThreads: BackupLimits.window)
@@ -73,7 +107,10 @@ struct BackupThreads: Sendable {
 
     /// Runs blocking work to its end, also if the task is cancelled.
     func compute<Value: Sendable>(_ body: @escaping @Sendable () -> Value) async -> Value {
-        await withCheckedContinuation { continuation in pool.submit { _ in continuation.resume(returning: body()) } }
+        await givingWay {
+            await withCheckedContinuation { continuation in pool.submit { _ in continuation.resume(returning: body()) }
+            }
+        }
     }
 
     /// The same for work that may fail in the words of any layer.

@@ -163,7 +163,8 @@ final class BackupService: Sendable {
         var location = try await secrets.all()[settings.secrets.hex]
         if location == nil, settings.owner == timeline?.owner { location = try await secrets.fetch(settings.secrets) }
         guard let location else { return nil }
-        let repository = Repository(try location.vault(threads: await .gentle()).0, id: settings.id)
+        let repository = Repository(
+            try location.vault(threads: await .gentle { [node] in node.state.applied.revision }).0, id: settings.id)
         return BackupKeeper(name: name, repository, settings, service: self)
     }
 

@@ -60,7 +60,11 @@ final class Vault: Sendable {
     }
 
     func put(_ name: String, _ bytes: ByteBuffer, replacing: Bool = false) async throws(HoldfastError) {
-        try await asking { () throws(Refusal) in try await store.put(name, bytes, replacing: replacing) }
+        func write() async throws(HoldfastError) {
+            try await asking { () throws(Refusal) in try await store.put(name, bytes, replacing: replacing) }
+        }
+        // A directory may be on the node's own disk.
+        if store is DirectoryStore { try await threads.givingWay(write) } else { try await write() }
         sent.add(UInt64(bytes.readableBytes), ordering: .relaxed)
     }
 
