@@ -32,11 +32,13 @@ struct DirectoryStoreTests {
             "mkdir root out && touch out/x 'root/a b' && ln -s ../out root/folder && ln -s ../out/x root/file "
                 + "&& mkfifo root/pipe")
         #expect(try await store.list("") == [])
-        #expect(try await store.list("folder/") == [])
-        for name in ["file", "pipe", "folder/x"] { #expect(try await store.get(name, bytesMax: 9) == nil) }
+        for name in ["file", "pipe"] { #expect(try await store.get(name, bytesMax: 9) == nil) }
+        // A link in place of a folder must not pass for an empty folder.
+        #expect(await refusal { _ = try await store.list("folder/") } != nil)
+        #expect(await refusal { _ = try await store.get("folder/x", bytesMax: 9) } != nil)
         #expect(await refusal { try await store.put("folder/y", sample(1), replacing: true) } != nil)
         try await store.put("file", sample(1), replacing: true)
-        try await store.delete(["folder/x"])
+        #expect(await refusal { try await store.delete(["folder/x"]) } != nil)
         #expect(try await scratch.run("ls out; cat out/x") == "x\n")
     }
 
