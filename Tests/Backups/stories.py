@@ -42,7 +42,6 @@ def a_warning_tells_the_age_of_the_newest_proven_backup(world):
     for kills_leader in (False, True):
         if kills_leader:
             site.leader().kill()
-            site.leader()  # Without one, the status fails.
         before, text = eventually("the leader warned", lambda: (lambda *both: both[1] and both)(now(), site.condition("backup-old")))
         ages = list(map(int, re.findall(r"is (\d+) seconds old", text)))
         # A status may be a few seconds old.

@@ -231,8 +231,15 @@ class Site(Cluster, Caller):
 
     def back_up(self, *options): return self.json("backup", "run", *options)
 
+    def status(self):
+        """Waits out an election, during which the command fails."""
+        def ask():
+            command = self.begin("cluster", "status", "--json").end(None)
+            return command.status == 0 and command.json
+        return eventually("the cluster had a leader", ask)
+
     def condition(self, name):
-        return next((each["text"] for each in self.json("cluster", "status")["conditions"] if each["id"] == name), None)
+        return next((each["text"] for each in self.status()["conditions"] if each["id"] == name), None)
 
     def metric(self, node, name):
         lines = self("node", "metrics", HOLDFAST_ENDPOINT=node.endpoint).output.decode().splitlines()
