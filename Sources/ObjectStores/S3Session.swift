@@ -9,7 +9,7 @@ internal import Synchronization
 /// Signs and sends the requests of one S3 store, and decides which ones are repeated.
 ///
 /// 1. A PUT is repeated only if it certainly has not happened.
-/// 2. A change that may have happened never ends as `unavailable`.
+/// 2. If the server may have made a change, the error is never `unavailable`.
 final class S3Session: Sendable {
     /// A request before it is signed.
     struct Request {

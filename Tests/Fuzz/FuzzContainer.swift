@@ -8,7 +8,7 @@ import TestRows
 /// What backups are kept in: the tar file of `holdfast snapshot save`, and the segments of the archive. The first byte
 /// chooses.
 enum FuzzContainer {
-    /// In memory where there is such a place, because each input is a file.
+    /// Each input is written to this file. For speed, it lies in memory if the machine has `/dev/shm`.
     private static let path: String = {
         atexit { unlink(FuzzContainer.path) }
         return "\(access("/dev/shm", W_OK) == 0 ? "/dev/shm" : NSTemporaryDirectory())/holdfast-fuzz-\(getpid())"
@@ -33,7 +33,7 @@ enum FuzzContainer {
         return (try? TarStore(reading: path, threads: .singleton)) != nil
     }
 
-    /// Writes headers with right checksums, and then flips, cuts or adds bytes.
+    /// Makes a valid tar file, and then damages it.
     private static func tar(_ input: inout Input) {
         var file: [UInt8] = []
         for number in 0..<input.below(4) {

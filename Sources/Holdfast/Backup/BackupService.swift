@@ -116,7 +116,7 @@ final class BackupService: Sendable {
         }
     }
 
-    /// Reads the settings from the rows, fetches secrets that are missing, and starts or stops the schedules.
+    /// Makes this node follow the newest settings. It fetches missing secrets, and starts or stops schedules.
     ///
     /// - Parameter isUrgent: asks for missing secrets even if it has just done so.
     func refresh(isUrgent: Bool = false) async throws(HoldfastError) {

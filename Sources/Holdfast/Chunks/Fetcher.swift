@@ -160,7 +160,7 @@ final class Fetcher: Sendable {
                 }
             } catch {
                 logger.warning(
-                    "This node could not store a chunk from another node.", metadata: ["reason": "\(error.message)"])
+                    "This node has fetched a chunk, but could not store it.", metadata: ["reason": "\(error.message)"])
                 throw error
             }
         }

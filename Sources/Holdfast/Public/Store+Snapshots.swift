@@ -64,8 +64,8 @@ extension HoldfastNode {
     ///   - id: the node's ID.
     ///   - endpoint: where it will be reached, `HOST:PORT`.
     ///   - cluster: the cluster's name; nil keeps the old one.
-    /// - Throws: `alreadyExists` for a directory that is not empty, with nothing touched; `notFound`, `corrupted`, `incompatible` (a state
-    ///   of a newer build), `resourceExhausted`.
+    /// - Throws: `alreadyExists` if the directory is not empty. It is then left as it is. `incompatible` if a newer
+    ///   release wrote the file. Also `notFound`, `corrupted` and `resourceExhausted`.
     public static func restoreSnapshot(
         at path: String, directory: String, id: UInt64, endpoint: String, cluster: String? = nil
     ) async throws(HoldfastError) -> SnapshotSummary {

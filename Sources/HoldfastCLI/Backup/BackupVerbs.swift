@@ -115,7 +115,7 @@ struct BackupVerify: AsyncParsableCommand {
         }
         lines += verdict.failed.sorted { $0.key < $1.key }.map { "DAMAGED: backup \($0.key). \($0.value)" }
         if verdict.hasDamagedArchive {
-            lines.append("DAMAGED: the archive. It lacks some moments that it should have.")
+            lines.append("DAMAGED: the archive. Some moments can no longer be restored.")
         }
         if let reason = verdict.unrecorded { lines.append("The repository did not take the proof. \(reason)") }
         if !verdict.hasPassed { lines.append("The next backup sends the damaged parts again: holdfast backup run") }

@@ -70,7 +70,7 @@ extension PlanDocument {
     }
 
     private var comparison: [String] {
-        // The widest probabilities leave no room for the storage, so it gets a sentence.
+        // A column for the storage would not fit 80 characters, so a sentence states it.
         var table = Table([
             ("SETUP", .left), ("QUORUM LOST", .right), ("DATA LOST", .right), ("DOWN/YEAR", .right),
             ("COST/MONTH", .right),

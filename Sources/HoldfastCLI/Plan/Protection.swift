@@ -1,6 +1,6 @@
 /// How much protection a setup gives. All probabilities are for one year.
 struct Protection: Encodable {
-    /// So many disks are lost at once that the others are no quorum.
+    /// The cluster loses too many disks at once to keep a quorum.
     var quorumLost: Double
     /// The same if nobody replaces a disk for the whole year.
     var quorumLostWithoutRepair: Double

@@ -18,7 +18,7 @@ struct Recovery: Encodable, Equatable {
         case nothing
         /// Perhaps the writes that only the lost disks had.
         case newestWrites
-        /// The writes of the last `pointSeconds`. Without that number, nobody knows how many.
+        /// The writes of the last `pointSeconds`. If that is nil, the size of the loss is unknown.
         case recentWrites
         /// All that the disaster has hit.
         case everything

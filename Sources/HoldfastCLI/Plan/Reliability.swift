@@ -11,7 +11,7 @@ enum Reliability {
     /// The probability of at least one event, if `expected` events happen on average.
     static func probability(expected: Double) -> Double { -expm1(-expected) }
 
-    /// The average number of events, if at least one happens with `probability`.
+    /// Turns the probability of at least one event into the average number of events.
     static func expected(probability: Double) -> Double { -log1p(-probability) }
 
     /// The probability that at least one of two independent events happens.
@@ -80,7 +80,7 @@ enum Reliability {
         return (Double(failed) + 1) / (Double(passed) + Double(failed) + 2)
     }
 
-    /// The seconds that a copy takes. A copy reaches 70 % of the nominal speed.
+    /// How long a copy takes. We assume that it reaches 70 % of the stated speed.
     static func copySeconds(bytes: Double, bytesPerSecond: Double) -> Double { bytes / (0.7 * bytesPerSecond) }
 
     /// At index k: the sum, over all sets of k values, of the product of the set.
