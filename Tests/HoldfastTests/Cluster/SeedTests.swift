@@ -36,7 +36,10 @@ extension ClusterTests {
         private func caughtUp(_ primary: Store, _ standby: Store) async throws {
             try await eventually("the standby has everything") {
                 let (here, there) = (try await primary.siteStatus(), try await standby.siteStatus())
-                return there.revision == here.revision && there.seeding == nil && there.link == .connected
+                guard there.revision == here.revision, there.seeding == nil, there.link == .connected else {
+                    return false
+                }
+                return try await standby.everyNodeHas(here.revision)
             }
         }
 

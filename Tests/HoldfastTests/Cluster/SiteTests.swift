@@ -37,7 +37,8 @@ extension ClusterTests {
         func caughtUp(_ primary: Store, _ standby: Store) async throws {
             try await eventually("the standby has everything") {
                 let (here, there) = (try await primary.siteStatus(), try await standby.siteStatus())
-                return there.revision == here.revision && there.role != .alone
+                guard there.revision == here.revision, there.role != .alone else { return false }
+                return try await standby.everyNodeHas(here.revision)
             }
         }
 

@@ -286,6 +286,12 @@ func refusal(
 }
 
 extension Store {
+    /// Whether all nodes that answer have this revision. A site's status speaks only for its leader, and a stale read
+    /// may go to any node.
+    func everyNodeHas(_ revision: Revision) async throws -> Bool {
+        try await status().nodes.allSatisfy { $0.role == .unreachable || $0.revision >= revision }
+    }
+
     func text(_ key: Key, consistency: ReadConsistency = .linearizable) async throws -> String? {
         try await get(key, consistency: consistency).map { String(decoding: $0.value, as: UTF8.self) }
     }
