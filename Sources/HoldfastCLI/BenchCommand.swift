@@ -15,9 +15,11 @@ enum BenchKind: String, CaseIterable, ExpressibleByArgument {
     case push
     /// A pull of a model that was just pushed.
     case pull
+    /// Pushes of a tiny model that has many versions.
+    case publish
 }
 
-/// `holdfast bench put|get|fill|push|pull`.
+/// `holdfast bench put|get|fill|push|pull|publish`.
 struct BenchCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "bench",
@@ -30,6 +32,7 @@ struct BenchCommand: AsyncParsableCommand {
 
             Example:
               holdfast bench put --clients 128 --seconds 10 --endpoint 127.0.0.1:7001
+              holdfast bench get --clients 128 --keys 100000 --history 10
               holdfast bench push --bytes 1073741824 --json
             """)
 
@@ -43,6 +46,12 @@ struct BenchCommand: AsyncParsableCommand {
     var valueBytes = 256
     @Option(help: ArgumentHelp("How long to measure (put, get).", valueName: "n"))
     var seconds = 10.0
+    @Option(help: ArgumentHelp("How many keys to pick from (put, get). Usually 20000.", valueName: "n"))
+    var keys: Int?
+    @Option(help: ArgumentHelp("Write every key N times before measuring (put, get).", valueName: "n"))
+    var history: Int?
+    @Option(help: ArgumentHelp("Publish N versions before measuring (publish).", valueName: "n"))
+    var versions = 10
     @Option(help: ArgumentHelp("How many keys to write (fill).", valueName: "n"))
     var rows = 100_000
     @Option(help: ArgumentHelp("The size of the model (push, pull).", valueName: "n"))
@@ -61,6 +70,12 @@ struct BenchCommand: AsyncParsableCommand {
             throw ValidationError(
                 "--clients, --connections, --bytes, --rows and --seconds must be more than 0. A run can last one day.")
         }
+        guard (1...100_000_000).contains(keys ?? 1), (0...1_000_000).contains(versions) else {
+            throw ValidationError("--keys must be from 1 to 100000000, and --versions from 0 to 1000000.")
+        }
+        guard (kind == .get ? 1...10_000 : 0...10_000).contains(history ?? 1) else {
+            throw ValidationError("--history must be from 0 to 10000. A get needs at least 1.")
+        }
         guard rate.map({ $0 > 0 && $0 <= 1e6 }) ?? true else {
             throw ValidationError("--rate must be more than 0, and at most 1000000.")
         }
@@ -77,19 +92,24 @@ struct BenchCommand: AsyncParsableCommand {
         let limits = try MachineLimits.measure(in: directory)
         report.add(limits.figures)
         switch kind {
-        case .put: report.add(try await keys(.put, limits))
-        case .get: report.add(try await keys(.get, limits))
+        case .put: try await load(.put, limits, into: &report)
+        case .get: try await load(.get, limits, into: &report)
+        case .publish: try await publish(in: directory, limits, into: &report)
         case .fill: report.add(try await fill(limits))
         case .push, .pull: report.add(try await transfer(in: directory, limits))
         }
         report.finish()
     }
 
+    /// No other run has this name.
+    private static var runName: String { "\(getpid())-\(Clock.nanoseconds())" }
+
+    private func benchKeys(_ count: Int) -> BenchKeys {
+        BenchKeys(count: count, valueBytes: valueBytes, clients: clients, prefix: "holdfast-bench/\(Self.runName)/")
+    }
+
     private func fill(_ limits: MachineLimits) async throws -> [Figure] {
-        let load = FillLoad(
-            rows: rows, valueBytes: valueBytes, clients: clients,
-            prefix: "holdfast-bench/\(getpid())-\(Clock.nanoseconds())/")
-        let seconds = try await withStores { stores in try await load.run(stores) }
+        let seconds = try await withStores { try await benchKeys(rows).write(times: 1, to: $0) }
         let megabytes = Double(rows) * Double(valueBytes) / 1e6
         return [
             Figure("fill.rate", Double(rows) / seconds, "1/s"),
@@ -98,12 +118,36 @@ struct BenchCommand: AsyncParsableCommand {
         ]
     }
 
-    private func keys(_ verb: KeyLoad.Verb, _ limits: MachineLimits) async throws -> [Figure] {
-        let load = KeyLoad(
-            verb: verb, clients: clients, valueBytes: valueBytes, seconds: seconds, rate: rate,
-            keepGoing: keepGoing,
-            prefix: "holdfast-bench/\(getpid())-\(Clock.nanoseconds())/")
-        return Self.figures(verb, try await withStores { stores in try await load.run(stores) }, limits)
+    /// `Cluster/bench` counts processor time from `prepare.seconds` to the next figure, so both are printed at once.
+    private func load(_ verb: KeyLoad.Verb, _ limits: MachineLimits, into report: inout FigureReport) async throws {
+        let keys = benchKeys(keys ?? BenchKeys.usualCount(valueBytes: valueBytes))
+        let load = KeyLoad(verb: verb, keys: keys, seconds: seconds, rate: rate, keepGoing: keepGoing)
+        try await withStores { stores in
+            let prepared = try await keys.write(times: history ?? (verb == .get ? 1 : 0), to: stores)
+            report.add([Figure("prepare.seconds", prepared, "s")])
+            report.add(Self.figures(verb, try await load.run(stores), limits))
+            try await keys.remove(from: stores)
+        }
+    }
+
+    private func publish(in directory: String, _ limits: MachineLimits, into report: inout FigureReport) async throws {
+        let name = "holdfast-bench-\(Self.runName)"
+        let load = PublishLoad(path: "\(directory)/\(name)", name: name)
+        defer { TransferLoad.remove(load.path) }
+        try TransferLoad.makeModel(at: load.path, bytes: 1_024)
+        try await withStores { stores in
+            let begin = ContinuousClock.now
+            try await load.prepare(versions: versions, in: stores[0])
+            report.add([Figure("prepare.seconds", (ContinuousClock.now - begin).inSeconds, "s")])
+            let latencies = try await load.run(stores[0])
+            let floor = limits.roundTripMicroseconds + limits.fdatasyncMicroseconds
+            report.add([
+                Figure("publish.p50", latencies.microseconds(50), "us", limit: floor),
+                Figure("publish.p99", latencies.microseconds(99), "us", limit: floor),
+                Figure("publish.requests", Double(latencies.count), "count"),
+            ])
+            try await stores[0].deleteModel(ModelReference(name: name), now: true)
+        }
     }
 
     /// Runs `body` over one store for each connection, and closes them.
@@ -147,13 +191,14 @@ struct BenchCommand: AsyncParsableCommand {
             Figure("\(name).rate", Double(outcome.latencies.count) / outcome.seconds, "1/s", limit: 1e6 / floor),
             Figure("\(name).longestGap", outcome.longestGapMilliseconds, "ms", limit: floor / 1000),
             Figure("\(name).errors", Double(outcome.errors), "count"),
+            Figure("\(name).requests", Double(outcome.requests), "count"),
         ]
     }
 
     private func transfer(in directory: String, _ limits: MachineLimits) async throws -> [Figure] {
         let load = TransferLoad(
             bytes: bytes, source: source, pulls: kind == .pull, directory: directory,
-            name: "holdfast-bench-\(getpid())-\(Clock.nanoseconds())",
+            name: "holdfast-bench-\(Self.runName)",
             timeoutMilliseconds: max(try global.timeoutMilliseconds(), 600_000))
         let outcome = try await global.withStore(creating: true) { store in try await load.run(store) }
         return Self.figures(outcome, limits)

@@ -1,13 +1,13 @@
 internal import Holdfast
 internal import Synchronization
 
-/// Many clients that each send one request after the other, for a while.
+/// Many clients that each send one request after the other, for a while. Each request picks its key at random.
 struct KeyLoad {
     /// What the clients do.
     enum Verb: String {
-        /// Linearizable writes of the client's own key.
+        /// Writes.
         case put
-        /// Linearizable reads of the client's own key.
+        /// Linearizable reads.
         case get
     }
 
@@ -21,6 +21,8 @@ struct KeyLoad {
         var longestGapMilliseconds: Double
         /// Requests that failed (only with `keepGoing`).
         var errors: Int
+        /// Acknowledged requests, with those of the warm-up.
+        var requests = 0
     }
 
     /// What one client counted.
@@ -28,54 +30,50 @@ struct KeyLoad {
         var samples: [UInt64] = []
         var acknowledged: [UInt64] = []
         var errors = 0
+        var requests = 0
     }
 
     /// What the clients do.
     var verb: Verb
-    /// How many clients.
-    var clients: Int
-    /// The length of a value in bytes.
-    var valueBytes: Int
+    /// The keys, the length of their values, and the clients.
+    var keys: BenchKeys
     /// How long it is measured.
     var seconds: Double
     /// Requests a second of all clients together; nil for as many as they can.
     var rate: Double?
     /// Whether a failure that passes (a dead leader, a full queue) is counted instead of ending the run.
     var keepGoing: Bool
-    /// Before every key: no other run's and no user's keys are touched.
-    var prefix: String
 
     /// Before anything is counted: connections are made and caches are warm then.
     private static let warmUp = Duration.milliseconds(500)
 
-    /// Runs the clients over the stores, spread evenly, and removes their keys.
+    private var clients: Int { keys.clients }
+
+    /// Runs the clients over the stores, spread evenly.
     func run(_ stores: [Store]) async throws -> Outcome {
-        let value = RandomBytes(seed: 3).array(valueBytes)
-        if verb == .get { for client in 0..<clients { _ = try await stores[0].put(key(client), value) } }
         let begin = ContinuousClock.now + Self.warmUp
         let end = begin + .seconds(seconds)
         let shares = try await withThrowingTaskGroup(of: Share.self) { group in
             for client in 0..<clients {
                 let store = stores[client % stores.count]
-                group.addTask { try await share(of: client, store, value, from: begin, to: end) }
+                group.addTask { try await share(of: client, store, from: begin, to: end) }
             }
             var shares: [Share] = []
             for try await share in group { shares.append(share) }
             return shares
         }
-        _ = try await stores[0].transaction(Transaction(then: [.delete(.prefix(Key(prefix)))]))
         return Outcome(
             latencies: Latencies(shares.flatMap(\.samples)), seconds: seconds,
             longestGapMilliseconds: Self.longestGap(shares.flatMap(\.acknowledged)),
-            errors: shares.reduce(0) { $0 + $1.errors })
+            errors: shares.reduce(0) { $0 + $1.errors }, requests: shares.reduce(0) { $0 + $1.requests })
     }
 
     private func share(
-        of client: Int, _ store: Store, _ value: [UInt8], from begin: ContinuousClock.Instant,
+        of client: Int, _ store: Store, from begin: ContinuousClock.Instant,
         to end: ContinuousClock.Instant
     ) async throws -> Share {
         var share = Share()
-        let key = key(client)
+        var random = RandomBytes(seed: UInt64(client) << 32)
         var turn = begin - Self.warmUp + Self.offset(of: client, among: clients, rate: rate)
         while true {
             if let rate {
@@ -83,6 +81,9 @@ struct KeyLoad {
                 if ContinuousClock.now < turn { try await Task.sleep(until: min(turn, end), clock: .continuous) }
                 turn += .seconds(Double(clients) / rate)
             }
+            let key = keys.key(Int.random(in: 0..<keys.count, using: &random))
+            // Equal values would be compressed to nothing.
+            let value = verb == .put ? RandomBytes(seed: random.next()).array(keys.valueBytes) : []
             let sent = ContinuousClock.now
             if sent >= end { return share }
             do throws(HoldfastError) {
@@ -96,6 +97,7 @@ struct KeyLoad {
                 continue
             }
             let acknowledged = ContinuousClock.now
+            share.requests += 1
             guard sent >= begin else { continue }
             share.samples.append(Self.nanoseconds(acknowledged - sent))
             share.acknowledged.append(Self.nanoseconds(acknowledged - begin))
@@ -114,13 +116,12 @@ struct KeyLoad {
         return Double(gaps.max() ?? 0) / 1e6
     }
 
-    private func key(_ client: Int) -> Key { Key("\(prefix)\(client)") }
-
     private static func passes(_ error: HoldfastError) -> Bool {
         [ExitStatus.unavailable, ExitStatus.outcomeUnknown].contains(ExitStatus.of(error.code))
     }
 
-    private static func nanoseconds(_ duration: Duration) -> UInt64 {
+    /// A duration for `Latencies`.
+    static func nanoseconds(_ duration: Duration) -> UInt64 {
         UInt64(max(0, duration.inSeconds * 1e9))
     }
 }

@@ -97,12 +97,12 @@ enum Clock {
 }
 
 /// A stream of bytes that does not compress; the same seed gives the same bytes (SplitMix64).
-struct RandomBytes {
+struct RandomBytes: RandomNumberGenerator {
     private var state: UInt64
 
     init(seed: UInt64) { state = seed }
 
-    private mutating func next() -> UInt64 {
+    mutating func next() -> UInt64 {
         state &+= 0x9E37_79B9_7F4A_7C15
         var word = state
         word = (word ^ word >> 30) &* 0xBF58_476D_1CE4_E5B9

@@ -35,10 +35,7 @@ struct TransferLoad {
         defer {
             for path in [made, target] { Self.remove(path) }
         }
-        if source == nil {
-            try Self.makeDirectory(made)
-            try BenchModelFile.write("\(made)/model.safetensors", dataBytes: bytes, seed: Clock.nanoseconds())
-        }
+        if source == nil { try Self.makeModel(at: made, bytes: bytes) }
         let begin = ContinuousClock.now
         let result = try await store.push(source ?? made, as: name)
         let published = ContinuousClock.now - begin
@@ -75,15 +72,18 @@ struct TransferLoad {
         }
     }
 
-    private static func makeDirectory(_ path: String) throws(Failure) {
+    /// Makes a directory with a model of fresh bytes.
+    static func makeModel(at path: String, bytes: Int) throws(Failure) {
         do {
             try FileManager.default.createDirectory(atPath: path, withIntermediateDirectories: true)
         } catch {
             throw .file("The directory '\(path)' cannot be made: \(error.localizedDescription)")
         }
+        try BenchModelFile.write("\(path)/model.safetensors", dataBytes: bytes, seed: Clock.nanoseconds())
     }
 
-    private static func remove(_ path: String) {
+    /// Removes a directory of a benchmark, or says why it stays.
+    static func remove(_ path: String) {
         guard FileManager.default.fileExists(atPath: path) else { return }
         do {
             try FileManager.default.removeItem(atPath: path)

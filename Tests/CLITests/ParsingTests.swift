@@ -44,7 +44,8 @@ private func parse<Command>(_ type: Command.Type, _ arguments: String...) throws
             ["cluster", "status", "--wait", "complete"], ["cluster", "transfer-leader", "2"], ["node", "metrics"],
             ["bench", "put", "--clients", "128", "--connections", "4", "--value-bytes", "256", "--seconds", "2"],
             ["bench", "get"], ["bench", "push", "--bytes", "1000"], ["bench", "fill", "--rows", "9"],
-            ["bench", "pull"],
+            ["bench", "pull"], ["bench", "publish", "--versions", "0"],
+            ["bench", "put", "--keys", "5", "--history", "0"],
         ]
         for line in lines {
             #expect(throws: Never.self, "\(line.joined(separator: " "))") { _ = try HoldfastCommand.parseAsRoot(line) }
@@ -56,7 +57,8 @@ private func parse<Command>(_ type: Command.Type, _ arguments: String...) throws
         ["key", "watch", "k", "--count", "0"], ["key", "list", "p", "--limit", "-1"],
         ["cluster", "status", "--wait", "soon"],
         ["model", "push", "n", "p", "--rate-limit", "0"], ["model", "push", "n", "--version", "3"],
-        ["bench", "sing"], ["bench", "put", "--clients", "0"], ["key", "get", "k", "--timeout", "soon"],
+        ["bench", "sing"], ["bench", "get", "--history", "0"], ["bench", "put", "--keys", "0"],
+        ["bench", "put", "--clients", "0"], ["key", "get", "k", "--timeout", "soon"],
         ["key", "get", "k", "--log-level", "loud"], ["verse"],
     ])
     func aWrongCommandLineIsAUsageError(_ line: [String]) throws {

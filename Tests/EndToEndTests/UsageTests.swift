@@ -74,6 +74,20 @@ extension EndToEndTests {
             }
         }
 
+        @Test func aBenchmarkPreparesItsKeysOrVersionsAndLeavesNone() async throws {
+            let place = ["--json", "--local", scratch.path + "/measured"]
+            let gets = try await Program.run(
+                ["bench", "get", "--keys", "300", "--history", "3", "--seconds", "0.1"] + place)
+            #expect(gets.status == 0 && gets.text.contains("\"get.requests\""), "\(gets.error)")
+            // Each of the three rounds and the removal need two transactions.
+            #expect(try await Program.run(["cluster", "status"] + place).document.number("revision") == 8)
+            let pushes = try await Program.run(["bench", "publish", "--versions", "20"] + place)
+            #expect(pushes.status == 0 && pushes.text.contains("\"publish.p50\""), "\(pushes.error)")
+            for noun in ["key", "model"] {
+                #expect(try await !Program.run([noun, "list"] + place).text.contains("holdfast-bench"))
+            }
+        }
+
         @Test func withoutAPlaceTheHintNamesTheWays() async throws {
             let outcome = try await Program.run(["key", "get", "k"])
             #expect(outcome.status == 64)
