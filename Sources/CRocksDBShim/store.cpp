@@ -78,10 +78,8 @@ static rocksdb::Options make_options(const hfr_options &given, hfr_store &store)
     options.allow_concurrent_memtable_write = false;  // One thread applies; the simpler insert is the cheaper one.
     options.level_compaction_dynamic_level_bytes = true;
     options.target_file_size_base = 32 << 20;
-    // With dynamic levels the first entry is level 0 and the second the first level in use.
-    options.compression_per_level = {rocksdb::kLZ4Compression, rocksdb::kLZ4Compression, rocksdb::kZSTD,
-                                     rocksdb::kZSTD, rocksdb::kZSTD, rocksdb::kZSTD, rocksdb::kZSTD};
-    options.bottommost_compression = rocksdb::kZSTD;
+    // Not zstd: with a million keys, it took a third of the nodes' processor time.
+    options.compression = rocksdb::kLZ4Compression;
     // Table files trickle to the disk while they are written, so that the log's fsync does not queue behind them.
     options.bytes_per_sync = 512 << 10;
     options.max_manifest_file_size = 4 << 20;
