@@ -2,6 +2,7 @@
 #include "CHoldfast.h"
 #include <errno.h>
 #include <fcntl.h>
+#include <malloc.h>
 #include <pthread.h>
 #include <stdio.h>
 #include <sys/file.h>
@@ -24,6 +25,14 @@ int chf_rename_exclusive(const char *from, const char *to) {
 int chf_o_direct(void) { return O_DIRECT; }
 int chf_o_dsync(void) { return O_DSYNC; }
 int chf_o_cloexec(void) { return O_CLOEXEC; }
+
+void chf_keep_freed_memory(int block_bytes, int total_bytes) {
+    // Only advice: an allocator that does not know these settings works as before.
+    (void)mallopt(M_MMAP_THRESHOLD, block_bytes);
+    (void)mallopt(M_TRIM_THRESHOLD, total_bytes);
+    // Else the heap of each thread gives its memory back by itself.
+    (void)mallopt(M_TOP_PAD, total_bytes);
+}
 
 void chf_name_thread(const char *name) {
     char kept[16];

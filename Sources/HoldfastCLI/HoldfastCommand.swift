@@ -1,4 +1,5 @@
 internal import ArgumentParser
+internal import CHoldfast
 
 /// The root of the command line: `holdfast VERB …`.
 struct HoldfastCommand: AsyncParsableCommand {
@@ -23,6 +24,8 @@ struct HoldfastCommand: AsyncParsableCommand {
         do {
             if let failure = Misspelling.unknownVerb(in: arguments) { throw failure }
             var command = try parseAsRoot(arguments)
+            // Every chunk of a push or a pull has a buffer of its own, and the kernel would clear new pages for each.
+            if !(command is ServeCommand) { chf_keep_freed_memory(16 << 20, 64 << 20) }
             try await Screen.$isWide.withValue(arguments.prefix { $0 != "--" }.contains("--wide")) {
                 if var asynchronous = command as? any AsyncParsableCommand {
                     try await asynchronous.run()

@@ -62,6 +62,8 @@ int chf_rename_exclusive(const char *from, const char *to);
 int chf_o_direct(void);
 int chf_o_dsync(void);
 int chf_o_cloexec(void);
+// Has malloc use freed blocks of up to `block_bytes` again, and keep up to `total_bytes` of them. For the whole process.
+void chf_keep_freed_memory(int block_bytes, int total_bytes);
 // Names the calling thread for `top -H` and `perf` (15 characters are kept).
 void chf_name_thread(const char *name);
 // copy_file_range(2): bytes copied, or -1 with errno set.
