@@ -21,6 +21,8 @@ extension Applier {
         let before = state.revision
         state.revision = nextRevision
         leapsTo = nil
+        // A leap ends the watches that wait for a revision in it.
+        if state.revision != before + 1 { group.output.keys = nil }
         let (hash, entryBytes) = group.effects.encodeRow(after: state.feedHash, group.digest, into: &group.rowHead)
         state.feedHash = hash
         group.overlay.put(RowKey.feed(state.revision), group.rowHead)
@@ -93,6 +95,10 @@ extension Applier {
             into: &group.rowHead)
         group.overlay.put(group.rowKey, group.rowHead, value)
         know(versions, new, &group)
+        group.output.changed(
+            KeyValue(
+                key: key, value: value, createRevision: new.createRevision, modRevision: revision, version: new.version,
+                lease: lease, time: group.effects.time), in: space)
         if case .system = space { try access.take(key: key, value: value, revision: revision) }
         group.effects.put(space, key: key, value: value, lease: lease)
     }
@@ -101,16 +107,18 @@ extension Applier {
     private mutating func remove(_ key: Bytes, _ group: inout ApplyGroup) throws(RowError) -> Bool {
         let versions = RowKey.versions(of: key, in: .user)
         guard try current(versions, group).isLive else { return false }
-        writeTombstone(versions, &group)
+        writeTombstone(key, versions, &group)
         return true
     }
 
-    private mutating func writeTombstone(_ versions: [UInt8], _ group: inout ApplyGroup) {
+    private mutating func writeTombstone(_ key: Bytes, _ versions: [UInt8], _ group: inout ApplyGroup) {
         group.rowKey.removeAll(keepingCapacity: true)
         group.rowKey.append(contentsOf: versions)
         RowKey.append(revision: nextRevision, to: &group.rowKey)
         group.overlay.put(group.rowKey, VersionRecord.tombstone(time: group.effects.time))
         know(versions, .absent(since: nextRevision), &group)
+        group.output.changed(
+            KeyValue(key: key, value: [], createRevision: 0, modRevision: nextRevision, version: 0), in: .user)
     }
 
     /// Deletes the keys meant at `nextRevision`, as one effect; how many there were.
@@ -128,12 +136,11 @@ extension Applier {
     /// Deletes keys that a range was found to hold, as one effect; how many of them still were there.
     private mutating func remove(_ found: [KeyValue], of keys: KeySelector, _ group: inout ApplyGroup) -> UInt64 {
         var count: UInt64 = 0
-        knownKeys.reserveCapacity(knownKeys.count + found.count)
         for kv in found {
             let versions = RowKey.versions(of: kv.key, in: .user)
             // An earlier deletion of the same command may have removed it.
             if let known = knownKeys[versions], !known.isLive { continue }
-            writeTombstone(versions, &group)
+            writeTombstone(kv.key, versions, &group)
             count += 1
         }
         if count > 0 { group.effects.delete(.user, keys) }

@@ -325,7 +325,9 @@ extension Applier {
             case .delete(.user, let keys):
                 // The primary made a revision of this deletion, and the chain hash covers its effects. So this site
                 // makes the revision even if no key is left to delete.
-                if try remove(keys, &group) == 0 { group.effects.delete(.user, keys) }
+                guard try remove(keys, &group) == 0 else { continue }
+                group.effects.delete(.user, keys)
+                group.output.keys = nil
             case .delete(.system, _): throw .corrupted("a deletion of system keys in the primary's feed")
             }
         }

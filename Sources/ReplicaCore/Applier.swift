@@ -44,7 +44,7 @@ package struct Applier: Sendable {
     var uploads: [UploadRecord] = []
     var sessions: SessionTable
     var deferred: DeferredEvents
-    var knownKeys: [[UInt8]: KeyState] = [:]
+    var knownKeys = KnownKeys()
     private var hasFailed = false
 
     /// The row of a key that holds now.
@@ -147,13 +147,14 @@ package struct Applier: Sendable {
             state.index = entry.index
             state.term = entry.term
         }
+        if group.output.rewound != nil { group.output.keys = nil }
         sessions.flush(into: &group.overlay.batch)
         if isProgressTouched {
             group.overlay.putUnread(RowKey.siteProgress, siteProgress.encoded())
             isProgressTouched = false
         }
         group.overlay.putUnread(RowKey.state, state.encoded())
-        if knownKeys.count > Limits.keyCacheMax { knownKeys.removeAll(keepingCapacity: true) }
+        knownKeys.trim()
         swap(&group.overlay.batch, &batch)
         swap(&group.output, &output)
     }

@@ -18,6 +18,15 @@ package struct CommittedEntry: Sendable {
     }
 }
 
+/// A put or a deletion of one key.
+package struct KeyChange: Sendable {
+    package var space: Keyspace
+    /// The key after the change. Its bytes share memory with the entry.
+    package var kv: KeyValue
+
+    package var isDeletion: Bool { kv.version == 0 }
+}
+
 /// What applying a group of entries did, for those who wait and watch. `ReplicatedState` says what holds afterwards.
 /// Nobody may see either before the batch of the group is written.
 package struct ApplyOutput: Sendable {
@@ -46,6 +55,8 @@ package struct ApplyOutput: Sendable {
     package var outcomes: [CommandOutcome] = []
     /// One for each revision made, in order. The simulator checks them, even if the same group compacts or rewinds the feed.
     package var chain: [ChainLink] = []
+    /// The keys that have changed, in order; nil if any key may have changed.
+    package var keys: [KeyChange]? = []
     package var uploads: [UploadChange] = []
     /// Versions that have a new state.
     package var models: [ModelVersion] = []
@@ -64,10 +75,17 @@ package struct ApplyOutput: Sendable {
 
     package init() {}
 
+    /// Lists a key that has changed.
+    mutating func changed(_ kv: KeyValue, in space: Keyspace) {
+        if keys?.count == Limits.listedChangesMax { keys = nil }
+        keys?.append(KeyChange(space: space, kv: kv))
+    }
+
     /// Empties everything for the next group.
     package mutating func reset() {
         outcomes.removeAll(keepingCapacity: true)
         chain.removeAll(keepingCapacity: true)
+        keys = []
         uploads.removeAll()
         models.removeAll()
         deletions.removeAll()

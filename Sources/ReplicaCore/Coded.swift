@@ -15,6 +15,7 @@ extension Coded {
     /// The value alone: its version byte and itself.
     package func encoded() -> [UInt8] {
         var writer = ByteWriter()
+        writer.bytes.reserveCapacity(64)
         writer.byte(Self.codedVersion)
         encode(into: &writer)
         return writer.bytes

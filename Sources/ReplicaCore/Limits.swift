@@ -71,8 +71,18 @@ package enum Limits {
     /// Indexes, terms and revisions stay below this number. At a million a second, they would reach it after 146,000
     /// years.
     package static let countsEnd: UInt64 = 1 << 62
-    /// Keys remembered with their current row, dropped together between groups: about 150 bytes each, 2.5 MB.
-    package static let keyCacheMax = 16_384
+    /// What a key costs in a table in memory, beside its own bytes.
+    package static let rememberedKeyBytes = 160
+    /// Memory for `KnownKeys`: about 90,000 short keys.
+    package static let knownKeysBytesMax = 16 << 20
+    /// Memory for `NewestValues`: about 40,000 values of 256 bytes.
+    package static let newestValuesBytesMax = 24 << 20
+    /// The longest value that `NewestValues` keeps. The control loop copies it for each get.
+    package static let newestValueBytesMax = 4 << 10
+    /// Changed keys that one group lists. With more of them, it says that any key may have changed.
+    package static let listedChangesMax = 16_384
+    /// Bytes of a key that decide which watches it wakes. So a write needs at most 129 look-ups.
+    package static let watchStemBytesMax = 128
     /// Rows that one step of a compaction sweep looks at.
     package static let sweepRowsMax = 4_096
     /// What the entry of one envelope that ships a revision may take above `envelopeBytesMax`: its own fields around an

@@ -113,8 +113,24 @@ struct TestReplica {
     mutating func apply(entries: [CommittedEntry]) throws {
         var batch = WriteBatch()
         output.reset()
+        let before = point.revision
         try applier.apply(entries, reader: rows, hash: QuickHash.self, into: &batch, output: &output)
         try rows.write(batch)
+        try checkListedKeys(after: before)
+    }
+
+    /// Watches and `NewestValues` rely on the list of changed keys. So every test holds it to the feed.
+    private func checkListedKeys(after revision: UInt64) throws {
+        guard let listed = output.keys, listed.count < 100, revision + 1 >= point.feedFloor else { return }
+        for space in Keyspace.allCases {
+            let fed = try FeedReader.events(
+                from: revision + 1, keys: .prefix([]), space: space, bytesMax: .max, at: point, rows: rows)
+            let withoutTime = { (kv: KeyValue) in
+                kv.version == 0
+                    ? KeyValue(key: kv.key, value: [], createRevision: 0, modRevision: kv.modRevision, version: 0) : kv
+            }
+            #expect(Set(fed.events.map { withoutTime($0.kv) }) == Set(listed.filter { $0.space == space }.map(\.kv)))
+        }
     }
 
     /// Applies envelopes as one entry in a group of its own.

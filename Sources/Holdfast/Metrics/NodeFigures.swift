@@ -5,12 +5,14 @@ final class NodeFigures: Sendable {
     let proposals: Counter
     let readRounds: Counter
     let reads: Counter
+    let readsFromMemory: Counter
     let appliedGroups: Counter
     let appliedEntries: Counter
     let leaderChanges: Counter
     let requestsRefused: Counter
     let tokensRefused: Counter
     let watches: Counter
+    let watchReads: Counter
     let malformedFrames: Counter
     let feedChecks: Counter
     let quarantines: Counter
@@ -32,12 +34,14 @@ final class NodeFigures: Sendable {
         proposals = counter("proposals")
         readRounds = counter("read_rounds")
         reads = counter("reads")
+        readsFromMemory = counter("reads_from_memory")
         appliedGroups = counter("applied_groups")
         appliedEntries = counter("applied_entries")
         leaderChanges = counter("leader_changes")
         requestsRefused = counter("requests_refused")
         tokensRefused = counter("tokens_refused")
         watches = counter("watches")
+        watchReads = counter("watch_reads")
         malformedFrames = counter("malformed_frames")
         feedChecks = counter("feed_checks")
         quarantines = counter("quarantines")

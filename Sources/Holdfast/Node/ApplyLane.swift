@@ -1,6 +1,7 @@
 internal import RaftCore
 internal import ReplicaCore
 internal import Storage
+internal import Synchronization
 
 /// What one write of the apply thread made visible.
 struct AppliedGroup: Sendable {
@@ -22,9 +23,9 @@ final class ApplyLane: Sendable {
     private let lane: Lane<Work>
     private let room: RoomWait
 
-    init(rows: RowStore, applier: Applier, room: RoomWait, inbox: Inbox, figures: NodeFigures) {
+    init(rows: RowStore, applier: Applier, state: MemberState, room: RoomWait, inbox: Inbox, figures: NodeFigures) {
         self.room = room
-        let worker = ApplyWorker(rows: rows, applier: applier, room: room, inbox: inbox, figures: figures)
+        let worker = ApplyWorker(rows: rows, applier: applier, state: state, room: room, inbox: inbox, figures: figures)
         lane = Lane("hf-apply") { queued in
             var group: [[Entry]] = []
             for work in queued {
@@ -73,6 +74,7 @@ final class ApplyLane: Sendable {
 private final class ApplyWorker: @unchecked Sendable {
     private let rows: RowStore
     private var applier: Applier
+    private let state: MemberState
     private var reader: RowSnapshot
     private var batch = WriteBatch()
     private let room: RoomWait
@@ -85,9 +87,8 @@ private final class ApplyWorker: @unchecked Sendable {
     /// Whether there is more to sweep than the last step did.
     var isSweeping: Bool { sweep.isDue && !hasFailed }
 
-    init(
-        rows: RowStore, applier: Applier, room: RoomWait, inbox: Inbox, figures: NodeFigures
-    ) {
+    init(rows: RowStore, applier: Applier, state: MemberState, room: RoomWait, inbox: Inbox, figures: NodeFigures) {
+        self.state = state
         self.inbox = inbox
         self.rows = rows
         self.applier = applier
@@ -107,11 +108,13 @@ private final class ApplyWorker: @unchecked Sendable {
         reader.refresh()
         do {
             try applier.apply(entries, reader: reader, hash: SHA256.self, into: &batch, output: &output)
+            state.newest.withLock { $0.pause() }
             guard try write() else { return }
             if applier.access.withdraws(from: access) { try keepWithdrawal() }
         } catch {
             return fail(error)
         }
+        state.newest.withLock { $0.resume(at: applier.state.revision, after: output.keys) }
         sweep.applied(output)
         figures.appliedGroups.increment()
         figures.appliedEntries.increment(by: entries.count)
@@ -141,10 +144,7 @@ private final class ApplyWorker: @unchecked Sendable {
             // Everything that can fail comes before the rows before are given up.
             let loaded = try Applier(loading: staged.rows)
             try staged.putInForce()
-            rows.replace(with: staged.rows)
-            applier = loaded
-            reader.refresh()
-            sweep = SweepSchedule()
+            goOn(from: loaded) { rows.replace(with: staged.rows) }
             inbox.member?.installed(loaded.replicated)
         } catch {
             fail(error)
@@ -159,14 +159,21 @@ private final class ApplyWorker: @unchecked Sendable {
         }
         do throws(HoldfastError) {
             let loaded = try rebuilt.broughtTo(applier.state.index)
-            rows.replace(with: rebuilt.staged.rows, settingAside: rebuilt.aside)
-            applier = loaded
-            reader.refresh()
-            sweep = SweepSchedule()
+            goOn(from: loaded) { rows.replace(with: rebuilt.staged.rows, settingAside: rebuilt.aside) }
             rebuilt.end(.success(loaded.replicated))
         } catch {
             rebuilt.end(.failure(error))
         }
+    }
+
+    /// Puts other rows in force with `replace`, and forgets everything about the rows before.
+    private func goOn(from loaded: Applier, replace: () -> Void) {
+        state.newest.withLock { $0.pause() }
+        replace()
+        state.newest.withLock { $0.resume(at: loaded.state.revision, after: nil) }
+        applier = loaded
+        reader.refresh()
+        sweep = SweepSchedule()
     }
 
     /// Writes the batch; on a full disk again until there is room: the log keeps the entries meanwhile, and nobody was told of them.

@@ -44,14 +44,14 @@ extension Member {
         }
         let applied = Engine.Applied(
             state: now, outcomes: output.outcomes, configurations: output.configurations)
-        let hasRewound = output.rewound != nil
+        let (hasRewound, changes) = (output.rewound != nil, output.keys)
         let fence = now.site == before.site ? nil : state.now.fenceOfRevisions
         inbox.post { member in
             if !applied.configurations.isEmpty { member.configured(applied.configurations) }
             if now.featureVersion > before.featureVersion { member.rose(to: now.featureVersion) }
             member.replica.take(.applied(applied))
             if hasRewound { member.watches.rewound(to: now.applied.revision) }
-            member.watches.applied(now.applied.revision)
+            member.watches.applied(now.applied.revision, changes: changes)
             if let fence { member.watches.fenced(fence) }
         }
     }
@@ -70,7 +70,7 @@ extension Member {
         inbox.post { member in
             member.configured()
             member.replica.take(.installed(snapshot))
-            member.watches.applied(snapshot.applied.revision)
+            member.watches.applied(snapshot.applied.revision, changes: nil)
             if let fence = member.state.now.fenceOfRevisions { member.watches.fenced(fence) }
         }
         // Whoever sent the rows is sound: these are, too, and checkpoints of those before are not.

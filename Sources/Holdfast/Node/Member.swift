@@ -186,9 +186,9 @@ final class Member: Sendable {
             raft: Self.raft(stores, configuration), memory: stores.memory, settings: Engine.Settings(configuration),
             logBytesMax: UInt64(configuration.logBytesMax), log: stores.log, rows: stores.rows,
             applyLane: ApplyLane(
-                rows: stores.rows, applier: stores.applier, room: room, inbox: inbox, figures: figures),
-            readLane: ReadLane(rows: stores.rows),
-            scanLane: ReadLane(rows: stores.rows, number: 1, isShared: false),
+                rows: stores.rows, applier: stores.applier, state: state, room: room, inbox: inbox, figures: figures),
+            readLane: ReadLane(rows: stores.rows, state: state),
+            scanLane: ReadLane(rows: stores.rows, state: state, number: 1, isShared: false),
             replies: ReplyQueue(loop: loops.request), peers: peers, state: state, shelf: shelf,
             fetch: SnapshotFetch(
                 plane: PeerSnapshots(peers: peers, members: { state.now.members }),

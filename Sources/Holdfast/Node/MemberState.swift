@@ -128,10 +128,20 @@ final class MemberState: Sendable {
     }
 
     private let values: Mutex<Values>
+    /// The apply thread keeps these up to date, the read threads fill them, and the control loop answers from them.
+    let newest = Mutex(NewestValues())
 
     init(_ values: Values) { self.values = Mutex(values) }
 
     var now: Values { values.withLock { $0 } }
+
+    /// Why a read is not answered now, if so. This copies less than `now`.
+    func refusalOfRead(isLinearizable: Bool) -> HoldfastError? {
+        values.withLock { values in
+            if isLinearizable, let fence = values.fence { return fence }
+            return values.quarantine.map { HoldfastError(.unavailable, "This node is quarantined: \($0)") }
+        }
+    }
 
     /// Tokens and roles. This copies less than `now`.
     var access: AccessTable { values.withLock { $0.accessTable } }
@@ -156,6 +166,9 @@ final class MemberState: Sendable {
             throw HoldfastError(refusal)
         }
     }
+
+    /// Whether a sender has this access.
+    func allows(_ needed: Access, of sender: Sender) -> Bool { (try? require(needed, of: sender)) != nil }
 
     var freshness: AccessFreshness { values.withLock { $0.freshness } }
 

@@ -9,6 +9,8 @@ struct ReadView: ~Copyable {
     var state: AppliedState
     /// Others wait for this thread: a read that looks at many rows has to go elsewhere.
     let isShared: Bool
+    /// With this, `NewestValues` takes what is read here.
+    var stamp: NewestValues.Stamp?
 
     var point: ReadPoint { ReadPoint(state) }
 }
@@ -30,10 +32,10 @@ final class ReadLane: Sendable {
     private let lane: Lane<Work>
 
     /// A thread that reads `rows`. `number` distinguishes several threads. Reads that look at many rows must leave a shared thread.
-    init(rows: RowStore, number: Int = 0, isShared: Bool = true) {
+    init(rows: RowStore, state: MemberState, number: Int = 0, isShared: Bool = true) {
         let queue = ReadQueue()
         self.queue = queue
-        let reader = LaneReader(rows, isShared: isShared)
+        let reader = LaneReader(rows, state: state, isShared: isShared)
         lane = Lane("hf-read-\(number)") { work in
             for piece in work {
                 switch piece {
@@ -111,12 +113,14 @@ private final class LaneReader: @unchecked Sendable {
     /// A caller's turn ends after the first read that ends later than this. That is enough for a hundred short reads.
     private static let turn = TimeAmount.milliseconds(1)
 
+    private let state: MemberState
     private var view: ReadView
     private var fault: HoldfastError?
     /// The view holds everything that was visible when the read with this number was queued.
     private var seen: UInt64 = 0
 
-    init(_ rows: RowStore, isShared: Bool) {
+    init(_ rows: RowStore, state: MemberState, isShared: Bool) {
+        self.state = state
         view = ReadView(rows: rows.reader(), state: AppliedState(), isShared: isShared)
     }
 
@@ -151,6 +155,7 @@ private final class LaneReader: @unchecked Sendable {
     }
 
     private func refresh() {
+        view.stamp = state.newest.withLock { $0.stamp }
         view.rows.refresh()
         fault = nil
         do throws(RowError) {

@@ -2,6 +2,7 @@ internal import NIOCore
 internal import RaftCore
 internal import ReplicaCore
 internal import Storage
+internal import Synchronization
 
 /// Who waits for an answer of the engine.
 enum Caller {
@@ -16,9 +17,18 @@ struct ReadJob: Sendable {
     var reply: Reply
     /// When the caller stops waiting.
     var deadline: NIODeadline
+    /// Set if the answer may be among the `NewestValues`.
+    var get: PlainGet?
     /// Reads and encodes the answer, on a read thread. Returns nil if this takes too long for a thread that others
     /// share.
     var execute: @Sendable (borrowing ReadView) throws(HoldfastError) -> ByteBuffer?
+}
+
+/// A get of the present value of one key.
+struct PlainGet: Sendable {
+    var key: Bytes
+    var sender: Sender
+    var isLinearizable: Bool
 }
 
 // Requests of callers on their way into the engine. `Replica+Answers` has the way out.
@@ -95,16 +105,34 @@ extension Replica {
     }
 
     private func submit(_ jobs: [ReadJob]) {
-        readLane.submit(
-            jobs.map { job in
-                let read: ReadLane.Job = { [replies, inbox, state, scanLane] view, fault in
-                    if Self.run(job, view, fault, state, replies, inbox) { return }
-                    scanLane.submit(of: job.reply.owner) { view, fault in
-                        _ = Self.run(job, view, fault, state, replies, inbox)
-                    }
+        var reads: [(owner: ObjectIdentifier?, job: ReadLane.Job)] = []
+        var answered = 0
+        for job in jobs {
+            if answered < RequestLimits.answersFromMemoryMax, answerFromMemory(job) {
+                answered += 1
+                continue
+            }
+            let read: ReadLane.Job = { [replies, inbox, state, scanLane] view, fault in
+                if Self.run(job, view, fault, state, replies, inbox) { return }
+                scanLane.submit(of: job.reply.owner) { view, fault in
+                    _ = Self.run(job, view, fault, state, replies, inbox)
                 }
-                return (job.reply.owner, read)
-            })
+            }
+            reads.append((job.reply.owner, read))
+        }
+        if answered > 0 { figures.readsFromMemory.increment(by: answered) }
+        readLane.submit(reads)
+    }
+
+    /// Answers a get without the rows, if that is possible. The read thread does everything else, also the refusals.
+    private func answerFromMemory(_ job: ReadJob) -> Bool {
+        guard let get = job.get, job.reply.takesAnswer, let found = state.newest.withLock({ $0.answer(get.key) }),
+            // After the look-up: the caller must see nothing that was written after a revocation.
+            state.allows(.keys(.get, .key(get.key)), of: get.sender),
+            state.refusalOfRead(isLinearizable: get.isLinearizable) == nil
+        else { return false }
+        replies.post(job.reply, .success(.written { found.encode(into: &$0) }))
+        return true
     }
 
     /// Answers a read. Returns false if this takes too long for the present thread.
@@ -120,9 +148,7 @@ extension Replica {
             if let fault { throw fault }
             guard let answer = try job.execute(view) else { return false }
             // The node may have found meanwhile that these rows are not to be relied on.
-            if let reason = state.now.quarantine {
-                throw HoldfastError(.unavailable, "This node is quarantined: \(reason)")
-            }
+            if let refusal = state.refusalOfRead(isLinearizable: false) { throw refusal }
             replies.post(job.reply, .success(answer))
         } catch {
             if error.code == .corrupted { inbox.member?.foundDamage(error) }

@@ -2,7 +2,7 @@ internal import NIOCore
 internal import ReplicaCore
 internal import Transport
 
-/// The watches of a node: each is a reader of the feed with a place of its own, woken when revisions are applied.
+/// The watches of a node: each is a reader of the feed with a place of its own, woken when one of its keys may have changed.
 ///
 /// Nothing is buffered per watch beyond the page that is under way, so a slow reader costs no memory: it reads its next page
 /// when its connection takes bytes again. On the control loop.
@@ -13,6 +13,7 @@ internal import Transport
 /// 3. If there are `watchesMax` watches already, a new watch may end another one: one of the connection that has most
 ///    of them, if the new watch's connection then still has less than half as many.
 /// 4. A page goes out only if its receiver may read the watched keys at that moment.
+/// 5. A watch that neither reads nor is blocked is in `sleeping`. No revision from its `next` through `revision` concerns it.
 ///
 /// `@unchecked Sendable`: every variable is touched only on the control loop.
 final class WatchHub: @unchecked Sendable {
@@ -62,6 +63,7 @@ final class WatchHub: @unchecked Sendable {
     private let replies: ReplyQueue
     private let figures: NodeFigures
     private var watches: [UInt64: Watch] = [:]
+    private var sleeping = SleepingWatches()
     /// Connections that have watches.
     private var owners: [ObjectIdentifier: ServerConnection] = [:]
     private var lastNumber: UInt64 = 0
@@ -96,7 +98,7 @@ final class WatchHub: @unchecked Sendable {
         let watch = Watch(number: lastNumber, sink: sink, request: request)
         watches[lastNumber] = watch
         if let owner = sink.connection {
-            owner.watches += 1
+            owner.watches.insert(lastNumber)
             owners[ObjectIdentifier(owner)] = owner
         }
         figures.watches.increment()
@@ -116,9 +118,9 @@ final class WatchHub: @unchecked Sendable {
 
     /// Keeps (3).
     private func makeRoom(for sink: Sink) throws(HoldfastError) {
-        let most = owners.values.max { $0.watches < $1.watches }
-        guard let most, 2 * ((sink.connection?.watches ?? 0) + 1) < most.watches,
-            let last = watches.values.first(where: { $0.sink.connection === most })
+        let most = owners.values.max { $0.watches.count < $1.watches.count }
+        guard let most, 2 * ((sink.connection?.watches.count ?? 0) + 1) < most.watches.count,
+            let last = most.watches.first.flatMap({ watches[$0] })
         else {
             throw HoldfastError(
                 .overloaded,
@@ -136,25 +138,39 @@ final class WatchHub: @unchecked Sendable {
 
     /// Forgets a watch.
     private func remove(_ number: UInt64) {
-        guard let owner = watches.removeValue(forKey: number)?.sink.connection else { return }
-        owner.watches -= 1
-        if owner.watches == 0 { owners[ObjectIdentifier(owner)] = nil }
+        guard let watch = watches.removeValue(forKey: number) else { return }
+        sleeping.remove(number, of: watch.request.keys, in: watch.request.space)
+        guard let owner = watch.sink.connection else { return }
+        owner.watches.remove(number)
+        if owner.watches.isEmpty { owners[ObjectIdentifier(owner)] = nil }
     }
 
-    /// Revisions through `revision` are visible in the rows.
-    func applied(_ revision: UInt64) {
+    /// Revisions through `revision` are visible in the rows. `changes` is nil if any key may have changed.
+    func applied(_ revision: UInt64, changes: [KeyChange]?) {
         guard revision > self.revision else { return }
+        for number in sleeping.wake(for: changes) {
+            guard let watch = watches[number] else { continue }
+            skipQuietRevisions(of: watch)
+            read(watch)
+        }
         self.revision = revision
-        for watch in watches.values where !watch.isReading && !watch.isBlocked { read(watch) }
     }
+
+    /// Moves a watch that has slept behind the revisions that it slept through. Uses (5).
+    private func skipQuietRevisions(of watch: Watch) { watch.next = max(watch.next, revision + 1) }
 
     /// The oldest revision that a watch needs, here or after it has moved to another node; nil if there is none. Watches
     /// of quiet keys are told how far they have come, so that they need less next time. Any task may call this.
     func oldestNeeded() async -> UInt64? {
         await loop.run { [self] in
-            for watch in watches.values where watch.told < watch.next {
+            for watch in watches.values {
+                let isAsleep = !watch.isReading && !watch.isBlocked
+                if isAsleep { skipQuietRevisions(of: watch) }
+                guard watch.told < watch.next else { continue }
                 watch.owesFrame = true
-                if !watch.isReading, !watch.isBlocked { read(watch) }
+                guard isAsleep else { continue }
+                sleeping.remove(watch.number, of: watch.request.keys, in: watch.request.space)
+                read(watch)
             }
             return watches.values.map(\.told).filter { $0 > 0 }.min()
         }
@@ -182,10 +198,8 @@ final class WatchHub: @unchecked Sendable {
 
     /// Stops the watch that a request of this connection began.
     func stop(_ connection: ServerConnection, id: UInt64) {
-        for (number, watch) in watches {
-            if case .connection(let owner, let request) = watch.sink, owner === connection, request == id {
-                remove(number)
-            }
+        for number in connection.watches {
+            if case .connection(_, id) = watches[number]?.sink { remove(number) }
         }
     }
 
@@ -195,8 +209,8 @@ final class WatchHub: @unchecked Sendable {
     /// The connection takes bytes again: its watches read on.
     func writabilityChanged(_ connection: ServerConnection) {
         guard connection.isWritable else { return }
-        for watch in watches.values where watch.isBlocked {
-            guard case .connection(let owner, _) = watch.sink, owner === connection else { continue }
+        for number in connection.watches {
+            guard let watch = watches[number], watch.isBlocked else { continue }
             watch.isBlocked = false
             read(watch)
         }
@@ -204,8 +218,7 @@ final class WatchHub: @unchecked Sendable {
 
     /// The connection has ended, and its watches with it.
     func closed(_ connection: ServerConnection) {
-        guard connection.watches > 0 else { return }
-        for (number, watch) in watches where watch.sink.connection === connection { remove(number) }
+        for number in connection.watches { remove(number) }
     }
 
     /// Ends every watch with `error`, and refuses new ones.
@@ -234,6 +247,7 @@ final class WatchHub: @unchecked Sendable {
     /// Reads the next page. Keeps (1).
     private func read(_ watch: Watch) {
         watch.isReading = true
+        figures.watchReads.increment()
         read(
             watch.request, from: watch.next, watch.number, watch.sink.connection.map { ObjectIdentifier($0) }, readLane)
     }
@@ -300,7 +314,12 @@ final class WatchHub: @unchecked Sendable {
             }
             watch.next = page.next
             watch.owesFrame = false
-            if page.next <= revision, !watch.isBlocked { read(watch) }
+            guard !watch.isBlocked, watches[number] != nil else { break }
+            if page.next <= revision {
+                read(watch)
+            } else {
+                sleeping.insert(number, of: watch.request.keys, in: watch.request.space)
+            }
         }
         replies.flush()
     }

@@ -27,6 +27,8 @@ extension ByteBuffer {
     /// A buffer of what `body` writes.
     static func written(_ body: (inout ByteWriter) -> Void) -> ByteBuffer {
         var writer = ByteWriter()
+        // Most answers fit, and need not grow step by step.
+        writer.bytes.reserveCapacity(512)
         body(&writer)
         return ByteBuffer(bytes: writer.bytes)
     }

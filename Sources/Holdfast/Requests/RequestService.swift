@@ -2,6 +2,7 @@ internal import Logging
 internal import NIOCore
 internal import RaftCore
 internal import ReplicaCore
+internal import Synchronization
 internal import Transport
 
 /// Takes requests, looks them up in the `RequestTable`, and hands each to its handler; on the control loop. The most frequent ones, and watches,
@@ -234,7 +235,8 @@ final class RequestService: @unchecked Sendable {
         let consistency = Leaps.isFar(query.revision, above: watches.revision) ? .linearizable : asked
         var bounded = query
         if bounded.limit == 0 || bounded.limit > Self.rangeKeysMax { bounded.limit = Self.rangeKeysMax }
-        read(consistency, deadline, reply) { [query = bounded, state] (view) throws(HoldfastError) in
+        let get = query.plainKey.map { PlainGet(key: $0, sender: sender, isLinearizable: consistency == .linearizable) }
+        read(consistency, deadline, reply, get: get) { [query = bounded, state] (view) throws(HoldfastError) in
             // The read may have waited, and must show nothing that was written after a revocation.
             try state.require(access, of: sender)
             let rowsMax = view.isShared ? RequestLimits.sharedRowsMax : RequestLimits.rowsMax(until: deadline)
@@ -246,19 +248,22 @@ final class RequestService: @unchecked Sendable {
                     return nil
                 }
             }
-            return result.map { result in .written { result.encode(into: &$0) } }
+            guard let result else { return nil }
+            if get != nil { state.newest.withLock { [stamp = view.stamp] in $0.offer(result, stamp: stamp) } }
+            return .written { result.encode(into: &$0) }
         }
     }
 
     /// Reads rows on a read thread, as fresh as the caller asked for. `execute` returns nil if this takes too long for a thread that others share.
     func read(
-        _ consistency: ReadConsistency, _ deadline: NIODeadline, _ reply: Reply,
+        _ consistency: ReadConsistency, _ deadline: NIODeadline, _ reply: Reply, get: PlainGet? = nil,
         _ execute: @escaping @Sendable (borrowing ReadView) throws(HoldfastError) -> ByteBuffer?
     ) {
         figures.reads.increment()
         switch consistency {
         case .stale:
-            return replica.read(ReadJob(reply: reply, deadline: deadline, execute: execute), consistency: .stale)
+            return replica.read(
+                ReadJob(reply: reply, deadline: deadline, get: get, execute: execute), consistency: .stale)
         case .atLeast(let revision):
             let isFar = Leaps.isFar(revision, above: watches.revision)
             // Asked again, here or elsewhere, until the caller's deadline.
@@ -284,8 +289,8 @@ final class RequestService: @unchecked Sendable {
         case .linearizable: break
         }
         // Asked once the read index is applied: a site that has given its role away before the read began knows it by then.
-        let job = ReadJob(reply: reply, deadline: deadline) { [state] view throws(HoldfastError) in
-            if let refusal = state.now.fence { throw refusal }
+        let job = ReadJob(reply: reply, deadline: deadline, get: get) { [state] view throws(HoldfastError) in
+            if let refusal = state.refusalOfRead(isLinearizable: true) { throw refusal }
             return try execute(view)
         }
         replica.read(job, consistency: consistency)

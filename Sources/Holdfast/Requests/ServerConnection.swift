@@ -25,8 +25,8 @@ final class ServerConnection: ConnectionHandler, @unchecked Sendable {
     private var underWay = Tally()
     private var isReadHeld = false
     private var delayed: [ReadJob] = []
-    /// How many watches use this connection.
-    var watches = 0 { didSet { showUse() } }
+    /// The numbers of the watches that use this connection.
+    var watches: Set<UInt64> = [] { didSet { showUse() } }
 
     /// Handles a connection that has this account.
     init(service: RequestService, sender: Sender, account: ConnectionAccount?) {
@@ -86,7 +86,7 @@ final class ServerConnection: ConnectionHandler, @unchecked Sendable {
         connection?.resumeReading()
     }
 
-    private func showUse() { account?.setInUse(underWay.bytes > 0 || watches > 0) }
+    private func showUse() { account?.setInUse(underWay.bytes > 0 || !watches.isEmpty) }
 
     /// Takes a read whose answer must wait, because the other end has not taken earlier ones. Keeps (2).
     func delay(_ job: ReadJob) {

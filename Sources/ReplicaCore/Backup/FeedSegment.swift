@@ -109,7 +109,7 @@ extension Applier {
             try body(&self, &group)
             raiseFreedFloor(to: state.revision, &group)
             group.overlay.putUnread(RowKey.state, state.encoded())
-            knownKeys.removeAll(keepingCapacity: true)
+            knownKeys = KnownKeys()
             return group.overlay.batch
         }
     }

@@ -1,0 +1,93 @@
+/// The present values of the keys that were read lately. A get of such a key is one look-up, however many revisions
+/// the rows have.
+///
+/// ```
+///  a reader:   stamp ──▶ take a view of the rows ──▶ read ──▶ offer
+///  the writer: pause ──▶ change the rows ──▶ resume
+/// ```
+///
+/// Invariants:
+/// 1. Unless it is paused, every value is the one that the rows have now. So a caller cannot tell who has answered.
+/// 2. A value is taken from a reader only if the rows have not changed since the reader got its stamp.
+/// 3. `bytes` is the cost of all values, and at most `bytesMax`.
+package struct NewestValues: Sendable {
+    /// Names a time in which the rows do not change.
+    package struct Stamp: Sendable, Equatable {
+        fileprivate var pauses: UInt64 = 0
+    }
+
+    private var values: [HashedBytes: KeyValue] = [:]
+    private var bytes = 0
+    private let bytesMax: Int
+    private var revision: UInt64 = 0
+    private var current = Stamp()
+    private var isPaused = false
+
+    package init(bytesMax: Int = Limits.newestValuesBytesMax) { self.bytesMax = bytesMax }
+
+    /// The answer to a get of a user's key; nil if the rows must be read.
+    package func answer(_ key: Bytes) -> RangeResult? {
+        guard !isPaused, let value = values[HashedBytes(key)] else { return nil }
+        return RangeResult(revision: revision, kvs: [value], more: false, count: 1)
+    }
+
+    /// A reader takes this before it takes its view of the rows. Nil while the rows change.
+    package var stamp: Stamp? { isPaused ? nil : current }
+
+    /// Takes what a reader has found for a `RangeQuery.plainKey`. Keeps (2).
+    package mutating func offer(_ found: RangeResult, stamp: Stamp?) {
+        guard stamp == current, !isPaused, let value = found.kvs.first else { return }
+        revision = found.revision
+        remove(value.key)
+        keep(value)
+    }
+
+    /// The rows are about to change.
+    package mutating func pause() {
+        isPaused = true
+        current.pauses += 1
+    }
+
+    /// The rows have changed, and are at `revision`. `changes` is nil if any key may have changed. Keeps (1).
+    package mutating func resume(at revision: UInt64, after changes: [KeyChange]?) {
+        self.revision = revision
+        isPaused = false
+        guard let changes else { return removeAll() }
+        guard !values.isEmpty else { return }
+        for change in changes where change.space == .user {
+            guard let old = remove(change.kv.key), !change.isDeletion else { continue }
+            var new = change.kv
+            (new.key, new.value) = (old.key, new.value.copied)
+            keep(new)
+        }
+    }
+
+    /// Keeps (3). When there is no room, all values go: a key that is read often is back after one read.
+    private mutating func keep(_ value: KeyValue) {
+        guard value.value.count <= Limits.newestValueBytesMax else { return }
+        if bytes + Self.cost(of: value) > bytesMax { removeAll() }
+        values[HashedBytes(value.key)] = value
+        bytes += Self.cost(of: value)
+    }
+
+    @discardableResult
+    private mutating func remove(_ key: Bytes) -> KeyValue? {
+        guard let old = values.removeValue(forKey: HashedBytes(key)) else { return nil }
+        bytes -= Self.cost(of: old)
+        return old
+    }
+
+    private mutating func removeAll() { (values, bytes) = ([:], 0) }
+
+    private static func cost(of value: KeyValue) -> Int {
+        value.key.count + value.value.count + 2 * Limits.rememberedKeyBytes
+    }
+}
+
+extension RangeQuery {
+    /// The key, if this query asks for the present value of one user's key.
+    package var plainKey: Bytes? {
+        guard case .key(let key) = keys, space == .user, revision == 0, !keysOnly, !countOnly else { return nil }
+        return key
+    }
+}
