@@ -69,15 +69,6 @@ package enum ModelReader {
         )
     }
 
-    /// The open uploads, by ID.
-    package static func uploads<Rows: RowReader & ~Copyable>(
-        rows: borrowing Rows
-    ) throws(RowError) -> [UploadInfo] {
-        try ErasedRows.with(rows) { rows throws(RowError) in
-            try records(rows: rows).filter { !$0.isPublished }.map(\.info)
-        }
-    }
-
     /// One open upload.
     package static func upload<Rows: RowReader & ~Copyable>(
         _ id: UploadID,

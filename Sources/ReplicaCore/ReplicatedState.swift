@@ -23,6 +23,8 @@ package struct ReplicatedState: Sendable {
     package var isSeeding = false
     /// Through this revision, a member must be complete to have everything that is kept.
     package var publishedRevision: UInt64 = 0
+    /// The uploads that are open at `applied`.
+    package var uploads = OpenUploads()
 
     package init(members: Members) { self.members = members }
 
@@ -30,6 +32,14 @@ package struct ReplicatedState: Sendable {
     package func isComplete(_ node: UInt64) -> Bool {
         completeness.contains { $0.node == node && $0.through >= publishedRevision }
     }
+}
+
+/// The open uploads. The rows mix them with the records of all published ones, so readers take them from here.
+package struct OpenUploads: Sendable {
+    fileprivate var records: [UploadRecord] = []
+
+    /// Ascending by ID.
+    package var all: [UploadInfo] { records.map(\.info) }
 }
 
 extension Applier {
@@ -46,6 +56,7 @@ extension Applier {
         replicated.access = access
         replicated.isSeeding = seed != nil
         replicated.publishedRevision = publishedRevision
+        replicated.uploads = OpenUploads(records: uploads)
         return replicated
     }
 }

@@ -1,7 +1,7 @@
 /// The primary's open uploads. A standby fetches their chunks before the versions are published. So chunks cross the
 /// link while a client is still pushing, and writes after the publish have less to wait for.
 ///
-/// Any node of the primary answers this from its own rows, even if it is behind.
+/// Any node of the primary answers this from its own state, even if it is behind.
 package struct SiteUploads: Codable, Sendable, Hashable {
     /// One of them.
     package struct Upload: Codable, Sendable, Hashable {
@@ -32,13 +32,12 @@ package struct SiteUploads: Codable, Sendable, Hashable {
         self.open = open
     }
 
-    /// As the rows of one moment have them; none where this site is no primary, or lets nothing over.
-    package init<Rows: RowReader & ~Copyable>(loading rows: borrowing Rows) throws(RowError) {
-        let view = try SiteView(loading: rows)
+    /// As of one moment; none where this site is no primary, or lets nothing over.
+    package init(_ state: ReplicatedState) {
         self.init(
-            epoch: view.record.epoch, revision: view.state.revision, commands: view.state.commands, open: [])
-        guard view.record.role == .primary, !view.record.pace.isPaused else { return }
-        open = try ModelReader.uploads(rows: rows).filter { $0.prefix > 0 }.map {
+            epoch: state.site.epoch, revision: state.applied.revision, commands: state.applied.commands, open: [])
+        guard state.site.role == .primary, !state.site.pace.isPaused else { return }
+        open = state.uploads.all.filter { $0.prefix > 0 }.map {
             Upload(id: $0.id, number: $0.number, chunks: $0.prefix)
         }
     }

@@ -161,13 +161,13 @@ import Testing
 
     @Test func `a standby hears of uploads that are open at the primary, and which of them are over`() throws {
         var pair = try following(1)
-        let before = try SiteUploads(loading: pair.sites[0].replica.rows)
+        let before = SiteUploads(pair.sites[0].replica.applier.replicated)
         #expect(before.open.isEmpty && before.epoch == 1)
         try pair.sites[0].run(.uploadBegin(id, name: "m", version: nil))
-        #expect(try SiteUploads(loading: pair.sites[0].replica.rows).open.isEmpty, "it names nothing yet")
+        #expect(SiteUploads(pair.sites[0].replica.applier.replicated).open.isEmpty, "it names nothing yet")
         try pair.sites[0].run(.uploadAdd(id, first: 0, ids: [Digest(1, 1, 1, 1), Digest(2, 1, 1, 1)]))
         try pair.sites[0].run(.uploadAdd(id, first: 3, ids: [Digest(3, 1, 1, 1)]))
-        let during = try SiteUploads(loading: pair.sites[0].replica.rows)
+        let during = SiteUploads(pair.sites[0].replica.applier.replicated)
         let upload = try #require(during.open.first)
         #expect(upload.id == id && upload.chunks == 2, "what lies behind a gap has no place in order yet")
         let (number, revision) = (upload.number, during.revision)
@@ -175,10 +175,10 @@ import Testing
         #expect(!before.isOver(id, number: number, at: revision), "a node that is behind does not know of it yet")
         try pair.sites[0].run(.uploadAbort(id))
         _ = try pair.sites[0].put("behind", "1")
-        let after = try SiteUploads(loading: pair.sites[0].replica.rows)
+        let after = SiteUploads(pair.sites[0].replica.applier.replicated)
         #expect(after.open.isEmpty && after.isOver(id, number: number, at: after.revision))
         #expect(!after.isOver(id, number: number, at: revision), "it may be published at a revision that is not here")
-        #expect(try SiteUploads(loading: pair.sites[1].replica.rows).open.isEmpty, "a standby ships nothing")
+        #expect(SiteUploads(pair.sites[1].replica.applier.replicated).open.isEmpty, "a standby ships nothing")
     }
 
     /// The names of chunks are not checked on their way.
@@ -348,7 +348,7 @@ import Testing
             .stage(
                 SiteStage(upload: id, number: 3, name: "m", version: "1", first: 0, ids: [Digest(1, 1, 1, 1)])))
         try pair.sites[1].run(.force(seen: 1))
-        #expect(try ModelReader.uploads(rows: pair.sites[1].replica.rows).isEmpty)
+        #expect(try Applier(loading: pair.sites[1].replica.rows).uploads.isEmpty)
         #expect(pair.sites[1].replica.applier.state.commands >= 2 << 48, "numbers of uploads begin anew")
         try pair.settle()
         #expect(pair.sites[0].record.role == .standby && pair.sites[0].replica.applier.sessionCount == 0)

@@ -68,7 +68,7 @@ import Testing
         #expect(try pinned(replica) == [0, 1, 2, 3, 4, 5])
         try replica.restart()
         #expect(try ModelReader.upload(id, rows: replica.rows) == replica.applier.uploads.first?.info)
-        #expect(try ModelReader.uploads(rows: replica.rows).count == 1)
+        #expect(replica.applier.replicated.uploads.all.count == 1)
     }
 
     @Test func `another chunk at a named ordinal is refused and adds nothing`() throws {

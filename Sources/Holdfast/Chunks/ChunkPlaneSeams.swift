@@ -15,6 +15,8 @@ package protocol CommandPlane: Sendable {
     var leader: NodeID? { get }
     /// The members of the active configuration as applied here.
     var members: Members { get }
+    /// The uploads that are open as applied here.
+    var openUploads: [UploadInfo] { get }
     /// Whether the rows here are not to be relied on: nothing is received, vouched for or swept by them.
     var isQuarantined: Bool { get }
     /// Whether another site may have what no member has.

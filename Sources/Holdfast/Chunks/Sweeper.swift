@@ -146,9 +146,7 @@ struct Sweeper: Sendable {
     func expire() async {
         guard commands.leader == commands.node else { return idle.forget() }
         do throws(HoldfastError) {
-            let uploads = try await keeper.readers.run { () throws(HoldfastError) in
-                try self.keeper.rows { rows in try ModelReader.uploads(rows: rows) }
-            }
+            let uploads = commands.openUploads
             let due = idle.look(at: uploads, now: options.uptime(), idleMilliseconds: options.uploadIdleMilliseconds)
             guard let before = due else { return }
             let outcome = try await commands.propose(

@@ -28,7 +28,7 @@ extension Member {
         }
         // Completeness hears of a publish before its index shows, and finds all the rest.
         var facts = now
-        facts.applied = before.applied
+        (facts.applied, facts.uploads) = (before.applied, before.uploads)
         state.update { [facts] in $0.take(facts) }
         chunks.applied(output)
         service.parts.abuse.applied(output)
@@ -107,7 +107,7 @@ extension Member {
         // Completeness hears of what was published before its index shows. It must already find that this node is a member,
         // or it tells nobody, and a new node never gets its vote.
         var facts = snapshot
-        facts.applied = state.now.applied
+        (facts.applied, facts.uploads) = (state.now.applied, state.now.replicated.uploads)
         state.update { [facts] in $0.take(facts) }
         chunks.installed()
         state.update { values in

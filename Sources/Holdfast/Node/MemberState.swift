@@ -220,6 +220,7 @@ final class MemberCommands: CommandPlane {
         return leader == noNode ? nil : leader
     }
     var members: Members { state.now.members }
+    var openUploads: [UploadInfo] { state.now.replicated.uploads.all }
     var isQuarantined: Bool { state.now.quarantine != nil }
     var hasOtherSite: Bool { state.now.site.peer != nil }
 

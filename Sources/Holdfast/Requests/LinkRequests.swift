@@ -54,7 +54,7 @@ enum LinkRequests {
                 }
             },
             .task(uploads) { (_, call) async throws(HoldfastError) in
-                try await call.askSite { (source, _) throws(Refusal) in try await source.uploads() }
+                try await call.askSite { (source, _) throws(Refusal) in source.uploads() }
             },
             answer(poll) { (asked, source, patience) async throws(Refusal) in
                 guard Sender.ofCall?.who == .otherSite else {

@@ -39,9 +39,7 @@ enum ModelRequests {
                 return try view.judged(found, by: call.parts.state.access.policies)
             },
             .read(uploads) { (_, view, call) throws(HoldfastError) in
-                let uploads = try RequestService.rows { () throws(RowError) in
-                    try ModelReader.uploads(rows: view.rows).filter(call.gate.rights.mayUse)
-                }
+                let uploads = call.parts.state.now.replicated.uploads.all.filter(call.gate.rights.mayUse)
                 if view.isShared, uploads.count > sharedItemsMax { return nil }
                 return UploadList(uploads: uploads.map(UploadStatus.init))
             },

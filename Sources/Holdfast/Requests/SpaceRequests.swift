@@ -39,7 +39,9 @@ enum SpaceRequests {
             .read(quotas) { (_, view, call) throws(HoldfastError) in
                 if view.isShared { return nil }
                 return try RequestService.rows { () throws(RowError) in
-                    try QuotaAnswer(call.parts.state.access.quotas, for: call.rights, view)
+                    try QuotaAnswer(
+                        call.parts.state.access.quotas, open: call.parts.state.now.replicated.uploads.all,
+                        for: call.rights, view)
                 }
             },
             .task(needs) { (_, call) async throws(HoldfastError) in await NodeNeeds(call.service.watches) },
@@ -50,9 +52,10 @@ enum SpaceRequests {
 struct QuotaAnswer: Codable, Sendable {
     var quotas: [Quota] = []
 
-    init(_ records: [QuotaRecord], for rights: Rights, _ view: borrowing ReadView) throws(RowError) {
+    init(
+        _ records: [QuotaRecord], open: [UploadInfo], for rights: Rights, _ view: borrowing ReadView
+    ) throws(RowError) {
         let (seesAll, own) = (rights.allows(.cluster(.quota)), rights.patterns(of: .push))
-        let open = try ModelReader.uploads(rows: view.rows)
         for record in records {
             guard let bytes = record.bytes,
                 seesAll || own.contains(where: { $0.covers(record.models) || record.models.covers($0) })

@@ -72,9 +72,7 @@ package struct SiteSource<Node: SiteServices>: Sendable {
     }
 
     /// What is being pushed, for a standby that would have it early.
-    package func uploads() async throws(Refusal) -> SiteUploads {
-        try await node.read { rows in try SiteUploads(loading: rows) }
-    }
+    package func uploads() -> SiteUploads { SiteUploads(node.state) }
 
     /// Orphans after one, as many as fit an answer; none at the end.
     package func orphans(

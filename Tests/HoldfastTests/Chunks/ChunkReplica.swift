@@ -134,6 +134,7 @@ final class ChunkReplica: CommandPlane, Sendable {
     var isCaughtUpWithStart: Bool { state.withLock { $0.isCaughtUp } }
     var leader: NodeID? { cluster.state.withLock { $0.leader } }
     var members: Members { state.withLock { $0.applier.members } }
+    var openUploads: [UploadInfo] { state.withLock { $0.applier.replicated.uploads.all } }
 
     func withRows<R: Sendable>(_ body: (borrowing any RowReader) throws -> R) throws -> R {
         if state.withLock({ $0.failsReads }) { throw RowError(message: "a bad block", isCorruption: true) }

@@ -49,7 +49,7 @@ extension SimulatedServices: SiteServices {
 
     func uploads(at peer: SitePeer) async throws(Refusal) -> SiteUploads {
         try await ask({ "uploads?" }, { "\($0.open.count) uploads" }) { source throws(Refusal) in
-            try await source.uploads()
+            source.uploads()
         }
     }
 
