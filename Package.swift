@@ -105,7 +105,9 @@ let package = Package(
         .testTarget(name: "ModelTests", dependencies: ["Holdfast"]),
         .testTarget(
             name: "HoldfastTests",
-            dependencies: ["Holdfast", "HoldfastService", .product(name: "NIOEmbedded", package: "swift-nio")]),
+            dependencies: [
+                "Holdfast", "HoldfastService", "TestRows", .product(name: "NIOEmbedded", package: "swift-nio"),
+            ]),
         .testTarget(name: "CLITests", dependencies: ["HoldfastCLI", "Processes"]),
 
         // Real processes of the built program; the tests depend on the program so that it is built with them.

@@ -50,6 +50,8 @@ package enum ChunkLimits {
     /// take more than a fiftieth of its time.
     package static let lookMilliseconds: UInt64 = 10_000
     package static let lookShare: UInt64 = 50
+    /// New versions that wait for a look. With more, the node reads the list of all versions instead.
+    package static let newVersionsMax = 4_096
     /// How long a peer may take to send one chunk.
     package static let fetchWait = TimeAmount.seconds(30)
     /// How long one `ensure` may hold its answer.

@@ -9,20 +9,25 @@ struct ChunkSurvey: Sendable {
         var number: UInt64
     }
 
+    /// A version that this node must have, and the revision from which it counts.
+    typealias Kept = (record: ModelRecord, revision: UInt64)
+
     /// A version that lacks some chunks on this node.
     struct Lack: Sendable {
-        var version: Version
+        var record: ModelRecord
         var publishedRevision: UInt64
         var chunks: UInt64
         /// An estimate. Chunks that an earlier version lacks too are not counted again.
         var bytes: UInt64
+
+        var version: Version { Version(record) }
     }
 
     /// Ascending by published revision.
     var lacks: [Lack] = []
-    /// Versions that are complete, with the number of bytes in their files.
-    var whole: [Version: UInt64] = [:]
-    /// The revision of the rows that were read, and the last revision among them that published a version.
+    /// The log index of the rows that were read.
+    var index: UInt64 = 0
+    /// The revision of these rows, and the last revision among them that published a version.
     var revision: UInt64 = 0
     var lastPublish: UInt64 = 0
     /// The log index of the last rewind in these rows.
@@ -42,33 +47,51 @@ struct ChunkSurvey: Sendable {
     }
 }
 
+extension ChunkSurvey.Version {
+    init(_ record: ModelRecord) { self.init(upload: record.upload, number: record.uploadNumber) }
+}
+
 extension ChunkKeeper {
-    /// Compares what is published with the files on this node. Each chunk must have a file of the length that its
-    /// version's manifest says. This does not read the bytes; the scrub does that.
-    ///
-    /// - Parameters:
-    ///   - known: versions that were complete at the last look, with the number of bytes in their files.
-    ///   - looksAgain: whether to look at the files of these versions again.
-    func survey(known: [ChunkSurvey.Version: UInt64], looksAgain: Bool) async throws(HoldfastError) -> ChunkSurvey {
-        let node = commands.node
-        let incarnation = commands.incarnation
-        var (survey, kept) = try await readers.run { () throws(HoldfastError) in
+    /// A survey of the rows of one moment that has not looked at any file yet.
+    func emptySurvey(at applied: AppliedState, site: SiteRecord, reports: [Completeness]) -> ChunkSurvey {
+        ChunkSurvey(
+            index: applied.index, revision: applied.revision, rewound: site.rewoundIndex,
+            told: reports.first { $0.node == commands.node && $0.incarnation == commands.incarnation }?.through)
+    }
+
+    /// All versions that this node must have, and an empty survey of the same rows.
+    func allKept() async throws(HoldfastError) -> (survey: ChunkSurvey, kept: [ChunkSurvey.Kept]) {
+        try await readers.run { () throws(HoldfastError) in
             try self.rows { rows in
                 let applied = try AppliedState(loading: rows)
-                var survey = ChunkSurvey()
-                survey.revision = applied.revision
-                survey.rewound = try SiteView(loading: rows).record.rewoundIndex
-                survey.told = try ModelReader.completeness(rows: rows)
-                    .first { $0.node == node && $0.incarnation == incarnation }?.through
+                let survey = self.emptySurvey(
+                    at: applied, site: try SiteView(loading: rows).record,
+                    reports: try ModelReader.completeness(rows: rows))
                 return (survey, try ModelReader.kept(at: applied, rows: rows))
             }
         }
-        survey.lastPublish = kept.last?.revision ?? 0
+    }
+
+    /// Compares versions with the files on this node. Each chunk must have a file of the length that its version's
+    /// manifest says. This does not read the bytes; the scrub does that.
+    ///
+    /// - Parameters:
+    ///   - kept: ascending by revision.
+    ///   - survey: gets the versions that lack something.
+    ///   - known: versions that were complete at the last look, with the number of bytes in their files.
+    ///   - looksAgain: whether to look at the files of these versions again.
+    /// - Returns: those of `kept` that are complete, with the number of bytes in their files.
+    func compare(
+        _ kept: [ChunkSurvey.Kept], into survey: inout ChunkSurvey, known: [ChunkSurvey.Version: UInt64],
+        looksAgain: Bool
+    ) async throws(HoldfastError) -> [ChunkSurvey.Version: UInt64] {
+        survey.lastPublish = max(survey.lastPublish, kept.last?.revision ?? 0)
+        var whole: [ChunkSurvey.Version: UInt64] = [:]
         var absent: Set<ChunkID> = []
         for (record, revision) in kept {
-            let version = ChunkSurvey.Version(upload: record.upload, number: record.uploadNumber)
+            let version = ChunkSurvey.Version(record)
             if !looksAgain, let bytes = known[version] {
-                survey.whole[version] = bytes
+                whole[version] = bytes
                 continue
             }
             var repeated: UInt64 = 0
@@ -81,7 +104,7 @@ extension ChunkKeeper {
             }
             if missing == 0, known[version] != bytes { missing = try await misfits(of: record.root) }
             guard missing > 0 else {
-                survey.whole[version] = bytes
+                whole[version] = bytes
                 continue
             }
             // The version was deleted and swept after the rows were read. So nothing is missing.
@@ -94,10 +117,10 @@ extension ChunkKeeper {
             if repeated > 0, !survey.lacks.isEmpty { lacking = min(lacking, record.notes.newBytes) }
             survey.lacks.append(
                 ChunkSurvey.Lack(
-                    version: version, publishedRevision: revision, chunks: missing,
+                    record: record, publishedRevision: revision, chunks: missing,
                     bytes: max(lacking, missing - repeated)))
         }
-        return survey
+        return whole
     }
 
     /// How many chunks a version or an open upload names, how many of these are not on this node, and the bytes of the
@@ -117,6 +140,7 @@ extension ChunkKeeper {
                 if let size { bytes += UInt64(size) } else { missing += 1 }
             }
             named += UInt64(page.count)
+            if page.count < ChunkLimits.surveyPage { return (named, missing, bytes) }
             next = last.ordinal + 1
         }
     }

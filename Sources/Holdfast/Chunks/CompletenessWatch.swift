@@ -6,8 +6,8 @@ internal import Synchronization
 /// Keeps this node complete: finds out which published chunks it lacks, fetches them, and tells the cluster how far it is.
 ///
 /// It looks for chunks when it starts, after every publish, when a chunk turns out to be missing or damaged, and
-/// regularly: a file may disappear at any time without notice. After a publish it looks only at the new version, and
-/// otherwise at all files.
+/// regularly: a file may disappear at any time without notice. After a publish it looks only at the new version and at
+/// those that lacked something, and otherwise at all versions.
 ///
 /// It tells the cluster about each change once: when the node has everything of a publish that it has not reported yet,
 /// or has less than it reported.
@@ -15,17 +15,19 @@ internal import Synchronization
 /// Invariants:
 /// 1. As soon as the node finds that something published is missing or damaged, it no longer calls itself complete.
 /// 2. Only one look runs at a time, so the result of a later look replaces that of an earlier one.
+/// 3. Unless `newVersions` is nil, each version that is kept at `heard` is in `whole`, in the lacks of `last`, or in
+///    `newVersions`. This holds between two looks.
 final class CompletenessWatch: Sendable {
     private struct State {
         /// Versions that were found complete, with the number of bytes in their files.
         var whole: [ChunkSurvey.Version: UInt64] = [:]
         var generation: UInt64 = 0
-        /// False before the first look has ended. It becomes false again when a file is missing or damaged: see (1).
-        var hasSurveyed = false
-        /// The lowest revision whose publish names something that is missing here.
-        var firstLacking: UInt64?
-        var missingBytes: UInt64 = 0
-        var surveyed: UInt64 = 0
+        /// Nil before the first look has ended. It becomes nil again when a file is missing or damaged: see (1).
+        var last: ChunkSurvey?
+        /// The versions with a new state since the last look began. Nil if the next look must list all versions.
+        var newVersions: [ChunkSurvey.Kept]?
+        /// An empty survey as of the last group that this watch has heard of. The rows may be further ahead.
+        var heard = ChunkSurvey()
         /// Changes of models and losses of chunks so far, and how many of them the last survey knew: it counts only once it has ended.
         var changes: UInt64 = 1
         var surveyedChanges: UInt64 = 0
@@ -33,6 +35,20 @@ final class CompletenessWatch: Sendable {
         var look: (began: NIODeadline, survey: ChunkSurvey)?
 
         var isStale: Bool { changes != surveyedChanges }
+
+        /// The versions that are not known to be whole, and an empty survey for them; nil if only the rows can tell.
+        var unsettled: (survey: ChunkSurvey, kept: [ChunkSurvey.Kept])? {
+            // The last look may have read rows whose group was not heard of yet.
+            guard let last, let newVersions, heard.index >= last.index else { return nil }
+            var seen: Set<ChunkSurvey.Version> = []
+            let kept = (last.lacks.map { ($0.record, $0.publishedRevision) } + newVersions).filter {
+                let version = ChunkSurvey.Version($0.record)
+                return whole[version] == nil && seen.insert(version).inserted
+            }
+            var survey = heard
+            survey.lastPublish = last.lastPublish
+            return (survey, kept.sorted { $0.revision < $1.revision })
+        }
     }
 
     private let keeper: ChunkKeeper
@@ -58,15 +74,34 @@ final class CompletenessWatch: Sendable {
     /// What a status says: `through` is nil while everything applied is here.
     var lacking: (through: UInt64?, missingBytes: UInt64) {
         state.withLock { state in
-            if !state.hasSurveyed { return (0, 0) }
-            if let first = state.firstLacking { return (first - 1, state.missingBytes) }
-            return state.isStale ? (state.surveyed, 0) : (nil, 0)
+            guard let last = state.last else { return (0, 0) }
+            return last.lacks.isEmpty && !state.isStale ? (nil, 0) : (last.through, last.missingBytes)
         }
     }
 
-    /// A version was published or deleted: look again. Never blocks.
-    func modelsChanged() {
-        state.withLock { $0.changes += 1 }
+    /// Hears of every group that is applied, in order. Never blocks. Keeps (3).
+    func applied(_ output: ApplyOutput, _ now: ReplicatedState) {
+        let heard = keeper.emptySurvey(at: now.applied, site: now.site, reports: now.completeness)
+        let listsAll =
+            output.compacted != nil || output.rewound != nil || !output.configurations.isEmpty
+            || output.models.contains { $0.record.state == .freed }
+        let isNews = listsAll || !output.models.isEmpty
+        state.withLock { state in
+            state.heard = heard
+            guard isNews else { return }
+            state.changes += 1
+            state.newVersions?.append(contentsOf: output.models.map { ($0.record, $0.publishedRevision) })
+            if listsAll || state.newVersions?.count ?? 0 > ChunkLimits.newVersionsMax { state.newVersions = nil }
+        }
+        if isNews { bell.yield() }
+    }
+
+    /// Other rows are in force: the next look lists all versions. Never blocks. Keeps (3).
+    func rowsReplaced() {
+        state.withLock { state in
+            state.changes += 1
+            state.newVersions = nil
+        }
         bell.yield()
     }
 
@@ -76,7 +111,7 @@ final class CompletenessWatch: Sendable {
         state.withLock { state in
             state.generation += 1
             state.whole.removeAll()
-            state.hasSurveyed = false
+            state.last = nil
             state.look = nil
             state.changes += 1
         }
@@ -112,10 +147,10 @@ final class CompletenessWatch: Sendable {
     func look(since: NIODeadline) async throws(HoldfastError) -> ChunkSurvey {
         try await turn.take(1)
         defer { turn.give(1) }
-        let before = state.withLock { $0 }
-        if let look = before.look, look.began >= since { return look.survey }
+        let (look, whole) = state.withLock { ($0.look, $0.whole) }
+        if let look, look.began >= since { return look.survey }
         let survey = try await survey(looksAgain: true)
-        let lost = survey.lacks.filter { before.whole[$0.version] != nil }
+        let lost = survey.lacks.filter { whole[$0.version] != nil }
         guard !lost.isEmpty else { return survey }
         logger.warning(
             "Chunks of models have disappeared from this disk. This node fetches them from the others.",
@@ -135,7 +170,7 @@ final class CompletenessWatch: Sendable {
             }
             let began = NIODeadline.now()
             do throws(HoldfastError) {
-                if state.withLock({ $0.hasSurveyed }), !commands.isQuarantined { _ = try await look(since: began) }
+                if state.withLock({ $0.last != nil }), !commands.isQuarantined { _ = try await look(since: began) }
             } catch {
                 logger.notice("This node could not check whether it has all chunks.", metadata: ["error": "\(error)"])
             }
@@ -152,20 +187,32 @@ final class CompletenessWatch: Sendable {
 
     /// The caller must have taken the turn.
     private func survey(looksAgain: Bool) async throws(HoldfastError) -> ChunkSurvey {
-        let before = state.withLock { $0 }
         let began = NIODeadline.now()
-        let survey = try await keeper.survey(known: before.whole, looksAgain: looksAgain)
-        state.withLock { state in
-            guard before.generation == state.generation else { return }
-            if looksAgain || before.whole.isEmpty { state.look = (began, survey) }
-            state.whole = survey.whole
-            state.hasSurveyed = true
-            state.surveyed = survey.revision
-            state.surveyedChanges = before.changes
-            state.firstLacking = survey.lacks.first?.publishedRevision
-            state.missingBytes = survey.missingBytes
+        let (unsettled, known, generation, changes) = state.withLock { state in
+            let unsettled = looksAgain ? nil : state.unsettled
+            state.newVersions = []
+            // While a second reference to `whole` exists, adding one version would copy all of them.
+            return (unsettled, unsettled == nil ? state.whole : [:], state.generation, state.changes)
         }
-        return survey
+        do throws(HoldfastError) {
+            var (survey, kept) = if let unsettled { unsettled } else { try await keeper.allKept() }
+            let whole = try await keeper.compare(kept, into: &survey, known: known, looksAgain: looksAgain)
+            state.withLock { state in
+                guard generation == state.generation else { return }
+                if unsettled == nil {
+                    if looksAgain || known.isEmpty { state.look = (began, survey) }
+                    state.whole = whole
+                } else {
+                    state.whole.merge(whole) { $1 }
+                }
+                state.last = survey
+                state.surveyedChanges = changes
+            }
+            return survey
+        } catch {
+            state.withLock { $0.newVersions = nil }  // Keeps (3).
+            throw error
+        }
     }
 
     // MARK: Completing

@@ -79,15 +79,12 @@ package final class NodeChunks: Sendable {
 
     /// Hears of a group whose batch is written, before the group shows in `CommandPlane.appliedIndex`: so `completeness` never
     /// claims a publish that was not looked at. Never blocks.
-    package func applied(_ output: ApplyOutput) {
+    package func applied(_ output: ApplyOutput, _ state: ReplicatedState) {
         if output.hasFreed || !output.models.isEmpty || output.compacted != nil || !output.uploads.isEmpty {
             mayHaveFreed.store(true, ordering: .relaxed)
         }
         if output.hasFreed { sweeper.bell.ring() }
-        if !output.models.isEmpty || output.compacted != nil || output.rewound != nil || !output.configurations.isEmpty
-        {
-            watch.modelsChanged()
-        }
+        watch.applied(output, state)
     }
 
     /// The rows were quarantined, or are relied on again: the cluster hears how far this node is complete now. Never blocks.
@@ -95,7 +92,7 @@ package final class NodeChunks: Sendable {
 
     /// A state snapshot has replaced the rows. This is called before `CommandPlane.appliedIndex` shows its index. The
     /// node now looks for the chunks that the new rows publish. Never blocks.
-    package func installed() { watch.modelsChanged() }
+    package func installed() { watch.rowsReplaced() }
 
     // MARK: From frames
 

@@ -30,7 +30,7 @@ extension Member {
         var facts = now
         (facts.applied, facts.uploads) = (before.applied, before.uploads)
         state.update { [facts] in $0.take(facts) }
-        chunks.applied(output)
+        chunks.applied(output, now)
         service.parts.abuse.applied(output)
         service.parts.abuse.changed(from: before.access, to: now.access)
         state.update { $0.take(now) }

@@ -5,6 +5,7 @@ import RaftCore
 import ReplicaCore
 import Storage
 import Synchronization
+import TestRows
 import Testing
 
 @testable import Holdfast
@@ -29,6 +30,8 @@ final class ChunkReplica: CommandPlane, Sendable {
     let directory: String
     let store: ChunkStore
     let rowStore: RowStore
+    /// The rows that the chunk plane has read.
+    let rowsRead = RowCount()
     private let state: Mutex<State>
     private let index = Atomic<UInt64>(0)
     private unowned let cluster: ChunkCluster
@@ -99,7 +102,7 @@ final class ChunkReplica: CommandPlane, Sendable {
                     return []
                 }
                 state.outcomes[next] = output.outcomes.first?.outcome
-                chunks.applied(output)
+                chunks.applied(output, state.applier.replicated)
                 index.store(next, ordering: .sequentiallyConsistent)
             }
             let applied = state.applier.state.index
@@ -138,7 +141,7 @@ final class ChunkReplica: CommandPlane, Sendable {
 
     func withRows<R: Sendable>(_ body: (borrowing any RowReader) throws -> R) throws -> R {
         if state.withLock({ $0.failsReads }) { throw RowError(message: "a bad block", isCorruption: true) }
-        let result = try body(rowStore)
+        let result = try body(CountedRows(rowStore, rowsRead))
         state.withLock { state -> (@Sendable () -> Void)? in
             if let reader = state.reader, pthread_equal(reader, pthread_self()) == 0 { return nil }
             defer { (state.afterRead, state.reader) = (nil, nil) }
