@@ -38,7 +38,7 @@ package struct CompactionSweep: Sendable {
 
     /// Appends one bounded step to `batch`. The caller writes the batch before the next step, and makes no step while a
     /// group is applied but not written. Returns true at the end of a pass; the next step then begins another. A new
-    /// pass is worthwhile after a compaction, a closed upload or a deleted version.
+    /// pass is worthwhile after a compaction, or when the chunks of freed versions may go.
     package mutating func step<Rows: RowReader & ~Copyable>(
         at point: ReadPoint,
         rowsMax: Int = Limits.sweepRowsMax,
@@ -69,9 +69,13 @@ package struct CompactionSweep: Sendable {
             cursor = []
             phase = .uploads
         }
-        if phase == .uploads, left > 0, try sweepUploads(&left, at: point, rows, into: &batch) {
-            cursor = []
-            phase = .idle
+        if phase == .uploads, left > 0 {
+            if cursor.isEmpty { cursor = RowKey.chunkLists.from }
+            if try Self.sweepLists(from: &cursor, below: RowKey.chunkLists.below, &left, at: point, rows, into: &batch)
+            {
+                cursor = []
+                phase = .idle
+            }
         }
         batch.put(RowKey.sweep, encoded())
         return phase == .idle
@@ -127,19 +131,19 @@ package struct CompactionSweep: Sendable {
         tombstone = []
     }
 
-    /// True when all chunk lists were looked at.
-    private mutating func sweepUploads(
+    /// Removes the dead chunk lists in a range of rows, and moves `cursor` on. True when all of them were looked at.
+    static func sweepLists(
+        from cursor: inout [UInt8],
+        below: [UInt8],
         _ left: inout Int,
         at point: ReadPoint,
         _ rows: ErasedRows,
         into batch: inout WriteBatch
     ) throws(RowError) -> Bool {
-        let all = RowKey.chunkLists
         while left > 0 {
             // The next piece, copied: the scan ends before more rows are read.
             var piece: (key: [UInt8], ids: [ChunkID], id: UploadID, number: UInt64)?
-            try rows.forEach(from: cursor.isEmpty ? all.from : cursor, below: all.below) {
-                row, value throws(RowError) in
+            try rows.forEach(from: cursor, below: below) { row, value throws(RowError) in
                 guard let found = RowKey.decodeChunkList(row), let count = ChunkList.count(value) else {
                     throw .corrupted("a chunk list")
                 }

@@ -147,6 +147,11 @@ enum RowKey {
         return row
     }
 
+    /// The pieces of the chunk lists of all uploads that had this ID.
+    static func chunkLists(of id: UploadID) -> (from: [UInt8], below: [UInt8]) {
+        (chunkList(id, 0, from: 0), chunkList(id, .max, from: .max))
+    }
+
     /// All pieces of all chunk lists.
     static var chunkLists: (from: [UInt8], below: [UInt8]) { ([chunkListByte], [chunkListByte + 1]) }
 
