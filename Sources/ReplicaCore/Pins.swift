@@ -7,9 +7,9 @@ package enum Pins {
         rows: borrowing Rows
     ) throws(RowError) -> Bool {
         try ErasedRows.with(rows) { rows throws(RowError) in
-            for (id, number) in try owners(of: chunk, rows: rows)
-            where try isLive(id, number, at: point, rows: rows) { return true }
-            return false
+            try hasOwner(chunk, rows: rows) { id, number throws(RowError) in
+                try isLive(id, number, at: point, rows: rows)
+            }
         }
     }
 
@@ -19,12 +19,25 @@ package enum Pins {
         rows: borrowing Rows
     ) throws(RowError) -> [(UploadID, UInt64)] {
         var owners: [(UploadID, UInt64)] = []
-        let from = RowKey.chunks(from: chunk)
-        try rows.forEach(from: from, below: from + [UInt8](repeating: 0xFF, count: 9)) { row, value throws(RowError) in
-            owners.append(try owner(row, value))
-            return true
+        _ = try hasOwner(chunk, rows: rows) { id, number in
+            owners.append((id, number))
+            return false
         }
         return owners
+    }
+
+    /// Whether an upload that names the chunk fits. Stops at the first one, because thousands may share a chunk.
+    private static func hasOwner<Rows: RowReader & ~Copyable>(
+        _ chunk: ChunkID, rows: borrowing Rows, that fits: (UploadID, UInt64) throws(RowError) -> Bool
+    ) throws(RowError) -> Bool {
+        var isFound = false
+        let from = RowKey.chunks(from: chunk)
+        try rows.forEach(from: from, below: from + [UInt8](repeating: 0xFF, count: 9)) { row, value throws(RowError) in
+            let (id, number) = try owner(row, value)
+            isFound = try fits(id, number)
+            return !isFound
+        }
+        return isFound
     }
 
     /// Up to `limit` pinned chunks at or above `first`, ascending: the marks of a sweep. Fewer than
@@ -80,12 +93,13 @@ package enum Pins {
                 return isNow ? model.record.state != .freed : !model.record.isDeleted
             }
             var unshared: [ChunkID] = []
-            search: for chunk in chunks {
-                for (id, number) in try owners(of: chunk, rows: rows) where !numbers.contains(number) {
+            for chunk in chunks {
+                let isShared = try hasOwner(chunk, rows: rows) { id, number throws(RowError) in
+                    if numbers.contains(number) { return false }
                     if verdicts[number] == nil { verdicts[number] = try keeps(id, number) }
-                    if verdicts[number] == true { continue search }
+                    return verdicts[number] == true
                 }
-                unshared.append(chunk)
+                if !isShared { unshared.append(chunk) }
             }
             return unshared
         }
