@@ -31,7 +31,8 @@ extension Applier {
         begin(&group)
         if hides { try dropAliases(of: name, naming: Set(deletion.versions), &group) }
         for var model in changing {
-            if model.record.isDeleted != hides {
+            let wasDeleted = model.record.isDeleted
+            if wasDeleted != hides {
                 try log(hides ? .deleted : .undeleted, name, version: model.version, &group)
             }
             if deletion.state == .freed {
@@ -39,6 +40,7 @@ extension Applier {
             }
             (model.record.state, model.modRevision, model.modTime) = (deletion.state, nextRevision, group.time)
             try put(ModelName.key(name, model.version), model.record.encoded()[...], lease: 0, in: .system, &group)
+            if wasDeleted != hides { try countInQuotas(model, &group) }
             tell(of: model, &group)
             outcome = .brief(model)
         }

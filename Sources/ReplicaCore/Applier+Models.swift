@@ -54,6 +54,7 @@ extension Applier {
             uploadNumber: upload.number, time: group.time, notes: wanted.notes, marks: wanted.marks)
         let model = try write(record, wanted.signed, wanted.name, version, &group)
         close(place, as: version, &group)
+        try countInQuotas(model, &group)
         tell(of: model, &group)
         return .model(model)
     }

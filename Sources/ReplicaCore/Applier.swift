@@ -8,6 +8,7 @@
 ///    looked up below the overlay.
 /// 4. No command is half applied: it is checked whole before it writes anything, or else undone (`CommandStart`).
 /// 5. `uploads` holds the open uploads, ascending by ID; `completeness` is ascending by node.
+/// 6. What `quotaBytes` has for a quota is what `QuotaRecord.versionBytes` would read. It only spares reads.
 package struct Applier: Sendable {
     /// The row that every group ends with.
     package internal(set) var state: AppliedState
@@ -45,6 +46,7 @@ package struct Applier: Sendable {
     var sessions: SessionTable
     var deferred: DeferredEvents
     var knownKeys = KnownKeys()
+    var quotaBytes: [NamePattern: Int128] = [:]
     private var hasFailed = false
 
     /// The row of a key that holds now.
@@ -277,6 +279,8 @@ package struct Applier: Sendable {
 
     /// Does what a command says, or refuses it whole: keeps (4).
     private mutating func perform(_ command: Command, _ group: inout ApplyGroup) throws(RowError) -> Outcome {
+        // Keeps (6): the other site changes versions and uploads in many ways.
+        if site.role == .standby || seed != nil { quotaBytes = [:] }
         if let refusal = command.refusal ?? refusal(of: command.access, group) { return .refused(refusal) }
         if let refusal = try refusal(ofUploadIn: command, &group) { return .refused(refusal) }
         switch renumbering == nil ? command : try renumber(command, &group) {

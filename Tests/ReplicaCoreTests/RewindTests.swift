@@ -71,6 +71,22 @@ import Testing
         try pair.sites[0].checkGroupings(seed: seed)
     }
 
+    @Test(arguments: [false, true])
+    func `a former primary forgets the sums of its quotas`(rewinds: Bool) throws {
+        var pair = try SitePair()
+        try pair.sites[0].run(.quota(QuotaRecord(models: .all, bytes: 1 << 30)))
+        try pair.sites[0].publish("m", upload: UploadID(1, 1), chunks: [Digest(1, 1, 1, 1)])
+        try pair.stage(try #require(pair.sites[0].replica.output.models.first), chunks: [Digest(1, 1, 1, 1)])
+        try pair.settle()
+        if rewinds { try pair.sites[0].publish("m", upload: UploadID(1, 2), chunks: [Digest(2, 1, 1, 1)]) }
+        try pair.sites[1].run(.force(seen: 1))
+        #expect(try pair.sites[1].run(.deletion(Deletion("m", ["1"], to: .deleted))).refusal == nil)
+        #expect(!pair.sites[0].replica.applier.quotaBytes.isEmpty)
+        try pair.poll(1)
+        if rewinds { try rewind(&pair) } else { try pair.settle() }
+        #expect(pair.sites[0].replica.applier.quotaBytes.isEmpty)
+    }
+
     @Test func `a rewind goes on in bounded steps from where the one before has stopped`() throws {
         var pair = try diverged()
         var writes: UInt64 = 0

@@ -16,6 +16,7 @@ extension Applier {
     mutating func reloadSystemKeys(_ group: inout ApplyGroup) throws(RowError) {
         group.overlay.settle()
         access = try AccessTable(at: readPoint, rows: group.overlay)
+        quotaBytes = [:]
     }
 
     mutating func perform(_ command: AccessCommand, _ group: inout ApplyGroup) throws(RowError) -> Outcome {

@@ -16,6 +16,7 @@ extension Applier {
                     "The cluster has \(AccessLimits.quotasMax) quotas, which is the limit. Delete one that nobody needs."
                 ))
         }
+        quotaBytes[quota.models] = nil
         begin(&group)
         if quota != old { try put(quota.key, quota.encoded()[...], lease: 0, in: .system, &group) }
         return .done(revision: commit(&group))
@@ -62,7 +63,7 @@ extension Applier {
     }
 
     /// Why an open upload may not become like this, if so. Within what it has reserved, no rows are read.
-    func refusal(ofGrowing upload: UploadRecord, _ group: inout ApplyGroup) throws(RowError) -> Refusal? {
+    mutating func refusal(ofGrowing upload: UploadRecord, _ group: inout ApplyGroup) throws(RowError) -> Refusal? {
         // A standby takes what the primary has allowed.
         guard site.role != .standby, access.quotas.contains(where: { $0.covers(upload.name) }) else { return nil }
         let before = uploads.filter { $0.name == upload.name }.map(\.info)
@@ -74,13 +75,20 @@ extension Applier {
     /// Why a model may not get so many more bytes, if so.
     ///
     /// - Parameter push: uploads whose place these bytes take.
-    func refusal(
+    mutating func refusal(
         ofAdding bytes: UInt64, to name: String, replacing push: UploadInfo.Push? = nil, _ group: inout ApplyGroup
     ) throws(RowError) -> Refusal? {
         for quota in access.quotas where quota.covers(name) {
             group.overlay.settle()
             let open = uploads.map(\.info).filter { $0.push != push }
-            let use = try quota.use(with: open, at: readPoint, rows: group.overlay)
+            let versions =
+                if let known = quotaBytes[quota.models] {
+                    known
+                } else {
+                    try quota.versionBytes(at: readPoint, rows: group.overlay)
+                }
+            quotaBytes[quota.models] = versions
+            let use = (versions: UInt64(clamping: versions), uploads: quota.uploadBytes(of: open))
             guard let limit = quota.bytes, use.versions.plus(use.uploads).plus(bytes) > limit else { continue }
             let advice =
                 use.versions.plus(bytes) > limit
@@ -92,6 +100,15 @@ extension Applier {
                     + advice)
         }
         return nil
+    }
+
+    /// A version has become visible or hidden, and its upload is closed. Keeps (6).
+    mutating func countInQuotas(_ model: ModelVersion, _ group: inout ApplyGroup) throws(RowError) {
+        for models in quotaBytes.keys where models.covers(NamePattern(exactly: model.name)) {
+            group.overlay.settle()
+            let bytes = Int128(try model.record.countedBytes(rows: group.overlay))
+            quotaBytes[models]? += model.record.isDeleted ? -bytes : bytes
+        }
     }
 
     /// A size such as `4.2 MB`.

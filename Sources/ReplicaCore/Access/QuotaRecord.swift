@@ -25,14 +25,23 @@ package struct QuotaRecord: Sendable, Hashable {
     package func use<Rows: RowReader & ~Copyable>(
         with open: [UploadInfo], at point: ReadPoint, rows: borrowing Rows
     ) throws(RowError) -> (versions: UInt64, uploads: UInt64) {
+        (UInt64(clamping: try versionBytes(at: point, rows: rows)), uploadBytes(of: open))
+    }
+
+    /// What those of these open uploads count that the quota covers.
+    func uploadBytes(of open: [UploadInfo]) -> UInt64 { UploadInfo.countedBytes(of: open.filter { covers($0.name) }) }
+
+    /// What the versions count that are not deleted. This reads all versions that the quota covers.
+    func versionBytes<Rows: RowReader & ~Copyable>(at point: ReadPoint, rows: borrowing Rows) throws(RowError) -> Int128
+    {
         let query = RangeQuery(.prefix(ModelName.allKeys + models.stem), space: .system)
-        var versions: UInt64 = 0
+        var versions: Int128 = 0
         for kv in try History.read(query, at: point, bytesMax: .max, rows: rows).kvs {
             guard let model = ModelVersion(kv) else { throw .corrupted("the row of a model version") }
             guard covers(model.name), !model.record.isDeleted else { continue }
-            versions = versions.plus(try model.record.countedBytes(rows: rows))
+            versions += Int128(try model.record.countedBytes(rows: rows))
         }
-        return (versions, UploadInfo.countedBytes(of: open.filter { covers($0.name) }))
+        return versions
     }
 }
 
@@ -86,7 +95,10 @@ extension UploadInfo {
 extension ModelRecord {
     /// What a quota counts for the version.
     func countedBytes<Rows: RowReader & ~Copyable>(rows: borrowing Rows) throws(RowError) -> UInt64 {
-        max(bytes, try rows.value(UploadRecord.self, at: RowKey.upload(upload))?.info.countedBytes ?? 0)
+        guard let own = try rows.value(UploadRecord.self, at: RowKey.upload(upload)), own.number == uploadNumber else {
+            return bytes
+        }
+        return max(bytes, own.info.countedBytes)
     }
 }
 
