@@ -28,7 +28,11 @@ struct BenchCommand: AsyncParsableCommand {
             First it measures this machine: the disk in TMPDIR, the network and SHA-256. Then it measures the store, \
             and compares each figure with what the machine allows.
 
-            'fill' leaves its keys below holdfast-bench/. The others remove their keys.
+            'put', 'get' and 'fill' use keys. 'push' and 'pull' move a large model. 'publish' pushes many versions of \
+            a tiny one.
+
+            'fill' leaves its keys below holdfast-bench/. The others remove what they have written, unless you \
+            interrupt them.
 
             Example:
               holdfast bench put --clients 128 --seconds 10 --endpoint 127.0.0.1:7001
@@ -46,9 +50,12 @@ struct BenchCommand: AsyncParsableCommand {
     var valueBytes = 256
     @Option(help: ArgumentHelp("How long to measure (put, get).", valueName: "n"))
     var seconds = 10.0
-    @Option(help: ArgumentHelp("How many keys to pick from (put, get). Usually 20000.", valueName: "n"))
+    @Option(
+        help: ArgumentHelp(
+            "How many keys to pick from (put, get). (default: 4000, fewer with long values)", valueName: "n"))
     var keys: Int?
-    @Option(help: ArgumentHelp("Write every key N times before measuring (put, get).", valueName: "n"))
+    @Option(
+        help: ArgumentHelp("Write every key N times before measuring. (default: 0 for put, 1 for get)", valueName: "n"))
     var history: Int?
     @Option(help: ArgumentHelp("Publish N versions before measuring (publish).", valueName: "n"))
     var versions = 10
@@ -66,22 +73,20 @@ struct BenchCommand: AsyncParsableCommand {
     var global: GlobalOptions
 
     func validate() throws {
-        guard clients >= 1, connections >= 1, bytes >= 1, rows >= 1, seconds > 0, seconds <= 86_400 else {
-            throw ValidationError(
-                "--clients, --connections, --bytes, --rows and --seconds must be more than 0. A run can last one day.")
+        func check<Number>(_ option: String, _ value: Number?, _ range: ClosedRange<Number>) throws {
+            guard let value, !range.contains(value) else { return }
+            throw ValidationError("--\(option) must be from \(range.lowerBound) to \(range.upperBound).")
         }
-        guard (1...100_000_000).contains(keys ?? 1), (0...1_000_000).contains(versions) else {
-            throw ValidationError("--keys must be from 1 to 100000000, and --versions from 0 to 1000000.")
-        }
-        guard (kind == .get ? 1...10_000 : 0...10_000).contains(history ?? 1) else {
-            throw ValidationError("--history must be from 0 to 10000. A get needs at least 1.")
-        }
-        guard rate.map({ $0 > 0 && $0 <= 1e6 }) ?? true else {
-            throw ValidationError("--rate must be more than 0, and at most 1000000.")
-        }
-        guard (0...Input.valueBytesMax).contains(valueBytes) else {
-            throw ValidationError("--value-bytes must be from 0 to \(Input.valueBytesMax).")
-        }
+        try check("clients", clients, 1...65_536)
+        try check("connections", connections, 1...4_096)
+        try check("value-bytes", valueBytes, 0...Input.valueBytesMax)
+        try check("seconds", seconds, 0.01...86_400)
+        try check("keys", keys, 1...10_000_000)
+        try check("history", history, (kind == .get ? 1 : 0)...10_000)
+        try check("versions", versions, 0...1_000_000)
+        try check("rows", rows, 1...1_000_000_000)
+        try check("bytes", bytes, 1...1 << 40)
+        try check("rate", rate, 0.1...1_000_000)
     }
 
     func run() async throws {
@@ -91,6 +96,8 @@ struct BenchCommand: AsyncParsableCommand {
         let directory = ProcessInfo.processInfo.environment["TMPDIR"].flatMap { $0.isEmpty ? nil : $0 } ?? "/tmp"
         let limits = try MachineLimits.measure(in: directory)
         report.add(limits.figures)
+        // Also if the clean-up fails.
+        defer { report.finish() }
         switch kind {
         case .put: try await load(.put, limits, into: &report)
         case .get: try await load(.get, limits, into: &report)
@@ -98,7 +105,6 @@ struct BenchCommand: AsyncParsableCommand {
         case .fill: report.add(try await fill(limits))
         case .push, .pull: report.add(try await transfer(in: directory, limits))
         }
-        report.finish()
     }
 
     /// No other run has this name.
@@ -125,8 +131,11 @@ struct BenchCommand: AsyncParsableCommand {
         try await withStores { stores in
             let prepared = try await keys.write(times: history ?? (verb == .get ? 1 : 0), to: stores)
             report.add([Figure("prepare.seconds", prepared, "s")])
-            report.add(Self.figures(verb, try await load.run(stores), limits))
+            let outcome = try await load.run(stores)
+            if outcome.latencies.count > 0 { report.add(Self.figures(verb, outcome, limits)) }
             try await keys.remove(from: stores)
+            guard outcome.latencies.count == 0 else { return }
+            throw HoldfastError(.deadlineExceeded, "No request was answered during the run. Give it more --seconds.")
         }
     }
 
@@ -134,7 +143,6 @@ struct BenchCommand: AsyncParsableCommand {
         let name = "holdfast-bench-\(Self.runName)"
         let load = PublishLoad(path: "\(directory)/\(name)", name: name)
         defer { TransferLoad.remove(load.path) }
-        try TransferLoad.makeModel(at: load.path, bytes: 1_024)
         try await withStores { stores in
             let begin = ContinuousClock.now
             try await load.prepare(versions: versions, in: stores[0])

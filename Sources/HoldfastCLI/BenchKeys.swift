@@ -15,8 +15,9 @@ struct BenchKeys {
     private static let keysPerTransaction = 256
     private static let bytesPerTransaction = 256 << 10
 
-    /// How many keys a run takes if nobody says: 20,000, but no more than 64 MiB of values.
-    static func usualCount(valueBytes: Int) -> Int { min(20_000, (64 << 20) / max(valueBytes, 1)) }
+    /// How many keys a run takes if nobody says: 4,000, but no more than 64 MiB of values. The run deletes them, and
+    /// 10,000 deletions raise a warning about its token.
+    static func usualCount(valueBytes: Int) -> Int { min(4_000, (64 << 20) / max(valueBytes, 1)) }
 
     /// The key with this number.
     func key(_ number: Int) -> Key { Key("\(prefix)\(number)") }

@@ -65,7 +65,8 @@ struct FigureReport {
         ])
         for figure in figures {
             table.add([
-                figure.name, number(figure.value), figure.unit, figure.limit.map { number($0) } ?? "",
+                figure.name, figure.unit == "count" ? Units.decimal(figure.value, 0) : number(figure.value),
+                figure.unit, figure.limit.map { number($0) } ?? "",
                 figure.ratio.map { Units.decimal($0, 2) } ?? "",
             ])
         }

@@ -57,7 +57,8 @@ private func parse<Command>(_ type: Command.Type, _ arguments: String...) throws
         ["key", "watch", "k", "--count", "0"], ["key", "list", "p", "--limit", "-1"],
         ["cluster", "status", "--wait", "soon"],
         ["model", "push", "n", "p", "--rate-limit", "0"], ["model", "push", "n", "--version", "3"],
-        ["bench", "sing"], ["bench", "get", "--history", "0"], ["bench", "put", "--keys", "0"],
+        ["bench", "sing"], ["bench", "put", "--rate", "1e-300"], ["bench", "put", "--seconds", "nan"],
+        ["bench", "get", "--history", "0"], ["bench", "put", "--keys", "0"],
         ["bench", "put", "--clients", "0"], ["key", "get", "k", "--timeout", "soon"],
         ["key", "get", "k", "--log-level", "loud"], ["verse"],
     ])

@@ -83,6 +83,8 @@ extension EndToEndTests {
             #expect(try await Program.run(["cluster", "status"] + place).document.number("revision") == 8)
             let pushes = try await Program.run(["bench", "publish", "--versions", "20"] + place)
             #expect(pushes.status == 0 && pushes.text.contains("\"publish.p50\""), "\(pushes.error)")
+            let revision = try await Program.run(["cluster", "status"] + place).document.number("revision")
+            #expect(revision ?? 0 > 8 + 20 + 100, "every push makes a version")
             for noun in ["key", "model"] {
                 #expect(try await !Program.run([noun, "list"] + place).text.contains("holdfast-bench"))
             }
