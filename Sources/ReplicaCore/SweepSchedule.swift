@@ -8,6 +8,8 @@ package struct SweepSchedule: Sendable {
     private var needsPass = true
     /// The rows of the chunk lists of closed uploads that were not looked at yet.
     private var closed: [(from: [UInt8], below: [UInt8])] = []
+    /// Whether some of these rows were removed, and nobody was told yet.
+    private var hasRemoved = false
 
     package init() {}
 
@@ -44,7 +46,8 @@ package struct SweepSchedule: Sendable {
             {
                 closed.removeFirst()
             }
-            return closed.isEmpty && !batch.isEmpty
+            if !batch.isEmpty { hasRemoved = true }
+            return closed.isEmpty && exchange(&hasRemoved, with: false)
         }
     }
 }
