@@ -83,6 +83,8 @@ package enum Limits {
     package static let listedChangesMax = 16_384
     /// Bytes of a key that decide which watches it wakes. So a write needs at most 129 look-ups.
     package static let watchStemBytesMax = 128
+    /// Look-ups to find the watches of one group: a few milliseconds. If more are needed, all watches wake.
+    package static let watchLookUpsMax = 32_768
     /// Rows that one step of a compaction sweep looks at.
     package static let sweepRowsMax = 4_096
     /// What the entry of one envelope that ships a revision may take above `envelopeBytesMax`: its own fields around an

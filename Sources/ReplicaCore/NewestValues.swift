@@ -39,7 +39,7 @@ package struct NewestValues: Sendable {
         guard stamp == current, !isPaused, let value = found.kvs.first else { return }
         revision = found.revision
         remove(value.key)
-        keep(value)
+        if Self.fits(value) { keep(value) }
     }
 
     /// The rows are about to change.
@@ -55,7 +55,7 @@ package struct NewestValues: Sendable {
         guard let changes else { return removeAll() }
         guard !values.isEmpty else { return }
         for change in changes where change.space == .user {
-            guard let old = remove(change.kv.key), !change.isDeletion else { continue }
+            guard let old = remove(change.kv.key), !change.isDeletion, Self.fits(change.kv) else { continue }
             var new = change.kv
             (new.key, new.value) = (old.key, new.value.copied)
             keep(new)
@@ -64,7 +64,6 @@ package struct NewestValues: Sendable {
 
     /// Keeps (3). When there is no room, all values go: a key that is read often is back after one read.
     private mutating func keep(_ value: KeyValue) {
-        guard value.value.count <= Limits.newestValueBytesMax else { return }
         if bytes + Self.cost(of: value) > bytesMax { removeAll() }
         values[HashedBytes(value.key)] = value
         bytes += Self.cost(of: value)
@@ -78,6 +77,8 @@ package struct NewestValues: Sendable {
     }
 
     private mutating func removeAll() { (values, bytes) = ([:], 0) }
+
+    private static func fits(_ value: KeyValue) -> Bool { value.value.count <= Limits.newestValueBytesMax }
 
     private static func cost(of value: KeyValue) -> Int {
         value.key.count + value.value.count + 2 * Limits.rememberedKeyBytes

@@ -26,7 +26,7 @@ package enum Pins {
         return owners
     }
 
-    /// Whether an upload that names the chunk fits. Stops at the first one, because thousands may share a chunk.
+    /// Whether `fits` is true for some upload that names the chunk. Stops at the first one: there may be thousands.
     private static func hasOwner<Rows: RowReader & ~Copyable>(
         _ chunk: ChunkID, rows: borrowing Rows, that fits: (UploadID, UInt64) throws(RowError) -> Bool
     ) throws(RowError) -> Bool {

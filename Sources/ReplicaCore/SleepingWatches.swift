@@ -46,7 +46,8 @@ package struct SleepingWatches: Sendable {
 
     /// Removes and returns the watches that these changes may concern. `changes` is nil if any key may have changed.
     package mutating func wake(for changes: [KeyChange]?) -> [UInt64] {
-        guard let changes else {
+        // A client may choose many lengths and many keys. The read threads then do the work, in turns.
+        guard let changes, changes.count * lengths.count <= Limits.watchLookUpsMax else {
             defer { self = SleepingWatches() }
             return numbers.values.flatMap { $0 }
         }

@@ -26,6 +26,16 @@ import Testing
         #expect(sleeping.wake(for: nil).sorted() == asleep.keys.sorted())
     }
 
+    @Test func `too many lengths and keys wake all watches, instead of taking long`() {
+        var sleeping = SleepingWatches()
+        for length in 1...100 {
+            sleeping.insert(UInt64(length), of: .key(Bytes(repeating: 1, count: length)), in: .user)
+        }
+        let other = change(Bytes(repeating: 2, count: 100))
+        #expect(sleeping.wake(for: Array(repeating: other, count: 300)).isEmpty)
+        #expect(sleeping.wake(for: Array(repeating: other, count: 400)).count == 100)
+    }
+
     @Test func `a change leaves the watches of other keys asleep`() {
         var sleeping = SleepingWatches()
         let long = String(repeating: "x", count: 1_000).asBytes

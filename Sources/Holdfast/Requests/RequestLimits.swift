@@ -18,7 +18,7 @@ enum RequestLimits {
     static let earlyFrameBytesMax = 4 << 10
     /// How many delayed reads are tried again at a time.
     static let resumedReads = 16
-    /// How many gets the control loop answers from memory in one go: a few milliseconds. The read thread gets the rest.
+    /// How many gets of one round the control loop answers from memory: a few milliseconds. The read thread gets the rest.
     static let answersFromMemoryMax = 1_024
 
     /// How many rows a read may look at on the thread that all reads share. This takes about a millisecond, as long as

@@ -28,7 +28,7 @@ package struct QuotaRecord: Sendable, Hashable {
         (UInt64(clamping: try versionBytes(at: point, rows: rows)), uploadBytes(of: open))
     }
 
-    /// What those of these open uploads count that the quota covers.
+    /// The bytes of the open uploads that this quota covers.
     func uploadBytes(of open: [UploadInfo]) -> UInt64 { UploadInfo.countedBytes(of: open.filter { covers($0.name) }) }
 
     /// What the versions count that are not deleted. This reads all versions that the quota covers.

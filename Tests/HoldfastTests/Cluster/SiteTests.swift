@@ -57,6 +57,8 @@ extension ClusterTests {
                 #expect(refused?.code == .fenced)
                 let named = refused?.details["primary"]?.split(separator: ",").map(String.init) ?? []
                 #expect(Set(named) == Set(primary.members.values))
+                // The node has the key in memory then.
+                #expect(try await member.text("key-1", consistency: .stale) == "value")
                 let read = await refusal { _ = try await member.get("key-1") }
                 #expect(read?.code == .fenced, "what is read here may be old")
                 // A client of the standby follows to the primary, with a session of its own there.

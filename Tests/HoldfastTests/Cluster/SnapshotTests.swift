@@ -69,10 +69,12 @@ extension ClusterTests {
                 // A watch that began before the follower fell behind, and reads on from the same node afterwards.
                 try await cluster.stop(away)
                 var last = first
-                for number in 1...120 { last = try await client.put(Key("w/\(number)"), "\(number)").revision }
+                for number in 1...120 { last = try await client.put(Key("w/\(number % 100)"), "\(number)").revision }
                 try await cluster.compacted(past: had)
                 try await cluster.start(away)
                 let store = try cluster.store(away)
+                // The node has the old value in memory then.
+                _ = try await store.get("w/0", consistency: .stale)
                 let watched = Task {
                     var seen: [Revision] = []
                     for try await change in store.watch(.prefix("w/"), from: first) {
@@ -85,6 +87,7 @@ extension ClusterTests {
                     try await cluster.figure("snapshots_installed", at: away) ?? 0 >= 1
                 }
                 #expect(try await watched.value == Array(first...last))
+                #expect(try await store.text("w/0") == "100")
                 // The node that was away proposes and reads for a client of its own.
                 let revision = try await store.put("own", "1").revision
                 #expect(try await client.get("own")?.revision == revision)
