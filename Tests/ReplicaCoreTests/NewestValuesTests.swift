@@ -18,7 +18,9 @@ import Testing
             newest.pause()
             // This reader has its view from before the write.
             late.append((try replica.range(RangeQuery(.key(traffic.key()))), newest.stamp))
-            try replica.apply([Envelope(time: 1, command: traffic.command()), Envelope(time: 1, command: traffic.command())])
+            try replica.apply([
+                Envelope(time: 1, command: traffic.command()), Envelope(time: 1, command: traffic.command()),
+            ])
             newest.resume(at: replica.point.revision, after: replica.output.keys)
             for (found, stamp) in late { newest.offer(found, stamp: stamp) }
             late = []
