@@ -8,7 +8,7 @@ struct BenchKeys {
     var valueBytes: Int
     /// Clients that each wait for one request.
     var clients: Int
-    /// Before every key: no other run's and no user's keys are touched.
+    /// Every key begins with this, so the run touches no other keys.
     var prefix: String
 
     /// Operations of one transaction, and its bytes: well below what a transaction may have (512 KiB).
@@ -33,7 +33,7 @@ struct BenchKeys {
         return (ContinuousClock.now - begin).inSeconds
     }
 
-    /// Deletes the keys one by one: there may be more than one deletion of a range takes.
+    /// Deletes the keys one by one, because there may be too many for one range.
     func remove(from stores: [Store]) async throws {
         try await change(in: stores, bytes: 0) { .delete(.key(key($0))) }
     }

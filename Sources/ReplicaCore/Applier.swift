@@ -8,7 +8,7 @@
 ///    looked up below the overlay.
 /// 4. No command is half applied: it is checked whole before it writes anything, or else undone (`CommandStart`).
 /// 5. `uploads` holds the open uploads, ascending by ID; `completeness` is ascending by node.
-/// 6. What `quotaBytes` has for a quota is what `QuotaRecord.versionBytes` would read. It only spares reads.
+/// 6. `quotaBytes` is only a cache: each sum in it equals the result of `QuotaRecord.versionBytes`.
 package struct Applier: Sendable {
     /// The row that every group ends with.
     package internal(set) var state: AppliedState

@@ -71,17 +71,17 @@ package enum Limits {
     /// Indexes, terms and revisions stay below this number. At a million a second, they would reach it after 146,000
     /// years.
     package static let countsEnd: UInt64 = 1 << 62
-    /// What a key costs in a table in memory, beside its own bytes.
+    /// A dictionary needs about this many extra bytes for each key.
     package static let rememberedKeyBytes = 160
-    /// Memory for `KnownKeys`: about 90,000 short keys.
+    /// `KnownKeys` may use this much memory. It is enough for about 90,000 short keys.
     package static let knownKeysBytesMax = 16 << 20
-    /// Memory for `NewestValues`: about 40,000 values of 256 bytes.
+    /// `NewestValues` may use this much memory. It is enough for about 40,000 values of 256 bytes.
     package static let newestValuesBytesMax = 24 << 20
-    /// The longest value that `NewestValues` keeps. The control loop copies it for each get.
+    /// `NewestValues` keeps only short values, because the control loop copies the value for each get.
     package static let newestValueBytesMax = 4 << 10
-    /// Changed keys that one group lists. With more of them, it says that any key may have changed.
+    /// A group lists at most this many changed keys. If there are more, it says that any key may have changed.
     package static let listedChangesMax = 16_384
-    /// Bytes of a key that decide which watches it wakes. So a write needs at most 129 look-ups.
+    /// Only this many bytes of a key decide which watches wake. So a write needs at most 129 look-ups.
     package static let watchStemBytesMax = 128
     /// Look-ups to find the watches of one group: a few milliseconds. If more are needed, all watches wake.
     package static let watchLookUpsMax = 32_768

@@ -1,5 +1,5 @@
-/// The present values of the keys that were read lately. A get of such a key is one look-up, however many revisions
-/// the rows have.
+/// A cache of the values that clients have read lately. A get of such a key needs only one look-up, even if the key
+/// has many revisions.
 ///
 /// ```
 ///  a reader:   stamp ──▶ take a view of the rows ──▶ read ──▶ offer
@@ -9,7 +9,7 @@
 /// Invariants:
 /// 1. Unless it is paused, every value is the one that the rows have now. So a caller cannot tell who has answered.
 /// 2. A value is taken from a reader only if the rows have not changed since the reader got its stamp.
-/// 3. `bytes` is the cost of all values, and at most `bytesMax`.
+/// 3. `bytes` counts the memory of all values. It never exceeds `bytesMax`.
 package struct NewestValues: Sendable {
     /// Names a time in which the rows do not change.
     package struct Stamp: Sendable, Equatable {

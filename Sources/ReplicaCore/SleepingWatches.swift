@@ -1,7 +1,7 @@
 /// The watches that have read the whole feed, by the keys that they wait for. A write wakes only those that it may
 /// concern, and costs the others nothing.
 ///
-/// All keys of a watch begin with the same bytes, its stem. A changed key wakes every watch whose stem it begins with.
+/// The stem of a watch is the prefix that all its keys share. A watch wakes when a changed key has that prefix.
 /// That may be a watch too many, which then finds no event, but never one too few.
 package struct SleepingWatches: Sendable {
     private struct Stem: Sendable, Hashable {

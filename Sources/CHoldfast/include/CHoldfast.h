@@ -62,7 +62,7 @@ int chf_rename_exclusive(const char *from, const char *to);
 int chf_o_direct(void);
 int chf_o_dsync(void);
 int chf_o_cloexec(void);
-// Has malloc use freed blocks of up to `block_bytes` again, and keep up to `total_bytes` of them. For the whole process.
+// Tells malloc to reuse freed blocks of up to `block_bytes`, and to keep `total_bytes` of them. It affects the whole process.
 void chf_keep_freed_memory(int block_bytes, int total_bytes);
 // Names the calling thread for `top -H` and `perf` (15 characters are kept).
 void chf_name_thread(const char *name);

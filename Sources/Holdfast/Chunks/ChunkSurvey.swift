@@ -52,14 +52,14 @@ extension ChunkSurvey.Version {
 }
 
 extension ChunkKeeper {
-    /// A survey of the rows of one moment that has not looked at any file yet.
+    /// Begins a survey at this state. It has not looked at any file yet.
     func emptySurvey(at applied: AppliedState, site: SiteRecord, reports: [Completeness]) -> ChunkSurvey {
         ChunkSurvey(
             index: applied.index, revision: applied.revision, rewound: site.rewoundIndex,
             told: reports.first { $0.node == commands.node && $0.incarnation == commands.incarnation }?.through)
     }
 
-    /// All versions that this node must have, and an empty survey of the same rows.
+    /// Lists all versions that this node must have, and begins a survey at the same revision.
     func allKept() async throws(HoldfastError) -> (survey: ChunkSurvey, kept: [ChunkSurvey.Kept]) {
         try await readers.run { () throws(HoldfastError) in
             try self.rows { rows in

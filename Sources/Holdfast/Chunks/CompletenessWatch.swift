@@ -26,7 +26,7 @@ final class CompletenessWatch: Sendable {
         var last: ChunkSurvey?
         /// The versions with a new state since the last look began. Nil if the next look must list all versions.
         var newVersions: [ChunkSurvey.Kept]?
-        /// An empty survey as of the last group that this watch has heard of. The rows may be further ahead.
+        /// The state after the last group that this watch has heard of. The rows may be further ahead.
         var heard = ChunkSurvey()
         /// Changes of models and losses of chunks so far, and how many of them the last survey knew: it counts only once it has ended.
         var changes: UInt64 = 1
@@ -36,7 +36,7 @@ final class CompletenessWatch: Sendable {
 
         var isStale: Bool { changes != surveyedChanges }
 
-        /// The versions that are not known to be whole, and an empty survey for them; nil if only the rows can tell.
+        /// The versions that need a look, and a new survey for them. Nil if all versions must be listed.
         var unsettled: (survey: ChunkSurvey, kept: [ChunkSurvey.Kept])? {
             // The last look may have read rows whose group was not heard of yet.
             guard let last, let newVersions, heard.index >= last.index else { return nil }

@@ -9,7 +9,7 @@ struct ReadView: ~Copyable {
     var state: AppliedState
     /// Others wait for this thread: a read that looks at many rows has to go elsewhere.
     let isShared: Bool
-    /// With this, `NewestValues` takes what is read here.
+    /// `NewestValues` needs this stamp to accept a value that was read from this view.
     var stamp: NewestValues.Stamp?
 
     var point: ReadPoint { ReadPoint(state) }

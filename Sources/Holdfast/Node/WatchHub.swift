@@ -156,7 +156,7 @@ final class WatchHub: @unchecked Sendable {
         self.revision = revision
     }
 
-    /// Moves a watch that wakes past the revisions that it has slept through. Uses (5).
+    /// Skips the revisions that were made while this watch slept. Uses (5).
     private func skipQuietRevisions(of watch: Watch) { watch.next = max(watch.next, revision + 1) }
 
     /// The oldest revision that a watch needs, here or after it has moved to another node; nil if there is none. Watches

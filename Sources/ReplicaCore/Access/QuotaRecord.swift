@@ -31,7 +31,7 @@ package struct QuotaRecord: Sendable, Hashable {
     /// The bytes of the open uploads that this quota covers.
     func uploadBytes(of open: [UploadInfo]) -> UInt64 { UploadInfo.countedBytes(of: open.filter { covers($0.name) }) }
 
-    /// What the versions count that are not deleted. This reads all versions that the quota covers.
+    /// Adds up the bytes of the versions that are not deleted. This reads all versions that the quota covers.
     func versionBytes<Rows: RowReader & ~Copyable>(at point: ReadPoint, rows: borrowing Rows) throws(RowError) -> Int128
     {
         let query = RangeQuery(.prefix(ModelName.allKeys + models.stem), space: .system)

@@ -4,7 +4,7 @@ import Testing
 
 @testable import Holdfast
 
-/// After a publish, a node looks only at the versions that it does not know to be whole.
+/// After a publish, a node checks only the new version and those that lacked chunks.
 @Suite(.serialized) struct SurveyGrowthTests {
     /// No regular look comes in between.
     private func cluster() throws -> ChunkCluster {
