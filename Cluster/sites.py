@@ -197,7 +197,14 @@ def pair(first, second, starts=True):
 
 
 def build():
-    """The program in release mode."""
-    subprocess.run(["swift", "build", "-c", "release", "--product", "holdfast"], cwd=repository, check=True,
-                   stdout=sys.stderr)
-    return str(repository / ".build" / "release" / "holdfast")
+    """The program of HOLDFAST_BIN, else the optimised build."""
+    place = os.environ.get("HOLDFAST_BIN")
+    if not place:
+        done = subprocess.run([repository / "Cluster" / "build", "--optimised"], stdout=subprocess.PIPE, text=True)
+        if done.returncode != 0:
+            raise SystemExit(1)
+        place = done.stdout.strip()
+    program = os.path.abspath(os.path.join(place, "holdfast"))
+    if not os.access(program, os.X_OK):
+        fail(f"there is no program {program}")
+    return program
