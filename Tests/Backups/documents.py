@@ -8,7 +8,7 @@ import signal
 import subprocess
 import sys
 
-from node import free_ports
+from ports import free_ports
 from places import Folder, Place
 from world import expect, files_in, moment, now, same, test
 

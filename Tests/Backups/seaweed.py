@@ -17,13 +17,17 @@ import os
 import pathlib
 import shutil
 import signal
-import socket
 import subprocess
 import sys
 import tempfile
 import time
 import urllib.error
 import urllib.request
+
+sys.dont_write_bytecode = True
+sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "Hostile"))
+
+from ports import free_ports
 
 
 class NoSeaweed(Exception):
@@ -52,14 +56,6 @@ def find_weed():
                 raise NoSeaweed("SeaweedFS is missing: PATH has no `weed`, and micromamba could not install it")
             installed.touch()
     return str(place / "bin/weed")
-
-
-def free_ports(count):
-    sockets = [socket.create_server(("127.0.0.1", 0)) for _ in range(count)]
-    ports = [each.getsockname()[1] for each in sockets]
-    for each in sockets:
-        each.close()
-    return ports
 
 
 class Seaweed:

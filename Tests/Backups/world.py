@@ -12,7 +12,8 @@ import time
 
 from cluster import Cluster
 from liar import Liar
-from node import Broken, Node, free_ports, processes, until
+from node import Broken, Node, processes, until
+from ports import free_ports
 from places import Bucket, Folder
 
 TESTS = []

@@ -8,7 +8,8 @@ import time
 
 from keys import Keys
 from kinds import envelope
-from node import BACKTRACE, SOON, Broken, Node, free_ports, until
+from node import BACKTRACE, SOON, Broken, Node, until
+from ports import free_ports
 from wire import CLIENT, REQUEST, TOKENS, Closed, Connection, Reader, Refused, Silence, text, u8, u32, v
 
 # A node under attack may be slow. The attacks have their own limits for that.

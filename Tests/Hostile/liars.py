@@ -10,7 +10,8 @@ from fields import LAST
 from impostors import in_place_of, nothing
 from kinds import (APPEND, APPENDED, CHUNK, HEARD, HEARTBEAT, PROPOSE, RAFT_MESSAGE, READ_ANSWER, SNAPSHOT, TIMEOUT_NOW,
                    VOTE, entry, envelope, raft, raft_snapshot)
-from node import Broken, free_ports, until
+from node import Broken, until
+from ports import free_ports
 from silence import greeted
 from wire import BULK, CALL, CONSENSUS, REQUEST, Closed, Refused, Silence, call, text, u8, u32, u64, v
 
