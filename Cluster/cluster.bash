@@ -55,7 +55,8 @@ need_packages() {
         command -v sudo >/dev/null || fail "missing: ${missing[*]}; install them as root (apt-get install ${missing[*]})"
         root=(sudo)
     fi
-    step "installing ${missing[*]}" "${root[@]}" env DEBIAN_FRONTEND=noninteractive sh -c \
+    # Scripts may run side by side, and apt fails if another one is at work.
+    step "installing ${missing[*]}" "${root[@]}" flock /etc/apt env DEBIAN_FRONTEND=noninteractive sh -c \
         'apt-get update && apt-get install -y --no-install-recommends "$@"' sh "${missing[@]}"
 }
 

@@ -1,0 +1,94 @@
+"""One command of a stage: how it runs, and what it cost."""
+
+import dataclasses
+import os
+import pathlib
+import re
+import signal
+import subprocess
+import sys
+import threading
+import time
+from collections.abc import Callable
+
+REPOSITORY = pathlib.Path(__file__).resolve().parents[2]
+DEBUG = REPOSITORY / ".build/debug"
+# Copies, so that no later build changes a program while it is tested.
+OPTIMISED = REPOSITORY / ".build/optimised"
+# A command that runs longer hangs. The run ends it, so that it can report the other stages.
+SECONDS_MAX = 3600
+
+# How the test programs and the scripts name what went wrong.
+FAILURE = re.compile(r"^(?:✘ Test .* recorded an issue.*|(?:\S+ +)?FAILED\b.*|.*Fatal error.*|.*: error: .*)$", re.M)
+
+running = set()
+is_interrupted = threading.Event()
+
+
+@dataclasses.dataclass
+class Outcome:
+    began: float
+    ended: float
+    processor_seconds: float
+    output: str
+    failures: list[str]
+    skipped: list[str]
+
+
+@dataclasses.dataclass
+class Part:
+    command: list[str]
+    name: str = ""
+    environment: dict[str, str] = dataclasses.field(default_factory=dict)
+    # Reads the output, and answers what failed although the command did not, and what was skipped.
+    judge: Callable[[str], tuple[list[str], list[str]]] = lambda output: ([], re.findall(r"SKIPPED:? +(.*)", output))
+
+    def __str__(self):
+        return self.name or " ".join(self.command)
+
+    def run(self, log, shows_output):
+        """Runs the command to its end. Its output goes to the file `log`."""
+        began = time.time()
+        try:
+            status, seconds = self._wait(log, shows_output)
+        except OSError as error:
+            return Outcome(began, time.time(), 0, "", [f"{self} cannot start: {error}"], [])
+        output = log.read_text(encoding="utf-8", errors="replace")
+        failures, skipped = self.judge(output)
+        if status:
+            named = list(dict.fromkeys(line[:300] for line in FAILURE.findall(output)))
+            failures = [*named, f"{self} ended with status {status}"]
+        return Outcome(began, time.time(), seconds, output, failures, skipped)
+
+    def _wait(self, log, shows_output):
+        # A group of its own, so that all that it has started can be ended with it.
+        with log.open("wb") as file:
+            process = subprocess.Popen(
+                self.command, cwd=REPOSITORY, env=os.environ | self.environment, stdin=subprocess.DEVNULL,
+                stdout=file, stderr=subprocess.STDOUT, process_group=0)
+        running.add(process.pid)
+        deadline = time.monotonic() + SECONDS_MAX
+        with log.open("rb") as reader:
+            while True:
+                ended, status, usage = os.wait4(process.pid, os.WNOHANG)
+                if shows_output:
+                    sys.stdout.buffer.write(reader.read())
+                    sys.stdout.flush()
+                if ended:
+                    break
+                if time.monotonic() > deadline:
+                    os.killpg(process.pid, signal.SIGKILL)
+                time.sleep(0.05)
+        running.discard(process.pid)
+        process.returncode = os.waitstatus_to_exitcode(status)
+        return process.returncode, usage.ru_utime + usage.ru_stime
+
+
+def interrupt(*_):
+    """Ends the commands that run. No further one begins."""
+    is_interrupted.set()
+    for group in list(running):
+        try:
+            os.killpg(group, signal.SIGTERM)
+        except ProcessLookupError:
+            continue  # It has just ended by itself.

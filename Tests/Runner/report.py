@@ -1,0 +1,60 @@
+"""The table at the end of a run."""
+
+import dataclasses
+import json
+import os
+import pathlib
+import re
+
+
+@dataclasses.dataclass
+class Row:
+    stage: str
+    began: float
+    ended: float
+    processor_seconds: float = 0
+    tests: int = 0
+    failures: list[str] = dataclasses.field(default_factory=list)
+    skipped: list[str] = dataclasses.field(default_factory=list)
+
+    def add(self, outcome):
+        self.began, self.ended = min(self.began, outcome.began), max(self.ended, outcome.ended)
+        self.processor_seconds += outcome.processor_seconds
+        counts = re.findall(r"Test run with (\d+) test|^(\d+) passed, (\d+) failed", outcome.output, re.M)
+        self.tests += sum(int(count or 0) for found in counts for count in found)
+        self.failures += outcome.failures
+        self.skipped += outcome.skipped
+
+
+def saved():
+    """The rows of the runs that share the file HOLDFAST_TEST_REPORT."""
+    path = pathlib.Path(os.environ.get("HOLDFAST_TEST_REPORT", os.devnull))
+    return [Row(**json.loads(line)) for line in path.read_text().splitlines()] if path.exists() else []
+
+
+def save(rows):
+    with open(os.environ.get("HOLDFAST_TEST_REPORT", os.devnull), "a") as file:
+        file.write("".join(json.dumps(dataclasses.asdict(row)) + "\n" for row in rows))
+
+
+def minutes(seconds):
+    return "{}:{:02}".format(*divmod(round(seconds), 60))
+
+
+def text(rows):
+    def line(*cells):
+        return "{:<12}{:>7}{:>8}{:>11}  {}".format(*cells).rstrip()
+
+    lines = ["", line("Stage", "Tests", "Wall", "Processor", "Result")]
+    for row in rows:
+        result = "FAILED" if row.failures else "passed"
+        times = minutes(row.ended - row.began), minutes(row.processor_seconds)
+        lines.append(line(row.stage, row.tests or "", *times, result))
+    wall = max(row.ended for row in rows) - min(row.began for row in rows)
+    lines.append(line("all", sum(row.tests for row in rows) or "", minutes(wall),
+                      minutes(sum(row.processor_seconds for row in rows)), ""))
+    lines.append("Times are minutes and seconds. Some stages run side by side.")
+    for title, field in (("Skipped", "skipped"), ("Failures", "failures")):
+        found = [f"  {row.stage}: {each}" for row in rows for each in getattr(row, field)]
+        lines += ["", f"{title}:", *found] if found else ["", f"{title}: none"]
+    return "\n".join(lines)

@@ -1,0 +1,118 @@
+"""The stages of Tests/run, and the order in which they run."""
+
+import dataclasses
+import enum
+import os
+from collections.abc import Callable
+
+import swift_tests
+from parts import DEBUG, OPTIMISED, Part
+
+
+class Phase(enum.IntEnum):
+    """The phases run one after the other. The parts of one phase run side by side, in lanes."""
+
+    BUILD = enum.auto()
+    BUILD_OPTIMISED = enum.auto()
+    # These keep a processor busy. None of them waits for an election.
+    COMPUTE = enum.auto()
+    # These have deadlines, and mostly wait.
+    WAIT = enum.auto()
+    # These fill the processors, and have deadlines too.
+    ALONE = enum.auto()
+
+    @property
+    def lanes(self):
+        processors = len(os.sched_getaffinity(0))
+        return {Phase.COMPUTE: processors, Phase.WAIT: min(2 * processors, 8)}.get(self, 1)
+
+
+@dataclasses.dataclass(frozen=True)
+class Stage:
+    name: str
+    what: str
+    phase: Phase
+    parts: Callable[[], list[Part]]
+    # The builds that must have passed.
+    needs: tuple[str, ...] = ()
+    # Debian's packages. They are installed before any stage begins.
+    packages: tuple[str, ...] = ()
+
+
+def script(*command, programs=None, **options):
+    """The parts of a stage that is one command."""
+    environment = {"HOLDFAST_BIN": str(programs)} if programs else {}
+    return lambda: [Part(list(command), environment=environment, **options)]
+
+
+def style():
+    return [
+        Part(["swift", "format", "lint", "--strict", "-r", "Sources", "Tests", "Package.swift"]),
+        Part(["Tests/lint"]),
+        Part(["Tests/layers"]),
+        Part(["Tests/links"]),
+        Part(["Tests/mutations", "--list"]),
+        Part(["python3", "-B", "-m", "unittest", "discover", "-s", "Tests/Runner"]),
+    ]
+
+
+def seeds():
+    return [Part(["Tests/Runner/seeds", kind], environment={"HOLDFAST_BIN": str(OPTIMISED)}) for kind in ("one", "two")]
+
+
+def campaign():
+    minutes = os.environ.get("HOLDFAST_CAMPAIGN_MINUTES", "2")
+    return [] if minutes == "0" else script("Tests/campaign", "--minutes", minutes, programs=DEBUG)()
+
+
+def tests(name, what, phase, program=DEBUG, **options):
+    """A stage of Swift tests. `swift_tests.HOMES` says which tests it has."""
+    needs = ("build", "optimised") if program == OPTIMISED else ("build",)
+    return Stage(name, what, phase, lambda: swift_tests.parts(name, program / "holdfast"), needs, **options)
+
+
+def outside(name, what, *command, phase=Phase.WAIT, packages=(), **options):
+    """A stage that checks the optimised program from outside."""
+    return Stage(name, what, phase, script(*command, programs=OPTIMISED, **options), ("optimised",), packages)
+
+
+SHORT = [
+    Stage("build", "the unoptimised program and the tests", Phase.BUILD, script("Cluster/build", "--tests")),
+    Stage("style", "format, linters, layers, links, mutation patches", Phase.COMPUTE, style,
+          packages=("patch", "shellcheck")),
+    tests("cores", "Raft, the state machine, the simulator", Phase.COMPUTE),
+    tests("storage", "log, rows, chunks, certificates", Phase.COMPUTE, packages=("openssl",)),
+    tests("formats", "model files and backup repositories", Phase.COMPUTE, packages=("openssl", "age")),
+    tests("library", "network, chunks, clusters in one process", Phase.WAIT, packages=("openssl", "age")),
+    tests("cli", "the command line", Phase.WAIT),
+    Stage("released", "the stores, verbs and metrics of each release", Phase.WAIT,
+          script("Tests/Released/run", programs=DEBUG), ("build",)),
+]
+
+# In each phase the slowest begin first.
+LONG = [
+    Stage("optimised", "the fast program, as a release", Phase.BUILD_OPTIMISED, script("Tests/Runner/optimise")),
+    Stage("seeds", "200 simulated clusters, 100 pairs of sites", Phase.COMPUTE, seeds, ("optimised",)),
+    Stage("campaign", "clients and faults on real processes", Phase.WAIT, campaign, ("build",),
+          ("iproute2", "nftables")),
+    tests("processes", "real processes, with failing disks and links", Phase.WAIT, OPTIMISED, packages=("openssl",)),
+    outside("sites", "a failover between two sites", "Cluster/two-sites", "--seconds", "2", "--model-bytes",
+            str(8 << 20), packages=("iproute2", "nftables")),
+    outside("rates", "the quickstart with the fast program", "Cluster/quickstart", "--optimised"),
+    outside("release", "the tarball in a bare Debian and Ubuntu", "sh", "-c",
+            'exec Tests/release "$HOLDFAST_BIN"/*.tar.gz', packages=("mmdebstrap", "curl")),
+    outside("backups", "backups and restores from outside", "Tests/Backups/run", phase=Phase.ALONE, packages=("age",)),
+    outside("attacks", "a hostile client against real nodes", "Tests/Hostile/run", phase=Phase.ALONE,
+            packages=("openssl",)),
+]
+
+# Only by its name. CI runs it first, as a newcomer does.
+QUICKSTART = Stage("quickstart", "a newcomer's first command", Phase.BUILD, script("Cluster/quickstart"))
+
+ALL = {stage.name: stage for stage in [QUICKSTART, *SHORT, *LONG]}
+
+
+def with_needs(chosen):
+    """These stages and the builds that they need, in the order of `ALL`."""
+    names = {name for stage in chosen for name in (stage.name, *stage.needs)}
+    return [stage for stage in ALL.values() if stage.name in names]
