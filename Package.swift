@@ -76,6 +76,14 @@ let package = Package(
         .executableTarget(
             name: "LogBenchmark", dependencies: ["Storage", "CRocksDB"], path: "Tests/LogBenchmark", exclude: ["run"]),
 
+        // Names every public declaration of each release. It only has to compile.
+        .target(
+            name: "ReleasedAPI",
+            dependencies: [
+                "Holdfast", "HoldfastService", logging, metrics,
+                .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
+            ], path: "Tests/ReleasedAPI"),
+
         // Judges histories of real processes; used by its tests and by the campaign.
         .target(name: "Linearizability", path: "Tests/Linearizability"),
 
