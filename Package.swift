@@ -87,6 +87,8 @@ let package = Package(
         // Judges histories of real processes; used by its tests and by the campaign.
         .target(name: "Linearizability", path: "Tests/Linearizability"),
 
+        // Seeded numbers, scratch directories, ports and waits. The campaign uses it too, so it does not import Testing.
+        .target(name: "TestSupport", path: "Tests/TestSupport"),
         // Rows in memory; used by tests of the state machine and of the row store, and by the fuzzer.
         .target(name: "TestRows", dependencies: ["ReplicaCore"], path: "Tests/TestRows"),
         // Runs tasks in a fixed order; used by the simulator, and by tests of procedures.
@@ -98,25 +100,29 @@ let package = Package(
         .executableTarget(
             name: "SimulationProgram", dependencies: ["Simulation"], path: "Tests/SimulationProgram"),
 
-        .testTarget(name: "LinearizabilityTests", dependencies: ["Linearizability", "Processes"]),
+        .testTarget(name: "LinearizabilityTests", dependencies: ["Linearizability", "TestSupport"]),
         .testTarget(name: "RaftCoreTests", dependencies: ["RaftCore"]),
-        .testTarget(name: "ReplicaCoreTests", dependencies: ["ReplicaCore", "OrderedTasks", "TestRows"]),
+        .testTarget(
+            name: "ReplicaCoreTests", dependencies: ["ReplicaCore", "OrderedTasks", "TestRows", "TestSupport"]),
         .testTarget(name: "SimulationTests", dependencies: ["Simulation"]),
         .testTarget(name: "CertificatesTests", dependencies: ["Certificates"]),
-        .testTarget(name: "StorageLogTests", dependencies: ["Storage"], exclude: ["Golden"]),
-        .testTarget(name: "StorageTests", dependencies: ["Storage", "TestRows"]),
+        .testTarget(name: "StorageLogTests", dependencies: ["Storage", "TestSupport"], exclude: ["Golden"]),
+        .testTarget(name: "StorageTests", dependencies: ["Storage", "TestRows", "TestSupport"]),
         .testTarget(
             name: "TransportTests",
-            dependencies: ["Transport", "Certificates", .product(name: "NIOEmbedded", package: "swift-nio")]),
+            dependencies: [
+                "Transport", "Certificates", "TestSupport", .product(name: "NIOEmbedded", package: "swift-nio"),
+            ]),
         .testTarget(name: "ObjectStoresTests", dependencies: ["ObjectStores"]),
-        .testTarget(name: "BackupTests", dependencies: ["Holdfast"], exclude: ["Golden"]),
-        .testTarget(name: "ModelTests", dependencies: ["Holdfast"]),
+        .testTarget(name: "BackupTests", dependencies: ["Holdfast", "TestSupport"], exclude: ["Golden"]),
+        .testTarget(name: "ModelTests", dependencies: ["Holdfast", "TestSupport"]),
         .testTarget(
             name: "HoldfastTests",
             dependencies: [
-                "Holdfast", "HoldfastService", "TestRows", .product(name: "NIOEmbedded", package: "swift-nio"),
+                "Holdfast", "HoldfastService", "TestRows", "TestSupport",
+                .product(name: "NIOEmbedded", package: "swift-nio"),
             ]),
-        .testTarget(name: "CLITests", dependencies: ["HoldfastCLI", "Processes"]),
+        .testTarget(name: "CLITests", dependencies: ["HoldfastCLI", "Processes", "TestSupport"]),
 
         // Real processes of the built program; the tests depend on the program so that it is built with them.
         .target(name: "Processes", path: "Tests/Processes"),
@@ -124,7 +130,7 @@ let package = Package(
         .executableTarget(
             name: "Campaign",
             dependencies: [
-                "Holdfast", "Linearizability", "Processes", logging,
+                "Holdfast", "Linearizability", "Processes", "TestSupport", logging,
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
             ], path: "Tests/Campaign"),
         .testTarget(name: "EndToEndTests", dependencies: ["HoldfastCLI", "Processes"]),

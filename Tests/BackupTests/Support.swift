@@ -4,21 +4,12 @@ import ObjectStores
 import ReplicaCore
 import Storage
 import Synchronization
+import TestSupport
 
 @testable import Holdfast
 
-/// SplitMix64: the same seed gives the same numbers on every machine.
-struct SeededRandom {
-    private var state: UInt64
-
-    init(seed: UInt64) { state = seed }
-
-    mutating func below(_ bound: Int) -> Int {
-        state &+= 0x9E37_79B9_7F4A_7C15
-        var mixed = (state ^ (state >> 30)) &* 0xBF58_476D_1CE4_E5B9
-        mixed = (mixed ^ (mixed >> 27)) &* 0x94D0_49BB_1331_11EB
-        return Int((mixed ^ (mixed >> 31)) % UInt64(bound))
-    }
+extension SeededRandom {
+    mutating func below(_ bound: Int) -> Int { Int(next() % UInt64(bound)) }
 }
 
 /// `HOLDFAST_BACKUP_ORDERS=all` tries the large models and 30 times as many orders. That takes minutes.

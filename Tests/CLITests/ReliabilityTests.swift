@@ -1,4 +1,5 @@
 import Foundation
+import TestSupport
 import Testing
 
 @testable import HoldfastCLI
@@ -53,7 +54,7 @@ func isClose(_ value: Double?, _ expected: Double, within tolerance: Double = 1e
 
 /// Compares the formulas with nodes that fail by chance. `HOLDFAST_PLAN_SEED` chooses another seed.
 @Suite struct ReliabilitySimulationTests {
-    /// Nodes that fail and are repaired after exponential times. The random numbers are those of SplitMix64.
+    /// Nodes that fail and are repaired after exponential times.
     private struct Nodes {
         var rates: [Double]
         var repairTime: Double
@@ -61,13 +62,11 @@ func isClose(_ value: Double?, _ expected: Double, within tolerance: Double = 1e
         var commonRate = 0.0
         /// The failed nodes, in the order in which they failed.
         var down: [Int] = []
-        var state = ReliabilitySimulationTests.seed
+        var random = SeededRandom(seed: ReliabilitySimulationTests.seed)
 
         mutating func uniform() -> Double {
-            state &+= 0x9E37_79B9_7F4A_7C15
-            var bits = (state ^ (state >> 30)) &* 0xBF58_476D_1CE4_E5B9
-            bits = (bits ^ (bits >> 27)) &* 0x94D0_49BB_1331_11EB
-            return (Double((bits ^ (bits >> 31)) >> 12) + 0.5) * 0x1p-52
+            let bits: UInt64 = random.next()
+            return (Double(bits >> 12) + 0.5) * 0x1p-52
         }
 
         /// Lets the next event happen, and returns the time until it did.

@@ -1,6 +1,6 @@
 internal import Holdfast
 internal import Linearizability
-internal import Processes
+internal import TestSupport
 
 /// One client: asks for one operation after another and records each.
 struct Client {
@@ -14,7 +14,7 @@ struct Client {
     let clients: Int
     /// The number under which the history knows it now.
     var process: Int
-    var numbers: SeededNumbers
+    var numbers: SeededRandom
     /// The last values seen or written, by key: what a compare expects.
     private var known: [String: String?] = [:]
     private var written = 0
@@ -28,7 +28,7 @@ struct Client {
         self.nodes = nodes
         self.keyspace = keyspace
         self.recorder = recorder
-        numbers = SeededNumbers(seed: seed)
+        numbers = SeededRandom(seed: seed)
     }
 
     /// Works until it is cancelled.

@@ -1,5 +1,5 @@
-internal import Processes
 internal import Synchronization
+internal import TestSupport
 
 /// The keys that clients use now. Each group is given up after some hundred operations, so that its history stays short enough to
 /// be judged.
@@ -28,7 +28,7 @@ final class Keyspace: Sendable {
     }
 
     /// A group for one operation.
-    func draw(_ numbers: inout SeededNumbers) -> Group {
+    func draw(_ numbers: inout SeededRandom) -> Group {
         let place = Int.random(in: 0..<(Self.registers + Self.triples), using: &numbers)
         return state.withLock { state in
             if state.groups[place].left == 0 { state.groups[place] = Self.make(place, &state.generation) }

@@ -1,6 +1,6 @@
 internal import Holdfast
-internal import Processes
 internal import Synchronization
+internal import TestSupport
 
 /// Everything that clients do while faults are injected.
 final class Load: Sendable {
@@ -47,7 +47,7 @@ final class Load: Sendable {
 
     /// Reads what single nodes have applied: nothing is promised of how old it is, but it must have been committed.
     private func readStale() async {
-        var numbers = SeededNumbers(seed: options.seed &+ 77)
+        var numbers = SeededRandom(seed: options.seed &+ 77)
         while !Task.isCancelled {
             let group = keyspace.draw(&numbers)
             if let key = group.keys.first,

@@ -2,6 +2,7 @@ internal import Foundation
 internal import Holdfast
 internal import Processes
 internal import Synchronization
+internal import TestSupport
 
 /// Pushes small models and pulls them again; a pulled model is compared byte for byte with what its seed makes.
 final class ModelTraffic: Sendable {
@@ -33,7 +34,7 @@ final class ModelTraffic: Sendable {
 
     /// Works until it is cancelled.
     func run() async throws {
-        var numbers = SeededNumbers(seed: seed)
+        var numbers = SeededRandom(seed: seed)
         var number = 0
         while !Task.isCancelled {
             number += 1

@@ -1,5 +1,6 @@
 internal import Holdfast
 internal import Processes
+internal import TestSupport
 
 /// A kind of fault that a campaign can inject.
 enum FaultKind: String, CaseIterable, Sendable {
@@ -27,7 +28,7 @@ struct Nemesis {
     let endpoints: [String]
     let recorder: Recorder
     let violations: Violations
-    var numbers: SeededNumbers
+    var numbers: SeededRandom
     /// How many faults of each kind and form were injected.
     private(set) var counts: [String: Int] = [:]
     /// How many nodes ended of a disk that failed, as they must.
@@ -45,7 +46,7 @@ struct Nemesis {
         self.endpoints = endpoints
         self.recorder = recorder
         self.violations = violations
-        numbers = SeededNumbers(seed: seed)
+        numbers = SeededRandom(seed: seed)
         self.newest = newest
     }
 

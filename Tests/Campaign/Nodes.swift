@@ -1,6 +1,6 @@
 internal import Holdfast
 internal import Logging
-internal import Processes
+internal import TestSupport
 
 /// The clients' connections: kind `client` of the public library.
 struct Nodes: Sendable {
@@ -35,7 +35,7 @@ struct Nodes: Sendable {
     }
 
     /// One of the nodes by itself.
-    func one(_ numbers: inout SeededNumbers) -> Store {
+    func one(_ numbers: inout SeededRandom) -> Store {
         places.all.randomElement(using: &numbers).map { pinned[$0].store } ?? any.store
     }
 

@@ -1,6 +1,7 @@
 internal import Holdfast
 internal import Processes
 internal import Synchronization
+internal import TestSupport
 
 /// The watches of a campaign: one at every place and one that goes wherever it is answered, from the first revision to the last; and
 /// short ones that begin anywhere.
@@ -43,7 +44,7 @@ final class Watches: Sendable {
 
     /// Watches from anywhere for a while, again and again, until it is cancelled.
     func watchShortly() async {
-        var numbers = SeededNumbers(seed: seed &+ 99)
+        var numbers = SeededRandom(seed: seed &+ 99)
         var count = 0
         while !Task.isCancelled {
             try? await Task.sleep(for: .milliseconds(Int.random(in: 300...2_000, using: &numbers)))

@@ -1,5 +1,5 @@
 internal import Linearizability
-internal import Processes
+internal import TestSupport
 internal import Testing
 
 /// The checker against a judge that tries every order, and on the cases that decide what it means.
@@ -7,7 +7,7 @@ internal import Testing
     @Test("the search agrees with a judge that tries every order", arguments: [1, 2, 3, 4] as [UInt64])
     func agreesWithBruteForce(seed: UInt64) {
         print("seed \(seed)")
-        var numbers = SeededNumbers(seed: seed)
+        var numbers = SeededRandom(seed: seed)
         var right = 0
         for round in 0..<1_500 {
             let calls = Self.randomCalls(&numbers)
@@ -22,7 +22,7 @@ internal import Testing
 
     @Test("histories that a store made in order are linearizable, and with one read changed they are not")
     func longHistories() throws {
-        var numbers = SeededNumbers(seed: 7)
+        var numbers = SeededRandom(seed: 7)
         print("seed 7")
         for _ in 0..<20 {
             let calls = Self.storeHistory(&numbers, count: 400, unknown: 12)
@@ -122,7 +122,7 @@ internal import Testing
     }
 
     /// Seven calls at most on two keys, with few values so that many orders are right.
-    private static func randomCalls(_ numbers: inout SeededNumbers) -> [Call] {
+    private static func randomCalls(_ numbers: inout SeededRandom) -> [Call] {
         let count = Int.random(in: 2...7, using: &numbers)
         let places = Array(0..<(2 * count)).shuffled(using: &numbers)
         func value() -> String? { [nil, "1", "2", "3"].randomElement(using: &numbers) ?? nil }
@@ -148,7 +148,7 @@ internal import Testing
     }
 
     /// What clients of a correct store see: each call takes effect at a moment between its begin and its end.
-    private static func storeHistory(_ numbers: inout SeededNumbers, count: Int, unknown: Int) -> [Call] {
+    private static func storeHistory(_ numbers: inout SeededRandom, count: Int, unknown: Int) -> [Call] {
         let unknowns = Set((0..<unknown).map { _ in Int.random(in: 0..<count, using: &numbers) })
         var state: String?
         var calls: [Call] = []

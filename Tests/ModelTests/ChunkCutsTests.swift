@@ -1,3 +1,4 @@
+import TestSupport
 import Testing
 
 @testable import Holdfast
@@ -35,7 +36,7 @@ import Testing
     @Test func `a tensor is whole in one chunk or in pieces of whole pages from its start`() {
         let seed = UInt64.random(in: 0...UInt64.max)
         print("cuts seed=\(seed)")
-        var random = SeededRandom(state: seed)
+        var random = SeededRandom(seed: seed)
         for _ in 0..<200 {
             let sizes = (0..<Int.random(in: 0...40, using: &random)).map { _ in
                 Bool.random(using: &random)

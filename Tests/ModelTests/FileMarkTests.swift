@@ -1,5 +1,6 @@
 import Foundation
 import ReplicaCore
+import TestSupport
 import Testing
 
 @testable import Holdfast
@@ -50,7 +51,7 @@ struct Pushed {
 
     @Test func `CVE-2026-7482, wrong sizes never lead beyond the end of a file`() throws {
         let scratch = try samples()
-        var random = SeededRandom(state: 1)
+        var random = SeededRandom(seed: 1)
         for file in try PushPlan(path: scratch.path).files where (1..<600).contains(file.identity.bytes) {
             let sample = try scratch.read(file.path)
             for _ in 0..<40 {

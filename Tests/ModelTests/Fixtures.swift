@@ -3,6 +3,7 @@ import Glibc
 import NIOCore
 import ReplicaCore
 import Synchronization
+import TestSupport
 import Testing
 
 @testable import Holdfast
@@ -35,18 +36,7 @@ final class Scratch {
     func exists(_ name: String) -> Bool { FileManager.default.fileExists(atPath: self(name)) }
 }
 
-/// SplitMix64: the same numbers for the same seed everywhere.
-struct SeededRandom: RandomNumberGenerator {
-    var state: UInt64
-
-    mutating func next() -> UInt64 {
-        state &+= 0x9E37_79B9_7F4A_7C15
-        var z = state
-        z = (z ^ (z >> 30)) &* 0xBF58_476D_1CE4_E5B9
-        z = (z ^ (z >> 27)) &* 0x94D0_49BB_1331_11EB
-        return z ^ (z >> 31)
-    }
-
+extension SeededRandom {
     mutating func bytes(_ count: Int) -> [UInt8] {
         var bytes: [UInt8] = []
         bytes.reserveCapacity(count + 8)

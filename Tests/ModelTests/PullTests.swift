@@ -2,6 +2,7 @@ import Foundation
 import Glibc
 import ReplicaCore
 import Synchronization
+import TestSupport
 import Testing
 
 @testable import Holdfast
@@ -17,7 +18,7 @@ import Testing
     private func partialPath(_ path: String) -> String { "\(ModelPath.stagingName)/\(PullFile.name(of: path))" }
 
     private func sample() -> [(String, [UInt8])] {
-        var random = SeededRandom(state: 11)
+        var random = SeededRandom(seed: 11)
         return [
             ("a/b/c.bin", random.bytes(9 << 20)), ("config.json", Array("{}".utf8)), ("empty", []),
             ("m.safetensors", safetensors([("x", random.bytes(5_000_000)), ("y", random.bytes(10))])),
@@ -114,7 +115,7 @@ import Testing
             }
             return bytes
         })
-        var random = SeededRandom(state: 12)
+        var random = SeededRandom(seed: 12)
         let files = [("big.bin", random.bytes(40 << 20)), ("last.bin", random.bytes(100))]
         let model = try await published(files, plane)
         let target = try Scratch()
@@ -156,7 +157,7 @@ import Testing
             }
             return number <= times.load(ordering: .relaxed) ? bytes.dropLast() + [bytes[bytes.count - 1] ^ 1] : bytes
         })
-        var random = SeededRandom(state: 13)
+        var random = SeededRandom(seed: 13)
         let files = [("w.bin", random.bytes(9 << 20))]
         let model = try await published(files, plane)
         let target = try Scratch()
@@ -259,7 +260,7 @@ import Testing
     @Test func `random models survive a round trip`() async throws {
         let seed = UInt64.random(in: 0...UInt64.max)
         print("round trip seed=\(seed)")
-        var random = SeededRandom(state: seed)
+        var random = SeededRandom(seed: seed)
         for _ in 0..<6 {
             var files: [(String, [UInt8])] = []
             for index in 0..<Int.random(in: 1...6, using: &random) {

@@ -3,6 +3,7 @@ import Glibc
 import NIOCore
 import ReplicaCore
 import Synchronization
+import TestSupport
 import Testing
 
 @testable import Holdfast
@@ -20,7 +21,7 @@ import Testing
 
     @Test func `a directory is pushed with nested paths, empty files and every byte`() async throws {
         let scratch = try Scratch()
-        var random = SeededRandom(state: 1)
+        var random = SeededRandom(seed: 1)
         let weights = safetensors(
             [("a", random.bytes(100)), ("big", random.bytes(9_000_000)), ("z", random.bytes(7))],
             notes: "{\"format\":\"pt\"}")
@@ -57,7 +58,7 @@ import Testing
 
     @Test func `the same content gives the same root and sends nothing again`() async throws {
         let scratch = try Scratch()
-        var random = SeededRandom(state: 2)
+        var random = SeededRandom(seed: 2)
         let content = random.bytes(5_000_000)
         try scratch.write("one/a", content)
         try scratch.write("two/a", content)
@@ -93,7 +94,7 @@ import Testing
 
     @Test func `a push that was cut resumes with the same upload and sends only the rest`() async throws {
         let scratch = try Scratch()
-        var random = SeededRandom(state: 3)
+        var random = SeededRandom(seed: 3)
         try scratch.write("a", random.bytes(20 << 20))
         let isCut = Atomic(true)
         let plane = MemoryPlane(beforeSend: { (_, number) throws(HoldfastError) in
@@ -116,7 +117,7 @@ import Testing
 
     @Test func `a push whose sends fail ends, though every buffer is on its way`() async throws {
         let scratch = try Scratch()
-        var random = SeededRandom(state: 9)
+        var random = SeededRandom(seed: 9)
         let chunk = random.bytes(4 << 20)
         // More chunks than there are buffers, all different.
         try scratch.write("a", (0..<48).flatMap { number in [UInt8(number)] + chunk.dropFirst() })
@@ -130,7 +131,7 @@ import Testing
 
     @Test func `chunks that a lost node took with it are sent again`() async throws {
         let scratch = try Scratch()
-        var random = SeededRandom(state: 4)
+        var random = SeededRandom(seed: 4)
         try scratch.write("a", random.bytes(20 << 20))
         let losses = Atomic(0)
         let plane = MemoryPlane(
@@ -177,7 +178,7 @@ import Testing
 
     @Test func `a push goes on at a site that takes over, and sends what is lacking there`() async throws {
         let scratch = try Scratch()
-        var random = SeededRandom(state: 31)
+        var random = SeededRandom(seed: 31)
         // These are more chunks than can be under way at once. So the site changes in the middle of the push.
         try scratch.write("a", random.bytes(96 << 20))
         let plane = MemoryPlane(beforeSend: { (plane, number) throws(HoldfastError) in
@@ -239,7 +240,7 @@ import Testing
 
     @Test func `an upload that somebody aborts ends the push, and stays aborted`() async throws {
         let scratch = try Scratch()
-        var random = SeededRandom(state: 32)
+        var random = SeededRandom(seed: 32)
         try scratch.write("a", random.bytes(96 << 20))
         let plane = MemoryPlane(beforeSend: { (plane, number) throws(HoldfastError) in
             if number == 10 { plane.state.withLock { $0.uploads = [:] } }
@@ -296,7 +297,7 @@ import Testing
     @Test(arguments: changes.indices)
     func `a file that changes or vanishes while it is read fails the push by name`(index: Int) async throws {
         let scratch = try Scratch()
-        var random = SeededRandom(state: 5)
+        var random = SeededRandom(seed: 5)
         let path = try scratch.write("d/weights.bin", random.bytes(48 << 20))
         let isDone = Atomic(false)
         let change = Self.changes[index].change
@@ -387,7 +388,7 @@ import Testing
 
     @Test func `memory does not grow with the model`() async throws {
         let scratch = try Scratch()
-        var random = SeededRandom(state: 6)
+        var random = SeededRandom(seed: 6)
         try scratch.write("a", random.bytes(96 << 20))
         let buffers = ChunkBuffers(bytes: ModelLimits.pushBytesMax / 2)
         let plane = MemoryPlane()
@@ -399,7 +400,7 @@ import Testing
 
     @Test func `a buffer that comes back is used again`() async throws {
         let scratch = try Scratch()
-        var random = SeededRandom(state: 8)
+        var random = SeededRandom(seed: 8)
         let path = try scratch.write("a", random.bytes(8 << 20))
         let file = OpenFile(owning: open(path, O_RDONLY), path: path)
         let buffers = ChunkBuffers(bytes: ModelLimits.chunkBytesMax)
@@ -434,7 +435,7 @@ import Testing
 
     @Test func `a cancelled push stops and publishes nothing`() async throws {
         let scratch = try Scratch()
-        var random = SeededRandom(state: 7)
+        var random = SeededRandom(seed: 7)
         try scratch.write("a", random.bytes(80 << 20))
         let (started, continuation) = AsyncStream.makeStream(of: Void.self)
         let plane = MemoryPlane(beforeSend: { (_, _) throws(HoldfastError) in

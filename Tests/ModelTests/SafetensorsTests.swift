@@ -1,3 +1,4 @@
+import TestSupport
 import Testing
 
 @testable import Holdfast
@@ -145,7 +146,7 @@ import Testing
     @Test func `a header with any byte changed never traps`() {
         let seed = UInt64.random(in: 0...UInt64.max)
         print("header fuzz seed=\(seed)")
-        var random = SeededRandom(state: seed)
+        var random = SeededRandom(seed: seed)
         let json = Array("{\"t\":{\"dtype\":\"F32\",\"shape\":[2,3],\"data_offsets\":[0,24]},\"__metadata__\":{}}".utf8)
         var refused = 0
         for _ in 0..<5_000 {

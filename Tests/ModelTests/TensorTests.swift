@@ -1,6 +1,7 @@
 import Foundation
 import Glibc
 import ReplicaCore
+import TestSupport
 import Testing
 
 @testable import Holdfast
@@ -18,7 +19,7 @@ import Testing
     @Test func `a tensor is the same mapped from local chunks and read from a source`() async throws {
         let seed = UInt64.random(in: 0...UInt64.max)
         print("tensor seed=\(seed)")
-        var random = SeededRandom(state: seed)
+        var random = SeededRandom(seed: seed)
         var tensors: [(String, [UInt8])] = [
             ("large", random.bytes(9 << 20 | 17)), ("empty", []), ("whole", random.bytes(4 << 20)),
         ]
@@ -40,7 +41,7 @@ import Testing
     }
 
     @Test func `a mapped tensor outlives its chunk files and its model`() async throws {
-        var random = SeededRandom(state: 21)
+        var random = SeededRandom(seed: 21)
         let bytes = random.bytes(6 << 20)
         let tensor: Tensor
         do {

@@ -1,5 +1,6 @@
 import RaftCore
 import TestRows
+import TestSupport
 import Testing
 
 @testable import ReplicaCore

@@ -1,3 +1,5 @@
+import TestSupport
+
 @testable import ReplicaCore
 
 /// The naive truth: every key with its whole history in plain dictionaries.

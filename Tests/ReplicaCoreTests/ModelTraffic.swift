@@ -1,3 +1,5 @@
+import TestSupport
+
 @testable import ReplicaCore
 
 /// Commands about uploads and models over a few names.

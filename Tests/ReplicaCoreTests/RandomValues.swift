@@ -1,3 +1,5 @@
+import TestSupport
+
 @testable import ReplicaCore
 
 /// Random values of everything that has a binary form.

@@ -1,4 +1,5 @@
 import TestRows
+import TestSupport
 import Testing
 
 @testable import ReplicaCore

@@ -2,6 +2,7 @@ import Foundation
 import RaftCore
 import ReplicaCore
 import Storage
+import TestSupport
 import Testing
 
 /// Random orders against an array that obeys the same ones, with restarts.

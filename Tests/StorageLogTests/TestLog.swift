@@ -153,17 +153,3 @@ func runs(_ entries: [Entry]) -> [TermRun] {
     }
     return runs
 }
-
-/// A generator whose numbers follow from its seed (xorshift64*).
-struct SeededRandom: RandomNumberGenerator {
-    private var state: UInt64
-
-    init(seed: UInt64) { state = seed | 1 }
-
-    mutating func next() -> UInt64 {
-        state ^= state >> 12
-        state ^= state << 25
-        state ^= state >> 27
-        return state &* 0x2545_F491_4F6C_DD1D
-    }
-}

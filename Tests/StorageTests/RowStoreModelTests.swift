@@ -1,5 +1,6 @@
 import TestRows
 import ReplicaCore
+import TestSupport
 import Testing
 
 @testable import Storage
@@ -65,7 +66,7 @@ import Testing
     @Test(arguments: [true, false], UInt64(1)...4)
     func `views answer like a sorted array`(filtersPrefixes: Bool, seed: UInt64) throws {
         print("seed \(seed)")
-        var random = SeededRandom(seed)
+        var random = SeededRandom(seed: seed)
         let directory = try TemporaryDirectory()
         var options = RowStoreOptions()
         options.filtersPrefixes = filtersPrefixes

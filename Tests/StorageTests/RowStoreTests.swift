@@ -1,5 +1,6 @@
 import Glibc
 import ReplicaCore
+import TestSupport
 import Testing
 
 @testable import Storage
@@ -245,7 +246,7 @@ private func text(_ bytes: [UInt8]?) -> String? { bytes.map { String(decoding: $
     private func makeTable() throws -> String {
         let store = try RowStore(path: path)
         var batch = WriteBatch()
-        var random = SeededRandom(7)
+        var random = SeededRandom(seed: 7)
         for index in 0..<2_000 {
             batch.put(
                 Array("row/\(10_000 + index)".utf8), (0..<64).map { _ in UInt8.random(in: 0...255, using: &random) })
@@ -295,7 +296,7 @@ private func text(_ bytes: [UInt8]?) -> String? { bytes.map { String(decoding: $
         // So much in memory that writing it out takes longer than to look at what was written.
         options.writeBufferBytes = 16 << 20
         options.flushesAtClose = false
-        var random = SeededRandom(12)
+        var random = SeededRandom(seed: 12)
         let noise = (0..<4_096).map { _ in UInt8.random(in: 0...255, using: &random) }
         var count = 0
         do {
@@ -338,7 +339,7 @@ private func text(_ bytes: [UInt8]?) -> String? { bytes.map { String(decoding: $
         var options = RowStoreOptions()
         options.writeBufferBytes = 4 << 20
         let store = try RowStore(path: small.path + "/rows", options: options)
-        var random = SeededRandom(11)
+        var random = SeededRandom(seed: 11)
         let free = try FileTree.space(of: small.path).free
         try put([UInt8](repeating: 1, count: Int(free) - (1 << 19)), at: small.path + "/ballast")
         func write(_ index: Int) throws(RowStoreError) {

@@ -1,3 +1,4 @@
+import TestSupport
 import Testing
 
 @testable import Transport
@@ -98,7 +99,7 @@ extension ConnectionHolder {
     @Test("whatever comes and goes, the limits hold", arguments: 1...20 as ClosedRange<UInt64>) func limitsHold(
         _ seed: UInt64
     ) {
-        var dice = Dice(seed)
+        var dice = SeededRandom(seed: seed)
         var slots = ConnectionSlots(Self.limits)
         var open: Set<UInt64> = []
         for id in 1...2_000 as ClosedRange<UInt64> {

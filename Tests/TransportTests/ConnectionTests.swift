@@ -1,6 +1,7 @@
 import Glibc
 import NIOCore
 import Synchronization
+import TestSupport
 import Testing
 
 @testable import Transport
@@ -12,7 +13,7 @@ import Testing
             let client = Board(Heard())
             let listener = try await loops.listen(heard: Board(Heard()), echoes: true)
             let connection = try await loops.dial(listener.endpoint, purpose, client)
-            var dice = Dice(5)
+            var dice = SeededRandom(seed: 5)
             let sizes = [0, 1, 100, 8_192, 8_193, 70_000, 1 << 20, 4 << 20, 3]
             let payloads = sizes.map {
                 ByteBuffer(bytes: dice.bytes(min($0, 4_000)) + [UInt8](repeating: 7, count: $0))
@@ -331,7 +332,7 @@ import Testing
             let listener = try await loops.listen(heard: server)
             _ = try await loops.dial(listener.endpoint, .bulk, client)
             let accepted = try #require(await server.wait { $0.connection != nil }.connection)
-            var dice = Dice(8)
+            var dice = SeededRandom(seed: 8)
             let content = dice.bytes(10_000) + [UInt8](repeating: 9, count: 4 << 20)
             var template = [CChar]("/tmp/holdfast-transport-XXXXXX".utf8CString)
             let descriptor = mkstemp(&template)

@@ -1,4 +1,5 @@
 import NIOCore
+import TestSupport
 import Testing
 
 @testable import Transport
@@ -38,7 +39,7 @@ import Testing
         "what is encoded is decoded, many frames in a buffer, in pieces of every size",
         arguments: [1, 2, 7, 23, 64, 5_000])
     func roundTrip(_ pieceBytes: Int) throws {
-        var dice = Dice(11)
+        var dice = SeededRandom(seed: 11)
         var stream = ByteBuffer()
         var expected: [(UInt8, UInt64, [UInt8])] = []
         for index in 0..<200 {
@@ -102,7 +103,7 @@ import Testing
     @Test("random bytes are refused, and stay refused", arguments: 0..<64 as Range<UInt64>) func randomBytes(
         _ seed: UInt64
     ) {
-        var dice = Dice(seed)
+        var dice = SeededRandom(seed: seed)
         var bytes = dice.bytes(512)
         // Half of them get past the first checks.
         if seed % 2 == 0 { bytes.replaceSubrange(0..<3, with: [0x48, 0x46, 1]) }

@@ -1,6 +1,7 @@
 import NIOCore
 import NIOEmbedded
 import NIOSSL
+import TestSupport
 import Testing
 
 @testable import Transport
@@ -151,7 +152,7 @@ import Testing
     func damaged() async throws {
         let seed = UInt64.random(in: 0...(.max))
         print("damaged handshakes seed \(seed)")
-        var dice = Dice(seed)
+        var dice = SeededRandom(seed: seed)
         let record = try Self.clientHello([Pass(hash: [7])])
         try await Loops.run { loops in
             var settings = loops.settings

@@ -5,24 +5,10 @@ import RaftCore
 import ReplicaCore
 import Storage
 import Synchronization
+import TestSupport
 import Testing
 
 @testable import Holdfast
-
-/// Numbers from a seed (SplitMix64), so that a failure can be had again.
-struct SeededRandom: RandomNumberGenerator {
-    private var state: UInt64
-
-    init(seed: UInt64) { state = seed }
-
-    mutating func next() -> UInt64 {
-        state &+= 0x9E37_79B9_7F4A_7C15
-        var mixed = state
-        mixed = (mixed ^ (mixed >> 30)) &* 0xBF58_476D_1CE4_E5B9
-        mixed = (mixed ^ (mixed >> 27)) &* 0x94D0_49BB_1331_11EB
-        return mixed ^ (mixed >> 31)
-    }
-}
 
 /// Chunks as a client would push them.
 struct Material: Sendable {

@@ -6,6 +6,7 @@ import NIOPosix
 import NIOSSL
 import RaftCore
 import ReplicaCore
+import TestSupport
 import Testing
 import Transport
 

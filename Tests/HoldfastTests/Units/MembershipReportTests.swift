@@ -1,5 +1,6 @@
 import RaftCore
 import ReplicaCore
+import TestSupport
 import Testing
 
 @testable import Holdfast
@@ -34,7 +35,7 @@ import Testing
     /// The state machine and consensus compute a configuration each on its own: they must agree on every change.
     @Test(arguments: UInt64(0)..<20)
     func `consensus and the state machine agree on every change`(seed: UInt64) {
-        var random = SeededGenerator(seed: seed)
+        var random = SeededRandom(seed: seed)
         var configuration = RaftConfiguration(id: 1)
         configuration.seed = seed
         var membership = Membership(configuration)
@@ -63,20 +64,5 @@ import Testing
             taken += 1
         }
         #expect(taken > 20, "seed \(seed): only \(taken) changes fitted")
-    }
-}
-
-/// SplitMix64: the same seed gives the same numbers on every machine.
-private struct SeededGenerator: RandomNumberGenerator {
-    private var state: UInt64
-
-    init(seed: UInt64) { state = seed }
-
-    mutating func next() -> UInt64 {
-        state &+= 0x9E37_79B9_7F4A_7C15
-        var mixed = state
-        mixed = (mixed ^ (mixed >> 30)) &* 0xBF58_476D_1CE4_E5B9
-        mixed = (mixed ^ (mixed >> 27)) &* 0x94D0_49BB_1331_11EB
-        return mixed ^ (mixed >> 31)
     }
 }

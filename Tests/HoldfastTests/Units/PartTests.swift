@@ -3,6 +3,7 @@ import Foundation
 import NIOCore
 import ReplicaCore
 import Synchronization
+import TestSupport
 import Testing
 
 @testable import Holdfast

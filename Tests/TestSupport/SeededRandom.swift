@@ -1,5 +1,7 @@
-/// Numbers that depend on a seed alone (splitmix64, Steele, Lea and Flood 2014).
-package struct SeededNumbers: RandomNumberGenerator, Sendable {
+/// Numbers that depend on a seed alone (SplitMix64; Steele, Lea and Flood 2014).
+///
+/// Golden values and the mutations in `Tests/mutations.d` depend on the exact sequence.
+package struct SeededRandom: RandomNumberGenerator, Sendable {
     private var state: UInt64
 
     package init(seed: UInt64) { state = seed }
