@@ -113,7 +113,7 @@ let package = Package(
             dependencies: [
                 "Transport", "Certificates", "TestSupport", .product(name: "NIOEmbedded", package: "swift-nio"),
             ]),
-        .testTarget(name: "ObjectStoresTests", dependencies: ["ObjectStores"]),
+        .testTarget(name: "ObjectStoresTests", dependencies: ["ObjectStores", "TestSupport"]),
         .testTarget(name: "BackupTests", dependencies: ["Holdfast", "TestSupport"], exclude: ["Golden"]),
         .testTarget(name: "ModelTests", dependencies: ["Holdfast", "TestSupport"]),
         .testTarget(
@@ -125,7 +125,7 @@ let package = Package(
         .testTarget(name: "CLITests", dependencies: ["HoldfastCLI", "Processes", "TestSupport"]),
 
         // Real processes of the built program; the tests depend on the program so that it is built with them.
-        .target(name: "Processes", path: "Tests/Processes"),
+        .target(name: "Processes", dependencies: ["TestSupport"], path: "Tests/Processes"),
         // Clients and faults on real processes; Tests/campaign runs it.
         .executableTarget(
             name: "Campaign",
@@ -133,11 +133,12 @@ let package = Package(
                 "Holdfast", "Linearizability", "Processes", "TestSupport", logging,
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
             ], path: "Tests/Campaign"),
-        .testTarget(name: "EndToEndTests", dependencies: ["HoldfastCLI", "Processes"]),
+        .testTarget(name: "EndToEndTests", dependencies: ["HoldfastCLI", "Processes", "TestSupport"]),
         .testTarget(
-            name: "RepairTests", dependencies: ["HoldfastCLI", "Processes", "Storage", "ReplicaCore"]),
+            name: "RepairTests", dependencies: ["HoldfastCLI", "Processes", "Storage", "ReplicaCore", "TestSupport"]),
         .testTarget(
-            name: "FaultTests", dependencies: ["Holdfast", "HoldfastCLI", "Processes", logging], exclude: ["Interposer"]
+            name: "FaultTests", dependencies: ["Holdfast", "HoldfastCLI", "Processes", "TestSupport", logging],
+            exclude: ["Interposer"]
         ),
     ]
 )

@@ -17,10 +17,9 @@ let triesAllOrders = ProcessInfo.processInfo.environment["HOLDFAST_BACKUP_ORDERS
 
 /// Calls `body` with a new directory, and removes the directory afterwards.
 func withScratch(_ body: (String) async throws -> Void) async throws {
-    let path = NSTemporaryDirectory() + "/holdfast-backup-tests-" + Repository.newRun()
-    try FileManager.default.createDirectory(atPath: path, withIntermediateDirectories: true)
-    defer { try? FileManager.default.removeItem(atPath: path) }
-    try await body(path)
+    let scratch = try ScratchDirectory()
+    defer { withExtendedLifetime(scratch) {} }
+    try await body(scratch.path)
 }
 
 /// Objects in memory. Every request is answered at once.

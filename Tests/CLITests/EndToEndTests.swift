@@ -1,6 +1,7 @@
 import ArgumentParser
 import Foundation
 import Processes
+import TestSupport
 import Testing
 
 @testable import HoldfastCLI

@@ -1,6 +1,7 @@
 import Foundation
 import Processes
 import Synchronization
+import TestSupport
 import Testing
 
 /// Two releases in one cluster: the program of the previous one, and the one just built.

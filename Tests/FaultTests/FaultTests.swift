@@ -1,5 +1,6 @@
 import Foundation
 import Processes
+import TestSupport
 import Testing
 
 /// Faults of disks, machines and networks, injected for real into processes of the built program; one after the other, since each

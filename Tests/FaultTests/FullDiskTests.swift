@@ -1,6 +1,7 @@
 import Foundation
 import Holdfast
 import Processes
+import TestSupport
 import Testing
 
 extension FaultTests {

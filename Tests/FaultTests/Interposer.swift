@@ -1,5 +1,5 @@
 import Foundation
-import Processes
+import TestSupport
 
 /// The library that makes a node's disk fail and its clock jump, built once for all tests from `Interposer/interposer.c`.
 enum Interposer {

@@ -1,6 +1,7 @@
 import Foundation
 import Processes
 import Synchronization
+import TestSupport
 
 /// What the network between members does now, in each direction by itself.
 final class Network: Sendable {

@@ -1,5 +1,5 @@
 import Foundation
-import Processes
+import TestSupport
 
 /// A small ext4 file system in a file, mounted through a loop device; gone with its last user. Only root may make one.
 final class SmallDisk: Sendable {

@@ -3,6 +3,7 @@ import Holdfast
 import Logging
 import Processes
 import Synchronization
+import TestSupport
 
 /// Writers that put without pause through a client of their own, and remember what was acknowledged: all of it must be found
 /// later. A write whose outcome is unknown may be found or not.

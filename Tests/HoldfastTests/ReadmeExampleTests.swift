@@ -2,6 +2,7 @@ import Foundation
 import Holdfast
 import Logging
 import Synchronization
+import TestSupport
 import Testing
 
 // The README's example, word for word: `theReadmesExampleIsThisOne` compares them.
@@ -65,7 +66,7 @@ extension ClusterTests {
         }
 
         /// Pushes a version whose only tensor has this name and length, and lets `prod` name it.
-        private func release(_ tensor: String, length: Int, to store: Store, _ scratch: Scratch) async throws {
+        private func release(_ tensor: String, length: Int, to store: Store, _ scratch: ScratchDirectory) async throws {
             let header = "{\"\(tensor)\":{\"dtype\":\"U8\",\"shape\":[\(length)],\"data_offsets\":[0,\(length)]}}"
             var file = withUnsafeBytes(of: UInt64(header.utf8.count).littleEndian) { Data($0) }
             file.append(contentsOf: Array(header.utf8) + [UInt8](repeating: 7, count: length))
@@ -80,7 +81,7 @@ extension ClusterTests {
         }
 
         @Test func theReadmesExampleFollowsTheAliasThroughABadVersionAndARestart() async throws {
-            let scratch = try Scratch()
+            let scratch = try ScratchDirectory()
             let directory = scratch("store")
             let serving = Task { try await serve(directory: directory, logger: quiet) }
             try await eventually("the example runs") { FileManager.default.fileExists(atPath: directory + "/socket") }

@@ -1,4 +1,5 @@
 import Synchronization
+import TestSupport
 import Testing
 
 @testable import Holdfast
@@ -7,7 +8,7 @@ import Testing
     private let plane = MemoryPlane()
 
     private func model(_ files: [String: [UInt8]]) async throws -> Model {
-        let scratch = try Scratch()
+        let scratch = try ScratchDirectory()
         for (path, bytes) in files { try scratch.write(path, bytes) }
         return try await Model.load(try await Pusher.push(scratch.path, as: "m", plane: plane).model, from: plane)
     }

@@ -32,8 +32,8 @@ struct Pushed {
 }
 
 @Suite struct FileMarkTests {
-    private func samples() throws -> Scratch {
-        let scratch = try Scratch()
+    private func samples() throws -> ScratchDirectory {
+        let scratch = try ScratchDirectory()
         let tests = URL(fileURLWithPath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
         let process = try Process.run(tests.appending(path: "file-samples"), arguments: [scratch.path])
         process.waitUntilExit()
@@ -76,7 +76,7 @@ struct Pushed {
     }
 
     @Test func `a manifest that lies about tensors, formats or lengths is refused`() async throws {
-        let scratch = try Scratch()
+        let scratch = try ScratchDirectory()
         try scratch.write("a.safetensors", safetensors([("a", [1, 2]), ("b", [3, 4])]))
         try scratch.write("b", Array("cos\ngetpid\n)R.".utf8))
         let honest = try await Pushed(scratch.path)

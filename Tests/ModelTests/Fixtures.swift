@@ -9,33 +9,6 @@ import Testing
 @testable import Holdfast
 import Storage
 
-/// A directory that goes with the test.
-final class Scratch {
-    let path: String
-
-    init() throws {
-        var template = Array("/tmp/holdfast-models-XXXXXX".utf8CString)
-        let made = template.withUnsafeMutableBufferPointer { $0.baseAddress.flatMap { mkdtemp($0) } }
-        path = String(cString: try #require(made))
-    }
-
-    deinit { try? FileManager.default.removeItem(atPath: path) }
-
-    func callAsFunction(_ name: String) -> String { "\(path)/\(name)" }
-
-    @discardableResult
-    func write(_ name: String, _ bytes: [UInt8]) throws -> String {
-        let target = self(name)
-        let parent = String(target[..<(try #require(target.lastIndex(of: "/")))])
-        try FileManager.default.createDirectory(atPath: parent, withIntermediateDirectories: true)
-        try Data(bytes).write(to: URL(fileURLWithPath: target))
-        return target
-    }
-
-    func read(_ name: String) throws -> [UInt8] { [UInt8](try Data(contentsOf: URL(fileURLWithPath: self(name)))) }
-    func exists(_ name: String) -> Bool { FileManager.default.fileExists(atPath: self(name)) }
-}
-
 extension SeededRandom {
     mutating func bytes(_ count: Int) -> [UInt8] {
         var bytes: [UInt8] = []

@@ -1,4 +1,5 @@
 import Foundation
+import TestSupport
 import Testing
 
 @testable import Holdfast
@@ -23,7 +24,7 @@ import Testing
     }
 
     @Test func `a GGUF file has a tensor table and comes back byte for byte`() async throws {
-        let (scratch, plane) = (try Scratch(), MemoryPlane())
+        let (scratch, plane) = (try ScratchDirectory(), MemoryPlane())
         try scratch.write("config.json", [1])
         try scratch.write("m.gguf", sample)
         let model = try await Model.load(try await Pusher.push(scratch.path, as: "m", plane: plane).model, from: plane)

@@ -10,7 +10,7 @@ import Testing
 @Suite struct PullTests {
     /// Pushes `files` into `plane`.
     private func published(_ files: [(String, [UInt8])], _ plane: MemoryPlane) async throws -> Holdfast.ModelVersion {
-        let scratch = try Scratch()
+        let scratch = try ScratchDirectory()
         for (path, bytes) in files { try scratch.write(path, bytes) }
         return try await Pusher.push(scratch.path, as: "m", plane: plane).model
     }
@@ -25,7 +25,7 @@ import Testing
         ]
     }
 
-    private func expectFiles(_ files: [(String, [UInt8])], in scratch: Scratch) throws {
+    private func expectFiles(_ files: [(String, [UInt8])], in scratch: ScratchDirectory) throws {
         for (path, bytes) in files { #expect(try scratch.read(path) == bytes, "\(path)") }
         let found = try FileManager.default.subpathsOfDirectory(atPath: scratch.path)
         #expect(found.filter { $0.contains("holdfast-partial") } == [])
@@ -35,7 +35,7 @@ import Testing
         let plane = MemoryPlane()
         let files = sample()
         let model = try await published(files, plane)
-        let target = try Scratch()
+        let target = try ScratchDirectory()
         let seen = Mutex<[UInt64]>([])
         let result = try await Puller.pull(
             model, from: plane, into: target("deep/er"),
@@ -86,7 +86,7 @@ import Testing
         let plane = MemoryPlane()
         let files = sample()
         let model = try await published(files, plane)
-        let target = try Scratch()
+        let target = try ScratchDirectory()
         try target.write("config.json", Array("[]".utf8))
         let refused = await failure { () throws(HoldfastError) in
             try await Puller.pull(model, from: plane, into: target.path)
@@ -118,7 +118,7 @@ import Testing
         var random = SeededRandom(seed: 12)
         let files = [("big.bin", random.bytes(40 << 20)), ("last.bin", random.bytes(100))]
         let model = try await published(files, plane)
-        let target = try Scratch()
+        let target = try ScratchDirectory()
         let error = await failure { () throws(HoldfastError) in
             try await Puller.pull(
                 model, from: plane, into: target.path,
@@ -160,7 +160,7 @@ import Testing
         var random = SeededRandom(seed: 13)
         let files = [("w.bin", random.bytes(9 << 20))]
         let model = try await published(files, plane)
-        let target = try Scratch()
+        let target = try ScratchDirectory()
         _ = try await Puller.pull(model, from: plane, into: target("one"))
         #expect(try target.read("one/w.bin") == files[0].1)
         bad.withLock { $0.removeAll() }
@@ -177,9 +177,9 @@ import Testing
     @Test func `symbolic links in the way are refused, also with force`() async throws {
         let plane = MemoryPlane()
         let model = try await published([("d/a.bin", [1, 2, 3])], plane)
-        let outside = try Scratch()
+        let outside = try ScratchDirectory()
         try outside.write("a.bin", [9])
-        func expectRefusal(_ target: Scratch) async throws {
+        func expectRefusal(_ target: ScratchDirectory) async throws {
             let error = await failure { () throws(HoldfastError) in
                 try await Puller.pull(model, from: plane, into: target.path, force: true)
             }
@@ -188,18 +188,18 @@ import Testing
             #expect(try outside.read("a.bin") == [9])
             #expect(try FileManager.default.contentsOfDirectory(atPath: outside.path) == ["a.bin"])
         }
-        let file = try Scratch()
+        let file = try ScratchDirectory()
         try FileManager.default.createDirectory(atPath: file("d"), withIntermediateDirectories: false)
         #expect(symlink(outside("a.bin"), file("d/a.bin")) == 0)
         try await expectRefusal(file)
-        let directory = try Scratch()
+        let directory = try ScratchDirectory()
         #expect(symlink(outside.path, directory("d")) == 0)
         try await expectRefusal(directory)
-        let temporary = try Scratch()
+        let temporary = try ScratchDirectory()
         #expect(symlink(outside.path, temporary(ModelPath.stagingName)) == 0)
         try await expectRefusal(temporary)
         // A temporary file that is another name of a file outside is dropped, never written.
-        let linked = try Scratch()
+        let linked = try ScratchDirectory()
         try FileManager.default.createDirectory(
             atPath: linked(ModelPath.stagingName), withIntermediateDirectories: false)
         #expect(link(outside("a.bin"), linked(partialPath("d/a.bin"))) == 0)
@@ -218,7 +218,7 @@ import Testing
                     path: path, bytes: 1, sha256: digest([1]), kind: .plain, firstChunk: 0, chunkCount: 1, notes: [])
             ], tensors: [], chunks: [Manifest.Chunk(id: digest([1]), bytes: 1)])
         let model = publish(manifest, plane)
-        let target = try Scratch()
+        let target = try ScratchDirectory()
         let error = await failure { () throws(HoldfastError) in
             try await Puller.pull(model, from: plane, into: target("in/side"))
         }
@@ -229,13 +229,13 @@ import Testing
     @Test func `a directory in the way and a second pull are refused`() async throws {
         let plane = MemoryPlane()
         let model = try await published([("a", [1])], plane)
-        let target = try Scratch()
+        let target = try ScratchDirectory()
         try FileManager.default.createDirectory(atPath: target("a"), withIntermediateDirectories: false)
         let directory = await failure { () throws(HoldfastError) in
             try await Puller.pull(model, from: plane, into: target.path, force: true)
         }
         #expect(directory?.code == .alreadyExists)
-        let busy = try Scratch()
+        let busy = try ScratchDirectory()
         let descriptor = open(busy.path, O_RDONLY | O_CLOEXEC)
         #expect(flock(descriptor, LOCK_EX | LOCK_NB) == 0)
         let locked = await failure { () throws(HoldfastError) in
@@ -252,7 +252,7 @@ import Testing
         let plane = MemoryPlane()
         let files = [(String(repeating: "n", count: 255), [UInt8(1)])]
         let model = try await published(files, plane)
-        let target = try Scratch()
+        let target = try ScratchDirectory()
         _ = try await Puller.pull(model, from: plane, into: target.path)
         try expectFiles(files, in: target)
     }
@@ -280,7 +280,7 @@ import Testing
             }
             let plane = MemoryPlane()
             let model = try await published(files, plane)
-            let target = try Scratch()
+            let target = try ScratchDirectory()
             _ = try await Puller.pull(model, from: plane, into: target.path)
             try expectFiles(files, in: target)
             _ = try await Puller.verify(model, from: plane)

@@ -1,18 +1,19 @@
 import Foundation
 import Glibc
 import Synchronization
+import TestSupport
 import Testing
 
 @testable import Holdfast
 
 @Suite struct PullUpdateTests {
     private let plane = MemoryPlane()
-    private let target: Scratch
+    private let target: ScratchDirectory
 
-    init() throws { target = try Scratch() }
+    init() throws { target = try ScratchDirectory() }
 
     private func version(_ files: [String: UInt8]) async throws -> ModelVersion {
-        let scratch = try Scratch()
+        let scratch = try ScratchDirectory()
         for (path, byte) in files { try scratch.write(path, [byte]) }
         return try await Pusher.push(scratch.path, as: "m", plane: plane).model
     }
@@ -115,7 +116,7 @@ import Testing
     }
 
     @Test func `a forged record reaches nothing outside the directory`() async throws {
-        let outside = try Scratch()
+        let outside = try ScratchDirectory()
         // A combining mark makes one character of itself and the slash before it.
         for name in ["x", "\u{301}x"] { try Data([7]).write(to: URL(fileURLWithPath: outside(name))) }
         for path in [outside("x"), "../.." + outside("x")] {

@@ -20,7 +20,7 @@ import Testing
     }
 
     @Test func `a directory is pushed with nested paths, empty files and every byte`() async throws {
-        let scratch = try Scratch()
+        let scratch = try ScratchDirectory()
         var random = SeededRandom(seed: 1)
         let weights = safetensors(
             [("a", random.bytes(100)), ("big", random.bytes(9_000_000)), ("z", random.bytes(7))],
@@ -57,7 +57,7 @@ import Testing
     }
 
     @Test func `the same content gives the same root and sends nothing again`() async throws {
-        let scratch = try Scratch()
+        let scratch = try ScratchDirectory()
         var random = SeededRandom(seed: 2)
         let content = random.bytes(5_000_000)
         try scratch.write("one/a", content)
@@ -72,7 +72,7 @@ import Testing
     }
 
     @Test func `one file is pushed under its own name`() async throws {
-        let scratch = try Scratch()
+        let scratch = try ScratchDirectory()
         let path = try scratch.write("d/a.bin", [1, 2, 3])
         let plane = MemoryPlane()
         let result = try await push(path, plane)
@@ -80,7 +80,7 @@ import Testing
     }
 
     @Test func `equal chunks are sent once and count for every place`() async throws {
-        let scratch = try Scratch()
+        let scratch = try ScratchDirectory()
         try scratch.write("zeros", [UInt8](repeating: 0, count: 5 << 22))
         try scratch.write("zeros2", [UInt8](repeating: 0, count: 2 << 22))
         let plane = MemoryPlane()
@@ -93,7 +93,7 @@ import Testing
     }
 
     @Test func `a push that was cut resumes with the same upload and sends only the rest`() async throws {
-        let scratch = try Scratch()
+        let scratch = try ScratchDirectory()
         var random = SeededRandom(seed: 3)
         try scratch.write("a", random.bytes(20 << 20))
         let isCut = Atomic(true)
@@ -116,7 +116,7 @@ import Testing
     }
 
     @Test func `a push whose sends fail ends, though every buffer is on its way`() async throws {
-        let scratch = try Scratch()
+        let scratch = try ScratchDirectory()
         var random = SeededRandom(seed: 9)
         let chunk = random.bytes(4 << 20)
         // More chunks than there are buffers, all different.
@@ -130,7 +130,7 @@ import Testing
     }
 
     @Test func `chunks that a lost node took with it are sent again`() async throws {
-        let scratch = try Scratch()
+        let scratch = try ScratchDirectory()
         var random = SeededRandom(seed: 4)
         try scratch.write("a", random.bytes(20 << 20))
         let losses = Atomic(0)
@@ -155,7 +155,7 @@ import Testing
     }
 
     @Test func `a publish that lacks chunks of a lost node is tried again, one that lacks none is not`() async throws {
-        let scratch = try Scratch()
+        let scratch = try ScratchDirectory()
         try scratch.write("a", [1, 2, 3])
         let tries = Atomic(0)
         let loses = MemoryPlane(beforePublish: { (plane) throws(HoldfastError) in
@@ -177,7 +177,7 @@ import Testing
     }
 
     @Test func `a push goes on at a site that takes over, and sends what is lacking there`() async throws {
-        let scratch = try Scratch()
+        let scratch = try ScratchDirectory()
         var random = SeededRandom(seed: 31)
         // These are more chunks than can be under way at once. So the site changes in the middle of the push.
         try scratch.write("a", random.bytes(96 << 20))
@@ -200,7 +200,7 @@ import Testing
     @Test func `a publish that a change of the site met is done once, whether its answer was lost or it was`()
         async throws
     {
-        let scratch = try Scratch()
+        let scratch = try ScratchDirectory()
         try scratch.write("a", [1, 2, 3])
         for isDone in [false, true] {
             let tries = Atomic(0)
@@ -223,7 +223,7 @@ import Testing
     }
 
     @Test func `what became of a publish stays unknown until the cluster says it`() async throws {
-        let scratch = try Scratch()
+        let scratch = try ScratchDirectory()
         try scratch.write("a", [1, 2, 3])
         let isGone = Atomic(false)
         let plane = MemoryPlane(
@@ -239,7 +239,7 @@ import Testing
     }
 
     @Test func `an upload that somebody aborts ends the push, and stays aborted`() async throws {
-        let scratch = try Scratch()
+        let scratch = try ScratchDirectory()
         var random = SeededRandom(seed: 32)
         try scratch.write("a", random.bytes(96 << 20))
         let plane = MemoryPlane(beforeSend: { (plane, number) throws(HoldfastError) in
@@ -251,7 +251,7 @@ import Testing
     }
 
     @Test func `a node that never keeps chunks ends the push`() async throws {
-        let scratch = try Scratch()
+        let scratch = try ScratchDirectory()
         try scratch.write("a", [1])
         let plane = MemoryPlane(beforePublish: { (_) throws(HoldfastError) in throw HoldfastError(.notFound, "missing")
         })
@@ -296,7 +296,7 @@ import Testing
 
     @Test(arguments: changes.indices)
     func `a file that changes or vanishes while it is read fails the push by name`(index: Int) async throws {
-        let scratch = try Scratch()
+        let scratch = try ScratchDirectory()
         var random = SeededRandom(seed: 5)
         let path = try scratch.write("d/weights.bin", random.bytes(48 << 20))
         let isDone = Atomic(false)
@@ -316,7 +316,7 @@ import Testing
 
     @Test func `a link to a file is pushed as that file, under the name of the link`() async throws {
         let plane = MemoryPlane()
-        let scratch = try Scratch()
+        let scratch = try ScratchDirectory()
         try scratch.write("blob", [1, 2])
         try scratch.write("d/plain", [3])
         #expect(symlink("../blob", scratch("d/link")) == 0)
@@ -329,29 +329,29 @@ import Testing
     @Test func `other links, pipes and leftovers of a pull are refused by name`() async throws {
         let plane = MemoryPlane()
         for end in ["nowhere", "odd", "/dev/zero"] {
-            let links = try Scratch()
+            let links = try ScratchDirectory()
             #expect(symlink(end, links("odd")) == 0)
             let link = await failure { () throws(HoldfastError) in try await push(links.path, plane) }
             #expect(link?.code == .invalidArgument && link?.message.contains("odd'") == true)
         }
 
-        let directories = try Scratch()
+        let directories = try ScratchDirectory()
         try directories.write("d/a", [1])
         #expect(symlink(directories("d"), directories("d2")) == 0)
         let directory = await failure { () throws(HoldfastError) in try await push(directories.path, plane) }
         #expect(directory?.message.contains("d2") == true)
 
-        let pipes = try Scratch()
+        let pipes = try ScratchDirectory()
         #expect(mkfifo(pipes("pipe"), 0o600) == 0)
         let pipe = await failure { () throws(HoldfastError) in try await push(pipes.path, plane) }
         #expect(pipe?.code == .invalidArgument && pipe?.message.contains("pipe") == true)
 
-        let leftovers = try Scratch()
+        let leftovers = try ScratchDirectory()
         try leftovers.write(".holdfast-partial/a", [1])
         let partial = await failure { () throws(HoldfastError) in try await push(leftovers.path, plane) }
         #expect(partial?.message.contains("unfinished pull") == true)
 
-        let empty = try Scratch()
+        let empty = try ScratchDirectory()
         #expect(
             await failure { () throws(HoldfastError) in try await push(empty.path, plane) }?.code == .invalidArgument)
         #expect(await failure { () throws(HoldfastError) in try await push(empty("none"), plane) }?.code == .notFound)
@@ -359,7 +359,7 @@ import Testing
     }
 
     @Test func `a malformed safetensors file fails the push before it begins`() async throws {
-        let scratch = try Scratch()
+        let scratch = try ScratchDirectory()
         try scratch.write("d/m.safetensors", safetensors(json: "{\"w\":{\"dtype\":\"Q9\"}}"))
         let plane = MemoryPlane()
         let error = await failure { () throws(HoldfastError) in try await push(scratch.path, plane) }
@@ -387,7 +387,7 @@ import Testing
     }
 
     @Test func `memory does not grow with the model`() async throws {
-        let scratch = try Scratch()
+        let scratch = try ScratchDirectory()
         var random = SeededRandom(seed: 6)
         try scratch.write("a", random.bytes(96 << 20))
         let buffers = ChunkBuffers(bytes: ModelLimits.pushBytesMax / 2)
@@ -399,7 +399,7 @@ import Testing
     }
 
     @Test func `a buffer that comes back is used again`() async throws {
-        let scratch = try Scratch()
+        let scratch = try ScratchDirectory()
         var random = SeededRandom(seed: 8)
         let path = try scratch.write("a", random.bytes(8 << 20))
         let file = OpenFile(owning: open(path, O_RDONLY), path: path)
@@ -434,7 +434,7 @@ import Testing
     }
 
     @Test func `a cancelled push stops and publishes nothing`() async throws {
-        let scratch = try Scratch()
+        let scratch = try ScratchDirectory()
         var random = SeededRandom(seed: 7)
         try scratch.write("a", random.bytes(80 << 20))
         let (started, continuation) = AsyncStream.makeStream(of: Void.self)

@@ -1,5 +1,6 @@
 import Foundation
 import ReplicaCore
+import TestSupport
 import Testing
 
 @testable import Holdfast
@@ -25,7 +26,7 @@ private let folder = ProcessInfo.processInfo.environment["HOLDFAST_SIGNATURES"]
         let vector = "v\(release)-\(method)"
         let asked = try question(vector, trusting: method == "certificate" ? "ca-cert" : "signing-key-pub")
         #expect(try await Pushed(path(vector)).verdict(asked) == "signed")
-        let scratch = try Scratch()
+        let scratch = try ScratchDirectory()
         try FileManager.default.copyItem(atPath: path(vector), toPath: scratch("m"))
         try scratch.write("m/signme-1", [1])
         #expect(try await Pushed(scratch("m")).verdict(asked) == "'signme-1' was changed after it was signed")

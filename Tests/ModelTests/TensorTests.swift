@@ -10,7 +10,7 @@ import Testing
     private func model(
         _ tensors: [(String, [UInt8])], _ plane: MemoryPlane, copies: [String] = ["m.safetensors"]
     ) async throws -> Model {
-        let scratch = try Scratch()
+        let scratch = try ScratchDirectory()
         for copy in copies { try scratch.write(copy, safetensors(tensors)) }
         let pushed = try await Pusher.push(scratch.path, as: "m", plane: plane)
         return try await Model.load(pushed.model, from: plane)
@@ -26,7 +26,7 @@ import Testing
         for index in 0..<20 {
             tensors.append(("small\(index)", random.bytes(Int.random(in: 1...300_000, using: &random))))
         }
-        let chunkFiles = try Scratch()
+        let chunkFiles = try ScratchDirectory()
         let local = try await model(tensors, MemoryPlane(directory: chunkFiles.path))
         let remote = try await model(tensors, MemoryPlane())
         for (name, bytes) in tensors {
@@ -45,7 +45,7 @@ import Testing
         let bytes = random.bytes(6 << 20)
         let tensor: Tensor
         do {
-            let chunkFiles = try Scratch()
+            let chunkFiles = try ScratchDirectory()
             tensor = try await model([("w", bytes)], MemoryPlane(directory: chunkFiles.path)).tensor("w")
         }
         #expect(tensor.isMapped)
@@ -53,7 +53,7 @@ import Testing
     }
 
     @Test func `a chunk file of another length is read and checked instead of mapped`() async throws {
-        let chunkFiles = try Scratch()
+        let chunkFiles = try ScratchDirectory()
         let plane = MemoryPlane(directory: chunkFiles.path)
         let local = try await model([("w", [UInt8](repeating: 5, count: 6 << 20))], plane)
         for name in try FileManager.default.contentsOfDirectory(atPath: chunkFiles.path) {

@@ -1,5 +1,6 @@
 import NIOCore
 import ReplicaCore
+import TestSupport
 import Testing
 
 @testable import ObjectStores
@@ -7,7 +8,7 @@ import Testing
 struct AgeTests {
     @Test(arguments: [0, 1, 65535, 65536, 65537, 131_072, 4 << 20])
     func `age opens our files, and we open its files`(size: Int) async throws {
-        let (scratch, plain) = (try Scratch(), sample(size))
+        let (scratch, plain) = (try ScratchDirectory(), sample(size))
         let file = try await scratch.run("age-keygen 2>/dev/null")
         let key = try AgeKey(parsing: file)
         #expect(file.hasSuffix("\n" + key.text + "\n"))
@@ -16,8 +17,8 @@ struct AgeTests {
         try await scratch.run(
             "age -d -i key ours > plain && age -r $(age-keygen 2>/dev/null | age-keygen -y) -r $(age-keygen -y key) "
                 + "plain > theirs")
-        #expect(try scratch.read("plain") == plain)
-        #expect(try key.decrypt(scratch.read("theirs")) == plain)
+        #expect(try scratch.buffer("plain") == plain)
+        #expect(try key.decrypt(scratch.buffer("theirs")) == plain)
     }
 
     @Test func `every changed byte, every cut and another key are found`() throws {

@@ -1,15 +1,16 @@
 import NIOCore
 import ReplicaCore
+import TestSupport
 import Testing
 
 @testable import ObjectStores
 
 struct DirectoryStoreTests {
-    let scratch: Scratch
+    let scratch: ScratchDirectory
     let store: DirectoryStore
 
     init() throws {
-        scratch = try Scratch()
+        scratch = try ScratchDirectory()
         store = DirectoryStore(path: scratch.path + "/root", threads: threads)
     }
 
@@ -51,10 +52,10 @@ struct DirectoryStoreTests {
 }
 
 struct TarStoreTests {
-    let scratch: Scratch
+    let scratch: ScratchDirectory
     var path: String { scratch.path + "/b.tar" }
 
-    init() throws { scratch = try Scratch() }
+    init() throws { scratch = try ScratchDirectory() }
 
     @Test func `a tar file keeps the contract, and tar unpacks it into a directory store`() async throws {
         let store = try TarStore(creating: path, threads: threads)
@@ -93,7 +94,7 @@ struct TarStoreTests {
         let store = try TarStore(creating: path, threads: threads)
         try await store.put("objects/a", sample(500), replacing: false)
         _ = try await store.finish()
-        let good = Array(try scratch.read("b.tar").readableBytesView)
+        let good = Array(try scratch.buffer("b.tar").readableBytesView)
         func open(_ bytes: [UInt8]) async throws -> Refusal? {
             try scratch.write(ByteBuffer(bytes: bytes), to: "b.tar")
             return await refusal { try TarStore(reading: path, threads: threads) }

@@ -1,5 +1,6 @@
 import NIOCore
 import ReplicaCore
+import TestSupport
 import Testing
 
 @testable import ObjectStores
@@ -127,7 +128,7 @@ struct S3StoreTests {
     }
 
     @Test func `a certificate must be trusted, and must name the host`() async throws {
-        let scratch = try Scratch()
+        let scratch = try ScratchDirectory()
         try await scratch.run(
             "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout key -out ca -subj /CN=liar "
                 + "-addext subjectAltName=DNS:localhost 2>&1")

@@ -2,24 +2,19 @@ import Foundation
 import NIOCore
 import NIOPosix
 import ReplicaCore
+import TestSupport
 import Testing
 
 @testable import ObjectStores
 
 let threads = NIOThreadPool.singleton
 
-/// A directory that is removed after the test.
-final class Scratch: Sendable {
-    let path = NSTemporaryDirectory() + "holdfast-stores-\(UUID())"
-
-    init() throws { try FileManager.default.createDirectory(atPath: path, withIntermediateDirectories: true) }
-    deinit { try? FileManager.default.removeItem(atPath: path) }
-
+extension ScratchDirectory {
     func write(_ bytes: ByteBuffer, to name: String) throws {
         try bytes.withUnsafeReadableBytes { Data($0) }.write(to: URL(filePath: path + "/" + name))
     }
 
-    func read(_ name: String) throws -> ByteBuffer {
+    func buffer(_ name: String) throws -> ByteBuffer {
         try Data(contentsOf: URL(filePath: path + "/" + name)).withUnsafeBytes { ByteBuffer(bytes: $0) }
     }
 
@@ -29,7 +24,7 @@ final class Scratch: Sendable {
         let script = Script(["sh", "-c", "cd \(path) && { \(command); } > .output && echo done"])
         try #require(try await script.line() == "done", "\(command)")
         defer { unlink(path + "/.output") }
-        return String(buffer: try read(".output"))
+        return String(buffer: try buffer(".output"))
     }
 }
 

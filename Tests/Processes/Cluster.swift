@@ -1,5 +1,6 @@
 internal import Foundation
 internal import Synchronization
+internal import TestSupport
 
 /// Members on loopback, each a process of its own.
 package final class Cluster: Sendable {

@@ -1,4 +1,5 @@
 internal import Foundation
+internal import TestSupport
 
 /// A JSON object that a test looks into, field by field.
 package struct JSONObject {

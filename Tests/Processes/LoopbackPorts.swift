@@ -1,4 +1,5 @@
 package import Foundation
+internal import TestSupport
 
 /// Free ports below those that the system gives out by itself, so that no other socket takes one while its node is down;
 /// all are held at once, so that they differ.

@@ -1,5 +1,6 @@
 internal import Foundation
 internal import Synchronization
+internal import TestSupport
 
 /// The built program, run as a process of its own; every run has a deadline after which it is ended and the test fails.
 package enum Program {

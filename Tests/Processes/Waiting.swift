@@ -1,9 +1,4 @@
-/// What a test on processes expected and did not find; the sentence says which.
-package struct Unexpected: Error, CustomStringConvertible {
-    package let description: String
-
-    package init(_ description: String) { self.description = description }
-}
+internal import TestSupport
 
 /// Waits for a condition; throws at the deadline.
 package func until(_ what: String, seconds: Int = 30, _ condition: () async throws -> Bool) async throws {

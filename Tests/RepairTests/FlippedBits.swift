@@ -1,5 +1,5 @@
 import Foundation
-import Processes
+import TestSupport
 
 /// Bits that flip on a disk.
 enum FlippedBits {

@@ -3,6 +3,7 @@ import Glibc
 import Processes
 import ReplicaCore
 import Storage
+import TestSupport
 import Testing
 
 /// Gives the suite a cluster of its own and ends it afterwards.

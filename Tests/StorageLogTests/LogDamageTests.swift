@@ -1,6 +1,7 @@
 import Foundation
 import RaftCore
 import Storage
+import TestSupport
 import Testing
 
 /// Every byte of small logs is damaged in turn. What was acknowledged must come back whole or be reported, never less and never other.
@@ -9,7 +10,7 @@ import Testing
     static func files(
         options: LogOptions = smallOptions(), _ body: (RunningLog) throws -> Void
     ) throws -> [String: [UInt8]] {
-        let directory = try TestDirectory()
+        let directory = try ScratchDirectory()
         try LogStore.format(directory: directory.path, identity: 99, options: options)
         let log = try RunningLog(directory.path, options: options)
         try body(log)
@@ -148,7 +149,7 @@ import Testing
 
     @Test func `frames of another log are not taken for this one's`() throws {
         let files = try Self.files { log in try log.persist(entries(1...3, term: 1)) }
-        let other = try TestDirectory()
+        let other = try ScratchDirectory()
         try LogStore.format(directory: other.path, identity: 100, options: smallOptions())
         var mixed = try other.files()
         mixed["segment-000001"] = files["segment-000001"]

@@ -1,6 +1,7 @@
 import Foundation
 import RaftCore
 import Storage
+import TestSupport
 import Testing
 
 /// A failed write or flush stops the log for good.
@@ -9,7 +10,7 @@ import Testing
     func `a failed write is reported once, never tried again, and nothing is acknowledged any more`(
         call: LogCall
     ) throws {
-        let directory = try TestDirectory()
+        let directory = try ScratchDirectory()
         try LogStore.format(directory: directory.path, identity: 5, options: smallOptions())
         let armed = Counter()
         let hits = Counter()
@@ -45,7 +46,7 @@ import Testing
 
     @Test func `a failed write of the hard state is not acknowledged`() throws {
         for copy in ["hardstate-1", "hardstate-2"] {
-            let directory = try TestDirectory()
+            let directory = try ScratchDirectory()
             try LogStore.format(directory: directory.path, identity: 5, options: smallOptions())
             var options = smallOptions()
             options.failure = { call, path in call == .write && path.hasSuffix(copy) ? 5 : nil }
@@ -63,7 +64,7 @@ import Testing
 
     @Test func `on a full disk the spare segments carry the log, then it waits, and goes on once there is room`() throws
     {
-        let directory = try TestDirectory()
+        let directory = try ScratchDirectory()
         try LogStore.format(directory: directory.path, identity: 5, options: smallOptions())
         let full = Counter()
         var options = smallOptions()
@@ -94,7 +95,7 @@ import Testing
     }
 
     @Test func `a log that waits for room can be closed, and nothing of what it had in hand was acknowledged`() throws {
-        let directory = try TestDirectory()
+        let directory = try ScratchDirectory()
         try LogStore.format(directory: directory.path, identity: 5, options: smallOptions())
         var options = smallOptions()
         options.spareSegments = 0
@@ -115,7 +116,7 @@ import Testing
     }
 
     @Test func `compaction gives a full disk its segments back`() throws {
-        let directory = try TestDirectory()
+        let directory = try ScratchDirectory()
         try LogStore.format(directory: directory.path, identity: 5, options: smallOptions())
         let full = Counter()
         var options = smallOptions()
@@ -139,7 +140,7 @@ import Testing
     }
 
     @Test func `a really full file system is survived`() throws {
-        let mount = try TestDirectory()
+        let mount = try ScratchDirectory()
         guard getuid() == 0, run("/bin/mount", ["-t", "tmpfs", "-o", "size=160k", "tmpfs", mount.path]) == 0 else {
             print("skipped: mounting a small tmpfs needs root")
             return

@@ -1,6 +1,7 @@
 import Foundation
 import RaftCore
 import Storage
+import TestSupport
 import Testing
 
 /// The bytes on disk, held by files in `Golden`. To change the format, raise its version and keep these files readable.
@@ -105,7 +106,7 @@ import Testing
     }
 
     @Test func `a whole log is written as the golden directory has it, and opened from there`() throws {
-        let directory = try TestDirectory()
+        let directory = try ScratchDirectory()
         try LogStore.format(directory: directory.path, identity: Self.identity, options: smallOptions())
         let log = try RunningLog(directory.path, options: smallOptions())
         try log.persist(entries(1...4, term: 1, bytes: 900), hardState: HardState(term: 1, vote: 2, commit: 0))
@@ -121,7 +122,7 @@ import Testing
             try Self.expect(written[name] ?? [], equal: "log-1/" + name)
             golden[name] = [UInt8](try Data(contentsOf: Self.folder.appending(path: "log-1/" + name)))
         }
-        let copy = try TestDirectory()
+        let copy = try ScratchDirectory()
         try copy.write(golden)
         let (store, recovered) = try LogStore.open(directory: copy.path)
         #expect(recovered.hardState == HardState(term: 2, vote: 1, commit: 3))

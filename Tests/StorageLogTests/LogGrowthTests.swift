@@ -1,5 +1,6 @@
 import RaftCore
 import Storage
+import TestSupport
 import Testing
 
 @Suite struct LogGrowthTests {
@@ -9,8 +10,8 @@ import Testing
         return options
     }
 
-    private func written(_ entries: [Entry]) throws -> TestDirectory {
-        let directory = try TestDirectory()
+    private func written(_ entries: [Entry]) throws -> ScratchDirectory {
+        let directory = try ScratchDirectory()
         try LogStore.format(directory: directory.path, identity: 5, options: options)
         let log = try RunningLog(directory.path, options: options)
         try log.persist(entries)

@@ -19,7 +19,7 @@ import Testing
         for unbuffered in [true, false] {
             var random = SeededRandom(seed: seed)
             print("seed \(seed), unbuffered \(unbuffered)")
-            let directory = try TestDirectory()
+            let directory = try ScratchDirectory()
             var options = smallOptions(segmentBytes: 8192 + 4096 * Int(seed % 3))
             options.unbuffered = unbuffered
             try LogStore.format(directory: directory.path, identity: seed, options: options)

@@ -1,18 +1,19 @@
 import Foundation
 import RaftCore
+import TestSupport
 import Testing
 
 @testable import Storage
 
 /// A damaged log is put aside, and another takes its place.
 @Suite struct LogRenewTests {
-    private let scratch: TestDirectory
+    private let scratch: ScratchDirectory
     private var log: String { scratch.path + "/log" }
     private var quarantine: String { scratch.path + "/quarantine" }
     private static let vote = HardState(term: 7, vote: 3, commit: 0)
 
     init() throws {
-        scratch = try TestDirectory()
+        scratch = try ScratchDirectory()
         try FileManager.default.createDirectory(atPath: scratch.path + "/log", withIntermediateDirectories: true)
         try LogStore.format(directory: log, identity: 99, options: smallOptions())
         let running = try RunningLog(log, options: smallOptions())

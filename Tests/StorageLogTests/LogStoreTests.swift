@@ -2,13 +2,14 @@ import Foundation
 import RaftCore
 import ReplicaCore
 import Storage
+import TestSupport
 import Testing
 
 @Suite struct LogStoreTests {
-    let directory: TestDirectory
+    let directory: ScratchDirectory
 
     init() throws {
-        directory = try TestDirectory()
+        directory = try ScratchDirectory()
         try LogStore.format(directory: directory.path, identity: 7, options: smallOptions())
     }
 
@@ -27,7 +28,7 @@ import Testing
     }
 
     @Test func `a directory without a log is refused and not made into one`() throws {
-        let empty = try TestDirectory()
+        let empty = try ScratchDirectory()
         #expect(throws: LogError.notFormatted(path: empty.path)) { try LogStore.open(directory: empty.path) }
         #expect(try empty.files().isEmpty)
         #expect(throws: LogError.self) {

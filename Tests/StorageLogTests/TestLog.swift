@@ -2,20 +2,9 @@ import Foundation
 import RaftCore
 import Storage
 import Synchronization
+import TestSupport
 
-/// A directory that goes away with the test.
-final class TestDirectory {
-    let path: String
-
-    init() throws {
-        path = NSTemporaryDirectory() + "/holdfast-log-\(UUID().uuidString)"
-        try FileManager.default.createDirectory(atPath: path, withIntermediateDirectories: true)
-    }
-
-    deinit {
-        do { try FileManager.default.removeItem(atPath: path) } catch { print("left behind: \(path): \(error)") }
-    }
-
+extension ScratchDirectory {
     /// All files by name.
     func files() throws -> [String: [UInt8]] {
         var files: [String: [UInt8]] = [:]

@@ -2,21 +2,22 @@ import Dispatch
 import Glibc
 import ReplicaCore
 import Synchronization
+import TestSupport
 import Testing
 
 @testable import Storage
 
 @Suite struct ChunkStoreTests {
-    let directory: TemporaryDirectory
+    let directory: ScratchDirectory
     let store: ChunkStore
     var root: String { directory.path + "/chunks" }
 
     init() throws {
-        directory = try TemporaryDirectory()
+        directory = try ScratchDirectory()
         store = try ChunkStoreTests.open(directory)
     }
 
-    static func open(_ directory: TemporaryDirectory) throws -> ChunkStore {
+    static func open(_ directory: ScratchDirectory) throws -> ChunkStore {
         try ChunkStore(path: directory.path + "/chunks", quarantine: directory.path + "/quarantine")
     }
 
@@ -103,7 +104,7 @@ import Testing
         #expect(try store.write(batch) == 0)
         for (bytes, chunk) in zip(contents, batch) { #expect(try readBack(chunk.id) == bytes) }
         #expect(try store.contains(old))
-        #expect(try TemporaryDirectory.walk(root + "/incoming").isEmpty)
+        #expect(try ScratchDirectory.walk(root + "/incoming").isEmpty)
     }
 
     @Test func `a chunk whose directory was not synced is not here yet, and writing it again makes it so`() throws {
@@ -123,7 +124,7 @@ import Testing
         let error = #expect(throws: ChunkError.self) { try write([5]) }
         #expect(error?.message.contains("move away what lies there") == true)
         #expect(try !store.contains(id))
-        #expect(try TemporaryDirectory.walk(root + "/incoming").isEmpty)
+        #expect(try ScratchDirectory.walk(root + "/incoming").isEmpty)
         #expect(throws: ChunkError.self) { try store.map(id) }
     }
 
@@ -152,7 +153,7 @@ import Testing
         try store.list { listed.insert($0).inserted }
         #expect(listed == (place.isEmpty ? [lost, other] : [lost, kept, other]))
         for id in listed { #expect(try store.verify(id) == .whole) }
-        let aside = try TemporaryDirectory.walk(directory.path + "/quarantine")
+        let aside = try ScratchDirectory.walk(directory.path + "/quarantine")
         #expect(aside.isEmpty == (place.isEmpty || !leavesFile))
     }
 
@@ -305,12 +306,12 @@ import Testing
             return true
         }
         #expect(count == 30 + 8 * 30)
-        #expect(try TemporaryDirectory.walk(root + "/incoming").isEmpty)
+        #expect(try ScratchDirectory.walk(root + "/incoming").isEmpty)
     }
 
-    @Test(.enabled(if: TemporaryDirectory.canMount, "only root may mount the small file system that this fills"))
+    @Test(.enabled(if: ScratchDirectory.canMount, "only root may mount the small file system that this fills"))
     func `a full disk refuses a chunk, keeps nothing of it, and takes it when there is room`() throws {
-        let small = try TemporaryDirectory(tmpfsBytes: 4 << 20)
+        let small = try ScratchDirectory(tmpfsBytes: 4 << 20)
         let store = try ChunkStoreTests.open(small)
         let first = [UInt8](repeating: 1, count: 2 << 20)
         let second = [UInt8](repeating: 2, count: 3 << 20)
@@ -319,7 +320,7 @@ import Testing
         let error = #expect(throws: ChunkError.self) { try second.withUnsafeBytes { _ = try store.write(ids[1], $0) } }
         #expect(error?.cause == .noSpace)
         #expect(try !store.contains(ids[1]))
-        #expect(try TemporaryDirectory.walk(small.path + "/chunks/incoming").isEmpty)
+        #expect(try ScratchDirectory.walk(small.path + "/chunks/incoming").isEmpty)
         #expect(try store.verify(ids[0]) == .whole)
         try store.remove(ids[0])
         try second.withUnsafeBytes { _ = try store.write(ids[1], $0) }

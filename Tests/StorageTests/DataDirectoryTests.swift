@@ -1,11 +1,12 @@
 import Glibc
 import ReplicaCore
+import TestSupport
 import Testing
 
 @testable import Storage
 
 @Suite struct DataDirectoryTests {
-    let directory: TemporaryDirectory
+    let directory: ScratchDirectory
     var path: String { directory.path + "/deep/data" }
     static let request = FormatRequest(
         node: 2, cluster: "prod-1", token: "t",
@@ -15,7 +16,7 @@ import Testing
         ],
         nowMilliseconds: 1_700_000_000_123)
 
-    init() throws { directory = try TemporaryDirectory() }
+    init() throws { directory = try ScratchDirectory() }
 
     private func refusal(_ body: () throws -> Void) -> DirectoryError? {
         #expect(throws: DirectoryError.self, performing: body)
@@ -44,7 +45,7 @@ import Testing
         #expect(opened.isReserveHeld)
         #expect(try opened.space().free > 0)
         for path in [opened.layout.log, opened.layout.rows, opened.layout.quarantine, opened.layout.chunks + "/ff"] {
-            #expect(TemporaryDirectory.isDirectory(path))
+            #expect(ScratchDirectory.isDirectory(path))
         }
         #expect(access(opened.layout.formatting, F_OK) != 0)
         var options = RowStoreOptions()
@@ -195,7 +196,7 @@ import Testing
             #expect(try opened.pin(node: 1, incarnation: before.incarnation) == .same)
             #expect(try opened.pin(node: 3, incarnation: Incarnation(5, 6)) == .new)
         }
-        for inner in try TemporaryDirectory.walk(peerPath).reversed() where rmdir(inner) != 0 { unlink(inner) }
+        for inner in try ScratchDirectory.walk(peerPath).reversed() where rmdir(inner) != 0 { unlink(inner) }
         let after = try DataDirectory.format(at: peerPath, request)
         #expect(after.incarnation != before.incarnation)
         #expect(after.bootstrap == before.bootstrap)
@@ -259,7 +260,7 @@ import Testing
     }
 
     @Test func `the reserve grows with the store, within the spare room and up to its limit`() throws {
-        let scratch = try TemporaryDirectory()
+        let scratch = try ScratchDirectory()
         _ = try DataDirectory.format(at: scratch.path + "/data", DataDirectoryTests.request)
         let opened = try DataDirectory.open(at: scratch.path + "/data", reserveBytes: 8 << 20)
         let steps: [(stored: UInt64, spare: UInt64, size: Int)] = [(0, 99, 2), (1, 99, 4), (50, 1, 5), (50, 99, 8)]
@@ -274,9 +275,9 @@ import Testing
         #expect(!opened.isReserveHeld, "a released reserve stays released in \(scratch.path)")
     }
 
-    @Test(.enabled(if: TemporaryDirectory.canMount, "only root may mount the small file system that this fills"))
+    @Test(.enabled(if: ScratchDirectory.canMount, "only root may mount the small file system that this fills"))
     func `the reserve gives its space back on a full disk, and the node still starts there`() throws {
-        let small = try TemporaryDirectory(tmpfsBytes: 8 << 20)
+        let small = try ScratchDirectory(tmpfsBytes: 8 << 20)
         let path = small.path + "/data"
         var request = DataDirectoryTests.request
         request.reserveBytes = 2 << 20

@@ -1,4 +1,5 @@
 import ReplicaCore
+import TestSupport
 import Testing
 
 @testable import Storage
@@ -62,7 +63,7 @@ import Testing
     }
 
     @Test func `a request that makes no cluster is refused before anything is touched`() throws {
-        let directory = try TemporaryDirectory()
+        let directory = try ScratchDirectory()
         let good = FormatRequest(node: 1, cluster: "c", members: NodeIdentityTests.members, nowMilliseconds: 0)
         let faults: [(inout FormatRequest) -> Void] = [
             { $0.node = 0 }, { $0.node = 3 }, { $0.cluster = "" }, { $0.cluster = "a b" }, { $0.cluster = "-a" },
@@ -83,7 +84,7 @@ import Testing
     }
 
     @Test func `a sealed text with fields of another form is refused`() throws {
-        let directory = try TemporaryDirectory()
+        let directory = try ScratchDirectory()
         let path = directory.path + "/data"
         var request = FormatRequest(node: 1, cluster: "c", members: NodeIdentityTests.members, nowMilliseconds: 0)
         request.reserveBytes = 0

@@ -1,11 +1,12 @@
 import ReplicaCore
+import TestSupport
 import Testing
 
 @testable import Storage
 
 @Suite struct RepairMarkTests {
-    private func format() throws -> TemporaryDirectory {
-        let directory = try TemporaryDirectory()
+    private func format() throws -> ScratchDirectory {
+        let directory = try ScratchDirectory()
         _ = try DataDirectory.format(
             at: "\(directory.path)/data",
             FormatRequest(node: 1, cluster: "c", members: [.init(node: 1, endpoint: "a:1")], nowMilliseconds: 1)

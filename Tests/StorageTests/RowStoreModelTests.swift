@@ -67,7 +67,7 @@ import Testing
     func `views answer like a sorted array`(filtersPrefixes: Bool, seed: UInt64) throws {
         print("seed \(seed)")
         var random = SeededRandom(seed: seed)
-        let directory = try TemporaryDirectory()
+        let directory = try ScratchDirectory()
         var options = RowStoreOptions()
         options.filtersPrefixes = filtersPrefixes
         let store = try RowStore(path: directory.path + "/rows", options: options)

@@ -32,10 +32,10 @@ private func batch(_ rows: [(String, String)]) -> WriteBatch {
 private func text(_ bytes: [UInt8]?) -> String? { bytes.map { String(decoding: $0, as: UTF8.self) } }
 
 @Suite struct RowStoreTests {
-    let directory: TemporaryDirectory
+    let directory: ScratchDirectory
     var path: String { directory.path + "/rows" }
 
-    init() throws { directory = try TemporaryDirectory() }
+    init() throws { directory = try ScratchDirectory() }
 
     @Test func `a batch puts, deletes and deletes ranges in its order`() throws {
         let store = try RowStore(path: path)
@@ -123,7 +123,7 @@ private func text(_ bytes: [UInt8]?) -> String? { bytes.map { String(decoding: $
     @Test func `a view outlives the last other reference to its store`() throws {
         var store: RowStore? = try RowStore(path: path)
         try store?.write(batch([("a", "1")]))
-        guard let reader = store?.reader() else { throw Failure(description: "no reader") }
+        guard let reader = store?.reader() else { throw Unexpected("no reader") }
         store = nil
         #expect(text(try reader.get(Array("a".utf8))) == "1")
     }
@@ -238,10 +238,10 @@ private func text(_ bytes: [UInt8]?) -> String? { bytes.map { String(decoding: $
 }
 
 @Suite struct RowStoreDamageTests {
-    let directory: TemporaryDirectory
+    let directory: ScratchDirectory
     var path: String { directory.path + "/rows" }
 
-    init() throws { directory = try TemporaryDirectory() }
+    init() throws { directory = try ScratchDirectory() }
 
     private func makeTable() throws -> String {
         let store = try RowStore(path: path)
@@ -253,7 +253,7 @@ private func text(_ bytes: [UInt8]?) -> String? { bytes.map { String(decoding: $
         }
         try store.write(batch)
         try store.flush()
-        return try #require(try TemporaryDirectory.walk(path).first { $0.hasSuffix(".sst") })
+        return try #require(try ScratchDirectory.walk(path).first { $0.hasSuffix(".sst") })
     }
 
     @Test func `rot in a table file is found by the scrub and by the reader`() throws {
@@ -281,7 +281,7 @@ private func text(_ bytes: [UInt8]?) -> String? { bytes.map { String(decoding: $
 
     @Test func `a damaged manifest is found when the store opens`() throws {
         _ = try makeTable()
-        let manifest = try #require(try TemporaryDirectory.walk(path).first { $0.contains("MANIFEST") })
+        let manifest = try #require(try ScratchDirectory.walk(path).first { $0.contains("MANIFEST") })
         var damaged = try bytes(of: manifest)
         damaged[damaged.count / 2] ^= 0x10
         try put(damaged, at: manifest)
@@ -289,9 +289,9 @@ private func text(_ bytes: [UInt8]?) -> String? { bytes.map { String(decoding: $
         #expect(error?.cause == .corruption)
     }
 
-    @Test(.enabled(if: TemporaryDirectory.canMount, "only root may mount the small file system that this fills"))
+    @Test(.enabled(if: ScratchDirectory.canMount, "only root may mount the small file system that this fills"))
     func `a flush and a checkpoint have everything that was written before, also after a full disk`() throws {
-        let small = try TemporaryDirectory(tmpfsBytes: 128 << 20)
+        let small = try ScratchDirectory(tmpfsBytes: 128 << 20)
         var options = RowStoreOptions()
         // So much in memory that writing it out takes longer than to look at what was written.
         options.writeBufferBytes = 16 << 20
@@ -330,12 +330,12 @@ private func text(_ bytes: [UInt8]?) -> String? { bytes.map { String(decoding: $
     }
 
     @Test(
-        .enabled(if: TemporaryDirectory.canMount, "only root may mount the small file system that this fills"),
+        .enabled(if: ScratchDirectory.canMount, "only root may mount the small file system that this fills"),
         arguments: [true, false])
     func `a full disk stops writing with its own cause, and the store resumes when there is room`(
         resumesByItself: Bool
     ) throws {
-        let small = try TemporaryDirectory(tmpfsBytes: 24 << 20)
+        let small = try ScratchDirectory(tmpfsBytes: 24 << 20)
         var options = RowStoreOptions()
         options.writeBufferBytes = 4 << 20
         let store = try RowStore(path: small.path + "/rows", options: options)

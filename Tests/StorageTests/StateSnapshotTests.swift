@@ -1,15 +1,16 @@
 import ReplicaCore
+import TestSupport
 import Testing
 
 @testable import Storage
 
 /// Checkpoints, the staging area, and which rows are in force.
 @Suite struct StateSnapshotTests {
-    private let directory: TemporaryDirectory
+    private let directory: ScratchDirectory
     private let layout: DataLayout
 
     init() throws {
-        directory = try TemporaryDirectory()
+        directory = try ScratchDirectory()
         layout = DataLayout(directory.path)
     }
 
@@ -88,7 +89,7 @@ import Testing
 
     @Test func stagedRowsAreTheStateWithoutTheOtherNodesOwnRows() throws {
         let made = try checkpoint(try rows(20))
-        let other = try TemporaryDirectory()
+        let other = try ScratchDirectory()
         let staging = SnapshotStaging(DataLayout(other.path))
         try fetch(made, into: staging)
         let staged = try staging.assemble(made.manifest, options: RowStoreOptions())
@@ -101,7 +102,7 @@ import Testing
     @Test func bytesThatWereCutOffAreTakenUpAndThoseOfAnotherSnapshotAreNot() throws {
         let store = try rows(50)
         let first = try checkpoint(store)
-        let other = try TemporaryDirectory()
+        let other = try ScratchDirectory()
         let staging = SnapshotStaging(DataLayout(other.path))
         try staging.begin(first.manifest)
         let file = try #require(first.manifest.files.max { $0.bytes < $1.bytes })
@@ -127,7 +128,7 @@ import Testing
 
     @Test func otherBytesThanTheManifestNamesAreRefusedAndForgotten() throws {
         let made = try checkpoint(try rows(20))
-        let other = try TemporaryDirectory()
+        let other = try ScratchDirectory()
         let staging = SnapshotStaging(DataLayout(other.path))
         try staging.begin(made.manifest)
         let file = made.manifest.files[0]
@@ -154,7 +155,7 @@ import Testing
         bytes[40] ^= 0x10
         try FileTree.replace(rotted, with: bytes)
         manifest.files[place].digest = SHA256.digest(of: bytes)
-        let other = try TemporaryDirectory()
+        let other = try ScratchDirectory()
         let staging = SnapshotStaging(DataLayout(other.path))
         try staging.begin(manifest)
         for (place, file) in manifest.files.enumerated() {

@@ -3,6 +3,7 @@ import Logging
 import NIOCore
 import NIOPosix
 import ReplicaCore
+import TestSupport
 import Testing
 import Transport
 
@@ -164,7 +165,7 @@ extension ClusterTests {
         }
 
         @Test func aDirectoryThatIsNotOursIsRefusedAndNotTouched() async throws {
-            let scratch = try Scratch()
+            let scratch = try ScratchDirectory()
             let missing = await refusal { try await start(NodeConfiguration(.member(directory: scratch("none")))) }
             #expect(missing?.code == .notFound)
             #expect(missing?.message.contains("holdfast serve") == true)
@@ -191,7 +192,7 @@ extension ClusterTests {
         }
 
         @Test func aDirectoryOfAnotherVersionOrDamagedIsRefusedAndNotTouched() async throws {
-            let scratch = try Scratch()
+            let scratch = try ScratchDirectory()
             let directory = scratch("data")
             _ = try HoldfastNode.format(directory: directory, id: 1, cluster: "c", members: [1: "127.0.0.1:1"])
             let path = "\(directory)/identity"
@@ -216,7 +217,7 @@ extension ClusterTests {
         }
 
         @Test func formatRefusesWhatCannotWork() async throws {
-            let scratch = try Scratch()
+            let scratch = try ScratchDirectory()
             for members: [UInt64: String] in [
                 [:], [2: "127.0.0.1:1"], [1: "nonsense"], [1: "a:1", 2: "a:1"], [0: "a:1", 1: "b:1"],
             ] {
@@ -270,7 +271,7 @@ extension ClusterTests {
         }
 
         @Test func anAddressToListenOnIsChecked() async throws {
-            let scratch = try Scratch()
+            let scratch = try ScratchDirectory()
             let directory = scratch("data")
             _ = try HoldfastNode.format(directory: directory, id: 1, cluster: "c", members: [1: "127.0.0.1:1"])
             var configuration = NodeConfiguration(.member(directory: directory))
@@ -286,7 +287,7 @@ extension ClusterTests {
                 { $0.heartbeatMilliseconds = 0 }, { $0.electionMilliseconds = 99 }, { $0.timeoutMilliseconds = 0 },
                 { $0.rowCacheBytes = -1 },
             ] {
-                let scratch = try Scratch()
+                let scratch = try ScratchDirectory()
                 var configuration = NodeConfiguration(.local(directory: scratch("data")))
                 change(&configuration)
                 let error = await refusal { try await start(configuration) }

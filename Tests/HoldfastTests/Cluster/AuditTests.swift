@@ -1,6 +1,7 @@
 import Foundation
 import ReplicaCore
 import Storage
+import TestSupport
 import Testing
 
 @testable import Holdfast
@@ -10,7 +11,7 @@ extension ClusterTests {
         @Test("changes, refusals and protected reads say who and from where, and hold no secret (CVE-2024-8365)")
         func events() async throws {
             try await withCluster { cluster in
-                let (admin, scratch) = (try await cluster.client(), try Scratch())
+                let (admin, scratch) = (try await cluster.client(), try ScratchDirectory())
                 let token = try await admin.createToken("ci", role: "publisher", models: ["team-a/*"])
                 _ = try await admin.updatePolicy(for: "team-a/m") { $0.isProtected = true }
                 let follower = try await cluster.follower()

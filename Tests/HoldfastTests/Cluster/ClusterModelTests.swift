@@ -6,7 +6,7 @@ import Testing
 
 @testable import Holdfast
 
-extension Scratch {
+extension ScratchDirectory {
     /// Writes a model of `tensors` U8 tensors of `bytes` seeded bytes each, and a small file beside it; returns its directory.
     func model(_ name: String, seed: UInt64, tensors: Int = 6, bytes: Int = 400_000) throws -> String {
         var random = SeededRandom(seed: seed)

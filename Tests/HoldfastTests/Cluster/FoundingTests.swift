@@ -1,3 +1,4 @@
+import TestSupport
 import Transport
 import Certificates
 import Foundation
@@ -9,12 +10,12 @@ import Testing
 
 /// Nodes that start as `holdfast serve` does, each place on a port of its own.
 private final class Places: Sendable {
-    let scratch: Scratch
+    let scratch: ScratchDirectory
     let addresses: [String]
     private let nodes = Shared<[HoldfastNode]>([])
 
     private init() throws {
-        scratch = try Scratch()
+        scratch = try ScratchDirectory()
         addresses = try freePorts(4).map { "127.0.0.1:\($0)" }
     }
 

@@ -1,6 +1,7 @@
 import Foundation
 import NIOCore
 import ReplicaCore
+import TestSupport
 import Testing
 
 @testable import Holdfast
@@ -66,7 +67,7 @@ extension ClusterTests.SiteTests {
 
     @Test func `no request about sites ends a node, whatever its numbers`() async throws {
         try await withSites { primary, standby, here, there in
-            let scratch = try Scratch()
+            let scratch = try ScratchDirectory()
             _ = try await here.push(try scratch.model("model", seed: 4), as: "m")
             try await caughtUp(here, there)
             let numbers: [UInt64] = [0, 1, 1 << 32, 1 << 63, .max - 1, .max]

@@ -1,4 +1,5 @@
 import Foundation
+import TestSupport
 import Testing
 
 @testable import Holdfast
@@ -26,7 +27,7 @@ extension ClusterTests {
         }
 
         @Test func keepingSomeVersionsSparesAliasesAndLaterVersions() async throws {
-            let scratch = try Scratch()
+            let scratch = try ScratchDirectory()
             let node = try HoldfastNode(NodeConfiguration(.local(directory: scratch("store"))), logger: quiet)
             try await node.start()
             let source = try scratch.model("m", seed: 1, tensors: 1)

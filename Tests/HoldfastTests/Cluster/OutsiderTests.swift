@@ -3,6 +3,7 @@ import NIOCore
 import NIOPosix
 import RaftCore
 import ReplicaCore
+import TestSupport
 import Testing
 import Transport
 
@@ -450,7 +451,7 @@ extension ClusterTests {
             #expect(try await client.store.uploads().count == 1)
             #expect(try await client.store.members().nextID == .max)
             // The answer names the first members twice. A directory made from it would end its node at every start.
-            let scratch = try Scratch()
+            let scratch = try ScratchDirectory()
             let keys = try NodeKeys.stranger(7)
             let answer = JoinAnswer(
                 node: 7, cluster: try await client.store.membership(.stale), trust: Base64(keys.trust.encoded()))

@@ -2,6 +2,7 @@ import Foundation
 import Logging
 import NIOCore
 import ReplicaCore
+import TestSupport
 import Testing
 
 @testable import Holdfast
@@ -63,7 +64,7 @@ extension ClusterTests {
         @Test func `a new standby of a primary that was compacted gets everything, models included`() async throws {
             try await withClusters(3) { primary, standby in
                 let here = try await primary.client()
-                let scratch = try Scratch()
+                let scratch = try ScratchDirectory()
                 let directory = try scratch.model("model", seed: 7)
                 try await fill(here, 500, "old")
                 try await fill(here, 300, "new")

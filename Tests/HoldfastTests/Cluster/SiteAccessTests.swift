@@ -2,6 +2,7 @@ import Certificates
 import NIOCore
 import NIOPosix
 import ReplicaCore
+import TestSupport
 import Testing
 import Transport
 
@@ -151,7 +152,7 @@ extension ClusterTests.SiteTests {
             try await caughtUp(here, there)
             #expect(await refusal { _ = try await client.get("a", consistency: .stale) }?.code == .unauthenticated)
 
-            let scratch = try Scratch()
+            let scratch = try ScratchDirectory()
             try await there.paceSite(LinkPace(bytesPerSecond: 1))
             _ = try await here.push(try scratch.model("model", seed: 7), as: "m")
             try await eventually("the model is on its way") { try await there.siteStatus().copying != nil }

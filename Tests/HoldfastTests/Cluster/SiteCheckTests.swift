@@ -1,5 +1,6 @@
 import Foundation
 import NIOCore
+import TestSupport
 import Testing
 
 @testable import Holdfast
@@ -33,7 +34,7 @@ extension ClusterTests.SiteTests {
     @Test func `a verification finds that both sites have the same, row by row, and a chunk that rotted`() async throws
     {
         try await withSites { primary, standby, here, there in
-            let scratch = try Scratch()
+            let scratch = try ScratchDirectory()
             for number in 0..<50 { try await here.put(Key("key-\(number % 7)"), "value \(number)") }
             _ = try await here.push(try scratch.model("model", seed: 5), as: "m")
             try await caughtUp(here, there)
@@ -67,7 +68,7 @@ extension ClusterTests.SiteTests {
 
     @Test func `a drill takes a write on a fork that nobody hears of, and leaves only its result`() async throws {
         try await withSites { primary, standby, here, there in
-            let scratch = try Scratch()
+            let scratch = try ScratchDirectory()
             _ = try await here.push(try scratch.model("model", seed: 9), as: "m")
             try await here.put("a", "1")
             try await caughtUp(here, there)
@@ -104,7 +105,7 @@ extension ClusterTests.SiteTests {
 
     @Test func `a drill that fails says why, is remembered as failed, and leaves no fork`() async throws {
         try await withSites { _, standby, here, there in
-            let scratch = try Scratch()
+            let scratch = try ScratchDirectory()
             _ = try await here.push(try scratch.model("model", seed: 9), as: "m")
             try await caughtUp(here, there)
             try standby.damageChunks(1)
@@ -142,7 +143,7 @@ extension ClusterTests.SiteTests {
 
     @Test func `a standby says how much of a model has arrived`() async throws {
         try await withSites { _, _, here, there in
-            let scratch = try Scratch()
+            let scratch = try ScratchDirectory()
             let file = scratch("weights")
             try Data((0..<3).flatMap { [UInt8](repeating: $0, count: 4 << 20) }).write(to: URL(fileURLWithPath: file))
             try await there.pauseSite(true)
@@ -160,7 +161,7 @@ extension ClusterTests.SiteTests {
 
     @Test func `no switchover goes to a standby that lacks chunks`() async throws {
         try await withSites { primary, standby, here, there in
-            let scratch = try Scratch()
+            let scratch = try ScratchDirectory()
             _ = try await here.push(try scratch.model("model", seed: 12), as: "m")
             try await caughtUp(here, there)
             // So slow that no chunk comes back.
@@ -175,7 +176,7 @@ extension ClusterTests.SiteTests {
 
     @Test func `a standby that cannot take a model says why, and goes on once it can`() async throws {
         try await withSites { primary, _, here, there in
-            let scratch = try Scratch()
+            let scratch = try ScratchDirectory()
             let directory = try scratch.model("model", seed: 14)
             try await here.put("a", "1")
             try await caughtUp(here, there)
@@ -196,7 +197,7 @@ extension ClusterTests.SiteTests {
 
     @Test func `a forced promotion counts chunks that vanished a moment ago`() async throws {
         try await withSites(3) { primary, standby, here, there in
-            let scratch = try Scratch()
+            let scratch = try ScratchDirectory()
             _ = try await here.push(try scratch.model("model", seed: 13), as: "m")
             try await caughtUp(here, there)
             try await standby.waitComplete()
@@ -232,7 +233,7 @@ extension ClusterTests.SiteTests {
         async throws
     {
         try await withSites(3) { primary, standby, here, there in
-            let scratch = try Scratch()
+            let scratch = try ScratchDirectory()
             let directory = try scratch.model("model", seed: 11)
             _ = try await here.push(directory, as: "m")
             try await here.put("a", "1")

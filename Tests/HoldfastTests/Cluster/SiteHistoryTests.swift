@@ -1,5 +1,6 @@
 import Foundation
 import ReplicaCore
+import TestSupport
 import Testing
 
 @testable import Holdfast
@@ -50,7 +51,7 @@ extension ClusterTests.SiteTests {
 
     @Test func `the first version after a failover has another name than the one that was lost`() async throws {
         try await withSites { primary, standby, here, there in
-            let scratch = try Scratch()
+            let scratch = try ScratchDirectory()
             try await here.put("both", "1")
             try await caughtUp(here, there)
             try await standby.stop(1)

@@ -1,6 +1,7 @@
 import Foundation
 import NIOCore
 import ReplicaCore
+import TestSupport
 import Testing
 
 @testable import Holdfast
@@ -75,7 +76,7 @@ extension ClusterTests.SiteTests {
 
     @Test func `a switchover that is given up says so, and is not begun again`() async throws {
         try await withSites { _, _, here, there in
-            let scratch = try Scratch()
+            let scratch = try ScratchDirectory()
             try await here.put("before", "1")
             try await caughtUp(here, there)
             // Chunks that do not come: the standby cannot get to the last revision.
@@ -149,7 +150,7 @@ extension ClusterTests.SiteTests {
         async throws
     {
         try await withSites(3) { primary, standby, here, there in
-            let scratch = try Scratch()
+            let scratch = try ScratchDirectory()
             let directory = scratch("model")
             try FileManager.default.createDirectory(atPath: directory, withIntermediateDirectories: true)
             // Of every two bytes one is always the same, as in weights of 16 bits.
@@ -240,7 +241,7 @@ extension ClusterTests.SiteTests {
         async throws
     {
         try await withSites { _, _, here, there in
-            let scratch = try Scratch()
+            let scratch = try ScratchDirectory()
             let directory = try scratch.model("model", seed: 3)
             try await here.put("a", "1")
             try await caughtUp(here, there)

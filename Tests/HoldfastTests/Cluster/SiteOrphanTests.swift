@@ -1,4 +1,5 @@
 import Foundation
+import TestSupport
 import Testing
 
 @testable import Holdfast
@@ -8,7 +9,7 @@ extension ClusterTests.SiteTests {
         async throws
     {
         try await withSites { primary, standby, here, there in
-            let scratch = try Scratch()
+            let scratch = try ScratchDirectory()
             let directory = try scratch.model("model", seed: 21)
             try await here.put("both", "1")
             try await caughtUp(here, there)
@@ -47,7 +48,7 @@ extension ClusterTests.SiteTests {
     /// So a member that takes another one's place fetches them as well.
     @Test func `a member without the chunks of an orphan is incomplete, and fetches them`() async throws {
         try await withSites(3) { primary, standby, here, there in
-            let scratch = try Scratch()
+            let scratch = try ScratchDirectory()
             try await here.put("both", "1")
             try await caughtUp(here, there)
             for id in standby.ids { try await standby.stop(id) }

@@ -1,5 +1,6 @@
 import NIOCore
 import NIOPosix
+import TestSupport
 import Testing
 import Transport
 
@@ -44,7 +45,7 @@ extension ClusterTests.SiteTests {
     @Test(arguments: [true, false])
     func `a push goes on when the other site becomes the primary`(isPlanned: Bool) async throws {
         try await withSites { _, _, here, there in
-            let scratch = try Scratch()
+            let scratch = try ScratchDirectory()
             let directory = try scratch.model("model", seed: 41, bytes: 5_000_000)
             try await here.put("a", "1")
             try await caughtUp(here, there)
@@ -71,7 +72,7 @@ extension ClusterTests.SiteTests {
 
     @Test func `a publish whose answer was lost in a switchover is not done again`() async throws {
         try await withSites { primary, _, here, there in
-            let scratch = try Scratch()
+            let scratch = try ScratchDirectory()
             let directory = try scratch.model("model", seed: 42)
             let loop = MultiThreadedEventLoopGroup.singleton.next()
             let tokens = ClientTokens(try primary.tokens)

@@ -1,5 +1,6 @@
 import Foundation
 import ReplicaCore
+import TestSupport
 import Testing
 
 @testable import Holdfast
@@ -180,7 +181,7 @@ extension ClusterTests.SiteTests {
             // A poll from before the pause may still be under way, and would bring the next write.
             try await eventually("the link is paused") { try await there.siteStatus().link == .paused }
             let newest = try await here.put("a", "2").revision
-            let scratch = try Scratch()
+            let scratch = try ScratchDirectory()
             let stale = try await standby.client().saveSnapshot(to: scratch("stale"), consistency: .stale)
             #expect(stale.revision < newest)
             #expect(try await standby.client().saveSnapshot(to: scratch("whole")).revision >= newest)

@@ -2,6 +2,7 @@ import Foundation
 import Logging
 import NIOCore
 import ReplicaCore
+import TestSupport
 import Testing
 
 @testable import Holdfast
@@ -104,7 +105,7 @@ extension ClusterTests {
 
         @Test func `a model that the primary published is whole at the standby when its site is gone`() async throws {
             try await withSites(3) { primary, standby, here, there in
-                let scratch = try Scratch()
+                let scratch = try ScratchDirectory()
                 let directory = try scratch.model("model", seed: 7)
                 _ = try await here.push(directory, as: "m")
                 try await caughtUp(here, there)

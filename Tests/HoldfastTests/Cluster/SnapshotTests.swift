@@ -1,6 +1,7 @@
 import Foundation
 import NIOCore
 import Storage
+import TestSupport
 import Testing
 
 @testable import Holdfast
@@ -96,7 +97,7 @@ extension ClusterTests {
         }
 
         @Test func aCrashBetweenAnyTwoStepsOfAnInstallLosesNothing() async throws {
-            let images = try Scratch()
+            let images = try ScratchDirectory()
             let copies = Shared<[InstallStep: String]>([:])
             let isArmed = Shared<String?>(nil)
             try await withCluster(configure: { configuration in

@@ -4,6 +4,7 @@ import Logging
 import NIOCore
 import Storage
 import Synchronization
+import TestSupport
 import Testing
 
 @testable import Holdfast
@@ -11,20 +12,7 @@ import Testing
 /// Everything that runs several nodes: one test at a time, since elections are timed and the machine is small.
 @Suite(.serialized) struct ClusterTests {}
 
-/// A directory that goes with the test.
-final class Scratch: Sendable {
-    let path: String
-
-    init() throws {
-        var template = Array("/tmp/holdfast-cluster-XXXXXX".utf8CString)
-        let made = template.withUnsafeMutableBufferPointer { $0.baseAddress.flatMap { mkdtemp($0) } }
-        path = String(cString: try #require(made))
-    }
-
-    deinit { try? FileManager.default.removeItem(atPath: path) }
-
-    func callAsFunction(_ name: String) -> String { "\(path)/\(name)" }
-
+extension ScratchDirectory {
     /// The administrators' tokens of all nodes whose directories lie here.
     var tokens: [Token] {
         get throws {
@@ -99,7 +87,7 @@ func eventually(
 
 /// Members of one cluster in this process, on directories and ports of their own.
 final class TestCluster: Sendable {
-    let scratch: Scratch
+    let scratch: ScratchDirectory
     let name: String
     let secret = FoundingSecret()
     let members: [UInt64: String]
@@ -114,7 +102,7 @@ final class TestCluster: Sendable {
         _ count: Int = 3, name: String = "test",
         configure: @escaping @Sendable (inout NodeConfiguration) -> Void = { _ in }
     ) throws {
-        scratch = try Scratch()
+        scratch = try ScratchDirectory()
         self.name = name
         self.configure = configure
         let ports = try freePorts(count)

@@ -1,5 +1,6 @@
 import Foundation
 import NIOCore
+import TestSupport
 import Testing
 
 @testable import Holdfast
@@ -15,7 +16,7 @@ extension ClusterTests {
         }
 
         @Test func aDirectoryIsAllThatItNeeds() async throws {
-            let scratch = try Scratch()
+            let scratch = try ScratchDirectory()
             let directory = scratch("a/b/store")
             let source = try scratch.model("m", seed: 31)
             var node = try await open(directory)
@@ -54,7 +55,7 @@ extension ClusterTests {
         }
 
         @Test func aNodeStartsOnceAndOutlivesItsGuests() async throws {
-            let scratch = try Scratch()
+            let scratch = try ScratchDirectory()
             let node = try await open(scratch("store"))
             try await node.store.put("k", "v")
             await (try await open(scratch("store"))).stop()
@@ -69,7 +70,7 @@ extension ClusterTests {
         }
 
         @Test func aNodeThatRunsAsAServiceEndsWithItsTask() async throws {
-            let scratch = try Scratch()
+            let scratch = try ScratchDirectory()
             let node = try HoldfastNode(NodeConfiguration(.local(directory: scratch("store"))), logger: quiet)
             let service = Task { try await node.run() }
             service.cancel()
@@ -80,7 +81,7 @@ extension ClusterTests {
         }
 
         @Test func startingAndStoppingAtOnceIsHarmless() async throws {
-            let scratch = try Scratch()
+            let scratch = try ScratchDirectory()
             for _ in 0..<5 { await (try await open(scratch("store"))).stop() }
         }
     }

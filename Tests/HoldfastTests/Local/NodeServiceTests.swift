@@ -3,6 +3,7 @@ import Holdfast
 import HoldfastService
 import Logging
 import ServiceLifecycle
+import TestSupport
 import Testing
 
 @Suite struct NodeServiceTests {
@@ -13,7 +14,7 @@ import Testing
 
     @Test(.timeLimit(.minutes(5)))
     func `a node stops when its service group shuts down`() async throws {
-        let scratch = try Scratch()
+        let scratch = try ScratchDirectory()
         let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
         let node = try HoldfastNode(NodeConfiguration(.local(directory: scratch("store"))), logger: logger)
         let services: [ServiceGroupConfiguration.ServiceConfiguration] = [

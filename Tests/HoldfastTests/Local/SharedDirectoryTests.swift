@@ -1,4 +1,5 @@
 import Foundation
+import TestSupport
 import Testing
 
 @testable import Holdfast
@@ -23,7 +24,7 @@ extension ClusterTests {
         }
 
         @Test func aGuestPushesThroughAPrivateSocketAtALongPath() async throws {
-            let scratch = try Scratch()
+            let scratch = try ScratchDirectory()
             let directory = scratch(String(repeating: "long", count: 40))
             let host = try await start(.local(directory: directory))
             let guest = try await start(.local(directory: directory))
@@ -39,7 +40,7 @@ extension ClusterTests {
         }
 
         @Test func manyAtOnceMakeOneSmallStoreAndEachWriteCountsOnce() async throws {
-            let scratch = try Scratch()
+            let scratch = try ScratchDirectory()
             let directory = scratch("store")
             let revisions = try await withThrowingTaskGroup(of: [Revision].self) { group in
                 for number in 1...6 {
@@ -58,7 +59,7 @@ extension ClusterTests {
         }
 
         @Test func aServerTakesTheDirectoryOverAndGivesItBackUnderAWatch() async throws {
-            let scratch = try Scratch()
+            let scratch = try ScratchDirectory()
             let local = try await start(.local(directory: scratch("store")))
             var changes = local.store.watch(.key("k"), from: 1).makeAsyncIterator()
             try await local.store.put("k", "1")
@@ -73,7 +74,7 @@ extension ClusterTests {
         }
 
         @Test func aNodeThatLivesOnlyToDeleteFreesTheSpace() async throws {
-            let scratch = try Scratch()
+            let scratch = try ScratchDirectory()
             let pusher = try await start(.local(directory: scratch("store")))
             let pushed = try await pusher.store.push(try scratch.model("m", seed: 5), as: "m")
             await pusher.stop()
@@ -94,7 +95,7 @@ extension ClusterTests {
         }
 
         @Test func aGuestWritesNothingIntoAStoreThatReplacedItsOwn() async throws {
-            let scratch = try Scratch()
+            let scratch = try ScratchDirectory()
             let host = try await start(.local(directory: scratch("store")))
             let guest = try await start(.local(directory: scratch("store")))
             await host.stop()

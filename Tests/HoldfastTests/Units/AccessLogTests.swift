@@ -3,12 +3,13 @@ import Foundation
 import Logging
 import ReplicaCore
 import Storage
+import TestSupport
 import Testing
 
 @testable import Holdfast
 
 @Suite struct AccessLogTests {
-    private func log(in scratch: Scratch, isFull: Shared<Bool> = Shared(false)) -> AccessLog {
+    private func log(in scratch: ScratchDirectory, isFull: Shared<Bool> = Shared(false)) -> AccessLog {
         AccessLog(
             directory: scratch("audit"), node: 1, keptMilliseconds: 1_000_000, lost: Counter(label: "lost"),
             logger: Logger(label: "test"), table: { AccessTable() }, isDiskFull: { isFull.withLock { $0 } })
@@ -16,7 +17,7 @@ import Testing
 
     @Test("a flood on a full disk is counted, and pushes no read out")
     func flood() async throws {
-        let (scratch, isFull) = (try Scratch(), Shared(true))
+        let (scratch, isFull) = (try ScratchDirectory(), Shared(true))
         let first = log(in: scratch, isFull: isFull)
         for _ in 0..<AccessLog.queueMax + 7 { first.refusedConnection(at: "10.0.0.1:9", "") }
         for port in 1...3 { first.read("m@1", by: Sender(.owner, address: "10.0.0.2:\(port)")) }
@@ -35,7 +36,7 @@ import Testing
 
     @Test("a line that a crash has cut off is counted, and spoils no other")
     func cutLine() async throws {
-        let scratch = try Scratch()
+        let scratch = try ScratchDirectory()
         try LineFiles(in: scratch("audit/reads"), fileBytesMax: 99, bytesMax: 99)
             .append(Array("\n{\"acti".utf8), now: WallClock.milliseconds)
         let log = log(in: scratch)
@@ -46,7 +47,7 @@ import Testing
 
     @Test("a read does not hide the copy that follows it")
     func copyAfterRead() async throws {
-        let scratch = try Scratch()
+        let scratch = try ScratchDirectory()
         let log = log(in: scratch)
         for action in ["model.read", "model.read", "model.copy"] { log.read("m@1", by: Sender(.owner), action: action) }
         let page = try await log.page(of: .reads, below: nil, AuditFilter())
@@ -56,7 +57,7 @@ import Testing
 
     @Test("the files are bounded in size and in age")
     func bounds() throws {
-        let scratch = try Scratch()
+        let scratch = try ScratchDirectory()
         let files = LineFiles(in: scratch("lines"), fileBytesMax: 4, bytesMax: 12)
         func names() throws -> [String] {
             try FileManager.default.contentsOfDirectory(atPath: scratch("lines")).sorted()

@@ -2,6 +2,7 @@ import Certificates
 import Foundation
 import NIOCore
 import ReplicaCore
+import TestSupport
 import Testing
 import Transport
 
@@ -86,7 +87,7 @@ import Transport
 
     @Test func `CVE-2023-45145: logins are for their owner alone, and writers lose nothing of each other`() async throws
     {
-        let scratch = try Scratch()
+        let scratch = try ScratchDirectory()
         let path = scratch("config/logins.json")
         try await withThrowingDiscardingTaskGroup { group in
             for _ in 0..<8 {

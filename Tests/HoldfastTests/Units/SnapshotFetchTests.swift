@@ -3,6 +3,7 @@ import NIOCore
 import RaftCore
 import ReplicaCore
 import Storage
+import TestSupport
 import Testing
 
 @testable import Holdfast
@@ -63,11 +64,11 @@ import Testing
         }
     }
 
-    private let scratch: Scratch
+    private let scratch: ScratchDirectory
     private let threads = ChunkThreads(count: 1)
     private let counters = SnapshotCounters()
 
-    init() throws { scratch = try Scratch() }
+    init() throws { scratch = try ScratchDirectory() }
 
     /// A checkpoint of rows with `count` values that do not compress, at log index `index`.
     private func checkpoint(_ name: String, index: UInt64, count: Int = 40, lineage: Lineage? = nil) throws
@@ -196,7 +197,7 @@ import Testing
 /// What a node keeps for others, and for how long.
 @Suite struct SnapshotShelfTests {
     @Test func itMakesOneForAllWhoWaitKeepsTwoAndFindsThemAgain() async throws {
-        let scratch = try Scratch()
+        let scratch = try ScratchDirectory()
         let rows = try RowStore(path: scratch("rows"))
         func write(_ index: UInt64) throws {
             var state = AppliedState()
@@ -241,7 +242,7 @@ import Testing
     }
 
     @Test func `a checkpoint whose files somebody removed gives way to another`() async throws {
-        let scratch = try Scratch()
+        let scratch = try ScratchDirectory()
         let rows = try RowStore(path: scratch("rows"))
         var state = AppliedState()
         (state.index, state.term) = (6, 1)
@@ -264,7 +265,7 @@ import Testing
     }
 
     @Test func `a checkpoint that somebody found bad is offered to nobody again`() async throws {
-        let scratch = try Scratch()
+        let scratch = try ScratchDirectory()
         let rows = try RowStore(path: scratch("rows"))
         var state = AppliedState()
         (state.index, state.term) = (6, 1)
@@ -287,7 +288,7 @@ import Testing
     }
 
     @Test func whoeverAsksForOneAfterTheOtherLeavesNoMoreThanAreKept() async throws {
-        let scratch = try Scratch()
+        let scratch = try ScratchDirectory()
         let rows = try RowStore(path: scratch("rows"))
         let counters = SnapshotCounters()
         let shelf = SnapshotShelf(

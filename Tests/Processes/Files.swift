@@ -1,37 +1,5 @@
 package import Foundation
-
-/// A directory that goes with its last user.
-package final class ScratchDirectory: Sendable {
-    /// Where it is.
-    package let path: String
-
-    package init() throws {
-        path = NSTemporaryDirectory() + "/holdfast-end-to-end-\(UUID().uuidString)"
-        try FileManager.default.createDirectory(atPath: path, withIntermediateDirectories: true)
-    }
-
-    deinit {
-        do {
-            try FileManager.default.removeItem(atPath: path)
-        } catch {
-            print("'\(path)' could not be removed: \(error)")
-        }
-    }
-
-    /// Writes a file below it; makes the directories on the way.
-    @discardableResult
-    package func write(_ name: String, _ bytes: [UInt8]) throws -> String {
-        let url = URL(fileURLWithPath: path + "/" + name)
-        try FileManager.default.createDirectory(at: url.deletingLastPathComponent(), withIntermediateDirectories: true)
-        try Data(bytes).write(to: url)
-        return url.path
-    }
-
-    /// The bytes of a file below it.
-    package func read(_ name: String) throws -> [UInt8] {
-        try Array(Data(contentsOf: URL(fileURLWithPath: path + "/" + name)))
-    }
-}
+internal import TestSupport
 
 /// Every regular file below a directory, with its bytes, by its relative path. A pull's own list is left out.
 package func tree(_ path: String) throws -> [String: [UInt8]] {
