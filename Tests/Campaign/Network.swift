@@ -1,5 +1,5 @@
 internal import Foundation
-internal import Processes
+internal import TestSupport
 
 /// Where nodes are: each in a network namespace of its own, tied to ours by a bridge, or all on loopback, which cannot be cut.
 struct Network: Sendable {

@@ -1,5 +1,4 @@
 import Foundation
-import Processes
 import Synchronization
 import TestSupport
 

@@ -3,6 +3,7 @@ import Foundation
 import ReplicaCore
 import Storage
 import Synchronization
+import TestSupport
 import Testing
 
 @testable import Holdfast

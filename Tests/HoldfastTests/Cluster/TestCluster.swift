@@ -1,5 +1,4 @@
 import Foundation
-import Glibc
 import Logging
 import NIOCore
 import Storage
@@ -44,32 +43,6 @@ final class Shared<Value: Sendable>: Sendable {
 
 /// A logger that says nothing.
 let quiet = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
-
-/// Ports that nobody uses now: below those that the system gives to outgoing connections, so that a stopped node's port is
-/// not taken by the next connection that somebody dials.
-func freePorts(_ count: Int) throws -> [Int] {
-    var held: [Int32] = []
-    defer { for descriptor in held { close(descriptor) } }
-    var ports: [Int] = []
-    for _ in 0..<1_000 where ports.count < count {
-        let port = Int.random(in: 12_000..<32_000)
-        let descriptor = socket(AF_INET, Int32(SOCK_STREAM.rawValue), 0)
-        try #require(descriptor >= 0)
-        held.append(descriptor)
-        var address = sockaddr_in()
-        address.sin_family = sa_family_t(AF_INET)
-        address.sin_port = in_port_t(port).bigEndian
-        address.sin_addr.s_addr = UInt32(0x7F00_0001).bigEndian
-        let result = withUnsafePointer(to: &address) { pointer in
-            pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) {
-                bind(descriptor, $0, socklen_t(MemoryLayout<sockaddr_in>.size))
-            }
-        }
-        if result == 0 { ports.append(port) }
-    }
-    try #require(ports.count == count, "no free ports")
-    return ports
-}
 
 /// Waits for a condition that is asked for asynchronously, at most 30 seconds.
 func eventually(
