@@ -1,6 +1,7 @@
 internal import Foundation
 internal import Processes
 internal import Synchronization
+internal import TestSupport
 
 /// A process of `holdfast serve`; what it says goes to a file that stays.
 final class NodeProcess: Sendable {
@@ -49,12 +50,7 @@ final class NodeProcess: Sendable {
 
     /// Waits for its end; false at the deadline.
     func hasEnded(within seconds: Int) async throws -> Bool {
-        let deadline = ContinuousClock.now + .seconds(seconds)
-        while status == nil {
-            guard ContinuousClock.now < deadline else { return false }
-            try await Task.sleep(for: .milliseconds(10))
-        }
-        return true
+        try await becomesTrue(within: seconds) { status != nil }
     }
 
     /// The last lines that it, or one before it, has said.

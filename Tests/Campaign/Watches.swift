@@ -1,5 +1,4 @@
 internal import Holdfast
-internal import Processes
 internal import Synchronization
 internal import TestSupport
 

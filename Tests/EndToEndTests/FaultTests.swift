@@ -17,7 +17,7 @@ extension EndToEndTests {
         @Test func theStatusHasAllItsFields() async throws {
             try await cluster.run("key", "put", "status", "v")
             var document = try await cluster.run("cluster", "status", "--json").document
-            try await until("equal revisions") {
+            try await eventually("equal revisions") {
                 document = try await cluster.run("cluster", "status", "--json").document
                 return Set(document.list("nodes")?.map { $0.number("revision") } ?? []).count == 1
             }
@@ -62,7 +62,7 @@ extension EndToEndTests {
             let down = try #require(cluster.others(try await cluster.leader()).first)
             try await cluster.kill(down)
             let rest = cluster.others(down)
-            try await until("its absence") {
+            try await eventually("its absence") {
                 let status = try await cluster.run("cluster", "status", "--json", at: rest)
                 guard status.status == 0 else { return false }
                 return try status.document.list("nodes")?[down - 1].text("role") == "unreachable"
@@ -89,7 +89,7 @@ extension EndToEndTests {
             _ = try await watch.line("of the first change") { _ in true }
             let alone = try await cluster.leader()
             for id in cluster.others(alone) { try await cluster.kill(id) }
-            try await until("the end of the leadership") {
+            try await eventually("the end of the leadership") {
                 try await cluster.run("cluster", "status", "--json", at: [alone]).status == 69
             }
             let status = try await cluster.run("cluster", "status", "--json", at: [alone])
@@ -129,7 +129,7 @@ extension EndToEndTests {
             let load = try cluster.begin("bench", "put", "--seconds", "60", "--timeout", "1", "--json")
             defer { load.signal(SIGKILL) }
             let before = try await cluster.run("cluster", "status", "--json").document.number("revision") ?? 0
-            try await until("writes") {
+            try await eventually("writes") {
                 (try await cluster.run("cluster", "status", "--json").document.number("revision") ?? 0) > before + 10
             }
             for id in 1...3 { try cluster.node(id).signal(SIGSTOP) }

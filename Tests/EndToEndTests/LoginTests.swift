@@ -91,7 +91,7 @@ extension EndToEndTests {
                 try await run("model list", token: "", status: 77, says: "HOLDFAST_TOKEN is empty")
                 try await run("model list --token-file \(ci)", status: 64)
                 try await run("model push team-b/m ~/m", token: ci, status: 77, says: "'push'")
-                try await until("the token expires") { try await run("access token list").contains("expired") }
+                try await eventually("the token expires") { try await run("access token list").contains("expired") }
                 try await run("login --endpoint HOST", by: "bob", input: short, status: 77, says: "expired")
 
                 try await run("login ci --endpoint HOST", input: ci)

@@ -266,7 +266,7 @@ extension EndToEndTests {
             let target = scratch.path + "/t"
             let pull = try cluster.begin("model", "pull", "pulled", target)
             defer { pull.signal(SIGKILL) }
-            try await until("a first file") {
+            try await eventually("a first file") {
                 guard FileManager.default.fileExists(atPath: target) else { return false }
                 return try FileManager.default.subpathsOfDirectory(atPath: target).count > 1
             }

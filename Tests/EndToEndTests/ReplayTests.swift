@@ -20,12 +20,12 @@ extension EndToEndTests {
             let new = try await Cluster.start(layout)
             do {
                 var token = ""
-                try await until("the feature version has risen") {
+                try await eventually("the feature version has risen") {
                     let enrolled = try await old.run("site", "enroll")
                     token = enrolled.lines.first ?? ""
                     return enrolled.status == 0
                 }
-                try await until("the other one follows") {
+                try await eventually("the other one follows") {
                     try await new.run("site", "follow", "--primary", old.endpoints[0], "--token", token)
                         .status == 0
                 }
@@ -56,7 +56,7 @@ extension EndToEndTests {
                 #expect(try await old.run("key", "transaction", "-", input: Array(clear.utf8)).status == 0)
                 try await old.kill(1)
                 try await new.start(1)
-                try await until("the standby is the primary") {
+                try await eventually("the standby is the primary") {
                     try await new.run("site", "promote", "--force", "--accept-loss", "unknown").status == 0
                 }
                 for key in ["changed", "d/b"] { try await new.run("key", "put", key, "3") }
@@ -67,7 +67,7 @@ extension EndToEndTests {
                 }
                 #expect(try await new.run("model", "alias", "set", "whole@moved", "v").status == 0)
                 try await old.start(1)
-                try await until("the old primary follows") {
+                try await eventually("the old primary follows") {
                     try await old.run("site", "rejoin").status == 0
                 }
                 let (path, bytes) = try removeChunk(below: old.data(1), length: 5_000)
@@ -94,7 +94,7 @@ extension EndToEndTests {
                 let revision = try #require(
                     try await new.run("key", "put", "later", "1", "--json").document.number("revision"))
                 #expect(try await new.run("key", "compact", "\(revision)").status == 0)
-                try await until("the feed is given up, too") {
+                try await eventually("the feed is given up, too") {
                     let late = try await old.run("site", "orphans", "replay", "--if-unchanged", "--json")
                     return try late.status == 0 && late.document.number("keysUnknown") == 2
                 }

@@ -41,7 +41,7 @@ extension EndToEndTests {
                     ],
                     environment: cluster.environment(rest), seconds: 240)
                 #expect(fill.status == 0, "\(fill.error)")
-                try await until("the log is compacted past the dead follower", seconds: 60) {
+                try await eventually("the log is compacted past the dead follower", seconds: 60) {
                     try await metric(cluster, "log_compacted_index", at: leader) > Double(had)
                 }
                 // It comes back while writes go on, and is killed once more in the middle.
@@ -49,7 +49,7 @@ extension EndToEndTests {
                     "bench", "put", "--clients", "4", "--seconds", "8", "--timeout", "30", "--json", at: rest)
                 defer { load.signal(SIGKILL) }
                 try await cluster.start(away)
-                try await until("the state is on its way or there", seconds: 60) {
+                try await eventually("the state is on its way or there", seconds: 60) {
                     let wanted = try await metric(cluster, "snapshot_missing_bytes", at: away)
                     let installed = try await metric(cluster, "snapshots_installed", at: away)
                     return wanted > 0 || installed > 0
@@ -58,7 +58,7 @@ extension EndToEndTests {
                 try await cluster.start(away)
                 let outcome = try await load.outcome(seconds: 120)
                 #expect(outcome.status == 0, "\(outcome.error)")
-                try await until("all have the same history", seconds: 120) {
+                try await eventually("all have the same history", seconds: 120) {
                     let nodes = try await cluster.run("cluster", "status", "--json").document.list("nodes") ?? []
                     return nodes.count == 3 && Set(nodes.map { $0.number("revision") }).count == 1
                         && Set(nodes.map { $0.number("applied") }).count == 1

@@ -1,4 +1,5 @@
 import Processes
+import TestSupport
 import Testing
 
 extension EndToEndTests {
@@ -51,11 +52,13 @@ extension EndToEndTests {
                 try await primary.run("access", "token", "create", "ci", "--role", "team").lines.first)
             _ = try await standby.run("key", "get", "a", "--min-revision", "4")
             _ = try await standby.run("site", "pause")
-            try await until("the link is paused") { try await standby.run("site", "status").text.contains("paused") }
+            try await eventually("the link is paused") {
+                try await standby.run("site", "status").text.contains("paused")
+            }
             _ = try await primary.run("access", "role", "set", "team", "get=a*")
             _ = try await primary.run("model", "policy", "set", "m", "--code", "refuse")
             _ = try await primary.run("access", "token", "revoke", "ci")
-            try await until("the standby has heard") {
+            try await eventually("the standby has heard") {
                 try await standby.run("site", "status", "--why-not-promote").text.contains("token ci would work again")
             }
             let promotion = try await Program.run(
@@ -98,7 +101,7 @@ extension EndToEndTests {
 
         private func expectLogs(_ primary: Cluster, _ standby: Cluster) async throws {
             #expect(try await standby.run("site", "drill", "--timeout", "120").status == 0)
-            try await until("both logs say what was done") {
+            try await eventually("both logs say what was done") {
                 try primary.node(1).error().contains("was enrolled as the standby")
                     && standby.node(1).error().contains("A drill passed")
             }

@@ -56,7 +56,7 @@ import Testing
         #expect(
             try await versions(cluster) == Versions(cluster: old, nodes: [new, new, old]), "it waits for the last one")
         try await change(3, to: Program.path, in: cluster)
-        try await until("the feature version rises") {
+        try await eventually("the feature version rises") {
             try await versions(cluster) == Versions(cluster: new, nodes: [new, new, new])
         }
         try await load.more(20)
@@ -83,7 +83,7 @@ import Testing
     }
 
     private func lead(_ id: Int, in cluster: Cluster) async throws {
-        try await until("node \(id) leads") {
+        try await eventually("node \(id) leads") {
             try await cluster.run("cluster", "transfer-leader", "\(id)", "--timeout", "5").status == 0
         }
     }
@@ -107,7 +107,7 @@ import Testing
     /// Every replica has the same history, by the word of either client.
     private func compare(_ cluster: Cluster) async throws {
         for program in [Program.path, Self.previous] {
-            try await until("all replicas have one hash") {
+            try await eventually("all replicas have one hash") {
                 let status = try RunningProgram(
                     ["cluster", "status", "--json"], environment: cluster.environment(), program: program)
                 let nodes = try #require(try await status.outcome().document.list("nodes"))
@@ -252,7 +252,7 @@ private final class UpgradeLoad: Sendable {
     }
 
     /// Waits until each client has written so often in all.
-    func reach(_ number: Int) async throws { try await until("\(number) puts") { try count >= number } }
+    func reach(_ number: Int) async throws { try await eventually("\(number) puts") { try count >= number } }
 
     /// Waits until each client has written so often from now on.
     func more(_ number: Int) async throws { try await reach(try count + number) }
@@ -270,7 +270,7 @@ private final class UpgradeLoad: Sendable {
             }
         }
         for watch in watches {
-            try await until("the watch has seen all") {
+            try await eventually("the watch has seen all") {
                 try watch.lines().count == written.reduce(0) { $0 + $1.count } || watch.hasEnded
             }
             watch.signal(SIGINT)

@@ -49,7 +49,7 @@ extension FaultTests {
                 _ = try await push.line("of progress") { try JSONObject($0).number("sentBytes") ?? 0 > 1_000_000 }
                 push.signal(SIGKILL)
                 for id in cluster.ids { try faulty.control(id).setClock(ahead: -Self.decade) }
-                try await until("the end of the upload") {
+                try await eventually("the end of the upload") {
                     let list = try await cluster.run("model", "uploads", "list", "--json")
                     return list.status == 0 && !list.text.contains("\"m\"")
                 }

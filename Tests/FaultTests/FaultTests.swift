@@ -61,7 +61,7 @@ extension Cluster {
     /// Waits until all members stand at one revision, and throws unless their histories are the same.
     func equalHashes() async throws {
         var hashes: Set<String> = []
-        try await until("equal revisions") {
+        try await eventually("equal revisions") {
             let status = try await run("cluster", "status", "--json")
             guard status.status == 0, let nodes = try status.document.list("nodes") else { return false }
             hashes = Set(nodes.map { $0.text("feedHash") ?? "" })

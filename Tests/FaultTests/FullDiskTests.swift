@@ -35,7 +35,7 @@ extension FaultTests {
 
         /// Waits until a member says that its disk is full, or that it is not.
         private func wait(_ id: Int, full: Bool, on cluster: Cluster) async throws {
-            try await until("node \(id) to say that it is \(full ? "" : "not ")full") {
+            try await eventually("node \(id) to say that it is \(full ? "" : "not ")full") {
                 try await isFull(id, on: cluster) == full
             }
         }
@@ -43,7 +43,7 @@ extension FaultTests {
         /// Fills a member's disk until it says so: what it gave back meanwhile, such as a segment of its log, is taken too, but not its reserve.
         private func fill(_ id: Int, _ disks: [SmallDisk], on cluster: Cluster) async throws {
             try disks[id - 1].fill()
-            try await until("node \(id) to say that it is full") {
+            try await eventually("node \(id) to say that it is full") {
                 if disks[id - 1].freeBytes > 18 << 20 { try disks[id - 1].fill() }
                 return try await isFull(id, on: cluster) == true
             }
@@ -82,7 +82,9 @@ extension FaultTests {
                 for disk in disks { try disk.empty() }
                 for id in cluster.ids { try await wait(id, full: false, on: cluster) }
                 // The leader hears of the others' room a moment later.
-                try await until("a put to be taken") { try await cluster.run("key", "put", "new", "v").status == 0 }
+                try await eventually("a put to be taken") {
+                    try await cluster.run("key", "put", "new", "v").status == 0
+                }
                 #expect(try await cluster.run("model", "push", "m", file).status == 0)
                 try await cluster.wait("complete")
                 for id in cluster.ids { #expect(try await cluster.get("k49", at: [id]) == "v49") }
@@ -148,7 +150,7 @@ extension FaultTests {
             try await withSmallDisks(1) { cluster, disks in
                 // Values that do not compress, until they are refused.
                 let storm = try await Storm.begin("k", on: cluster, writers: 2, valueBytes: 400_000, isNoise: true)
-                try await until("a refusal", seconds: 60) { storm.refused(.resourceExhausted) > 0 }
+                try await eventually("a refusal", seconds: 60) { storm.refused(.resourceExhausted) > 0 }
                 await storm.end()
                 #expect(storm.refused(.outcomeUnknown) == 0)
                 try await storm.verify(on: cluster)

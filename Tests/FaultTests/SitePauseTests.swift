@@ -1,5 +1,6 @@
 import Foundation
 import Processes
+import TestSupport
 import Testing
 
 extension FaultTests {
@@ -19,7 +20,7 @@ extension FaultTests {
                         "site", "follow", "--primary", primary.members.replacing("1=", with: ""), "--token", token)
                     #expect(follow.status == 0, "\(follow.error)")
                     try await primary.put("before", "1")
-                    try await until("the standby knows what may be lost") {
+                    try await eventually("the standby knows what may be lost") {
                         let status = try await standby.run("site", "status", "--json").document
                         return status.number("revision") == 2 && !status.isNull("recoveryPointSeconds")
                     }

@@ -63,7 +63,7 @@ final class Storm: Sendable {
     /// Waits for so many acknowledgements beyond those that are there now.
     func progress(_ count: Int, seconds: Int = 30) async throws {
         let before = acknowledged
-        try await until("\(count) more acknowledged writes", seconds: seconds) { acknowledged >= before + count }
+        try await eventually("\(count) more acknowledged writes", seconds: seconds) { acknowledged >= before + count }
     }
 
     private func start(writers: Int, value: @escaping @Sendable (Int) -> String) {

@@ -90,6 +90,7 @@ package final class Cluster: Sendable {
         if let listens = layout.listens { arguments += ["--listen", listens[id - 1]] }
         let node = try RunningProgram(arguments, environment: layout.environment(id), program: program(of: id))
         nodes.withLock { $0[id] = node }
+        ClusterReports.add(self) { [weak self] say in await self?.report(to: say) }
         let line = try await node.line("of readiness") { $0.hasPrefix("ready ") }
         let endpoint = layout.listens?[id - 1] ?? endpoints[id - 1]
         guard line == "ready node=\(id) endpoint=\(endpoint)" else { throw Unexpected("node \(id) said '\(line)'") }
@@ -126,6 +127,7 @@ package final class Cluster: Sendable {
 
     /// Ends every member, and checks how: in order, or killed by the test.
     package func stop() async throws {
+        defer { ClusterReports.remove(self) }
         let nodes = self.nodes.withLock { $0 }
         for node in nodes.values { node.signal(SIGCONT) }
         for node in nodes.values { node.signal(SIGTERM) }
@@ -142,6 +144,7 @@ package final class Cluster: Sendable {
 
     /// Ends every member at once, however it is; for a test that has failed already.
     package func abandon() {
+        ClusterReports.remove(self)
         for node in nodes.withLock({ $0 }).values { node.signal(SIGKILL) }
     }
 
@@ -183,13 +186,16 @@ package final class Cluster: Sendable {
     /// Waits until all members are ready or complete.
     package func wait(_ state: String) async throws {
         let outcome = try await run("cluster", "status", "--wait", state, "--timeout", "40")
-        guard outcome.status == 0 else { throw Unexpected("not \(state): \(outcome.text) \(outcome.error)") }
+        guard outcome.status == 0 else {
+            let reports = await ClusterReports.gather().joined(separator: "\n")
+            throw Unexpected("not \(state): \(outcome.text) \(outcome.error)\n\(reports)")
+        }
     }
 
     /// The leader by the word of these members; waits for one among them.
     package func leader(at ids: [Int]? = nil) async throws -> Int {
         var leader: Int?
-        try await until("a leader") {
+        try await eventually("a leader") {
             let status = try await run("cluster", "status", "--json", "--timeout", "2", at: ids)
             guard status.status == 0 else { return false }
             leader = try status.document.number("leader")
@@ -197,6 +203,22 @@ package final class Cluster: Sendable {
         }
         guard let leader else { throw Unexpected("no leader") }
         return leader
+    }
+
+    private func report(to say: @Sendable (String) -> Void) async {
+        let started = nodes.withLock { $0 }.sorted { $0.key < $1.key }
+        for (id, node) in started {
+            let lines = ((try? node.error()) ?? "").split(separator: "\n")
+            for line in lines.suffix(ClusterReports.logLinesMax) { say("node \(id) at \(reached(id)) logged: \(line)") }
+        }
+        for (id, node) in started {
+            var status = "does not run"
+            if !node.hasEnded {
+                let outcome = try? await run("cluster", "status", "--timeout", "2", at: [id], seconds: 5)
+                status = outcome.map { "\n\($0.text)\($0.error)" } ?? "no status"
+            }
+            say("node \(id) at \(reached(id)): \(status)")
+        }
     }
 }
 

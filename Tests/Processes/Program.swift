@@ -120,7 +120,7 @@ package final class RunningProgram: Sendable {
     /// Waits for the end; ends it with SIGKILL and throws where that takes too long.
     package func outcome(seconds: Int = 60) async throws -> Program.Outcome {
         do {
-            try await until("the end of the program", seconds: seconds) { hasEnded }
+            try await eventually("the end of the program", seconds: seconds) { hasEnded }
         } catch {
             signal(SIGKILL)
             print("standard error until then: \(try self.error())")
@@ -132,7 +132,7 @@ package final class RunningProgram: Sendable {
     /// Waits until a whole line of standard output fulfils a condition, and returns it.
     package func line(_ what: String, seconds: Int = 30, where holds: (String) throws -> Bool) async throws -> String {
         var found: String?
-        try await until("a line \(what)", seconds: seconds) {
+        try await eventually("a line \(what)", seconds: seconds) {
             found = try lines().first(where: holds)
             return found != nil || hasEnded
         }

@@ -56,7 +56,7 @@ extension Trait where Self == WithCluster {
 
     /// Waits until all members stand at the same revision with the same history, none quarantined, all complete.
     private func agree() async throws {
-        try await until("equal feed hashes on sound nodes", seconds: 40) {
+        try await eventually("equal feed hashes on sound nodes", seconds: 40) {
             let status = try await cluster.run("cluster", "status", "--json", "--timeout", "5")
             guard status.status == 0, let nodes = try status.document.list("nodes") else { return false }
             return nodes.count == 3 && Set(nodes.map { $0.text("feedHash") ?? "" }).count == 1
@@ -66,7 +66,7 @@ extension Trait where Self == WithCluster {
 
     /// Waits until the node has its vote again.
     private func votes(_ id: Int) async throws {
-        try await until("node \(id) has its vote again") { try await value("vote_withheld", id) == 0 }
+        try await eventually("node \(id) has its vote again") { try await value("vote_withheld", id) == 0 }
     }
 
     private func quarantined(_ id: Int) throws -> [String] {
@@ -251,7 +251,7 @@ extension Trait where Self == WithCluster {
             try rows.flush()
         }
         try await cluster.start(id)
-        try await until("node \(id) is quarantined") {
+        try await eventually("node \(id) is quarantined") {
             let nodes = try await cluster.run("cluster", "status", "--json").document.list("nodes")
             return nodes?.first { $0.number("id") == id }?.truth("quarantined") == true
         }

@@ -1,5 +1,6 @@
 import Glibc
 import NIOCore
+import TestSupport
 import Testing
 
 @testable import Transport
@@ -208,9 +209,7 @@ import Testing
             #expect(!account.takesAnswers)
             peer.channel.close(promise: nil)
             await server.wait { $0.reason != nil }
-            let end = NIODeadline.now() + .seconds(30)
-            while !account.takesAnswers, .now() < end { try await Task.sleep(nanoseconds: 1_000_000) }
-            #expect(account.takesAnswers)
+            try await eventually("the account takes answers again") { account.takesAnswers }
             await listener.close()
         }
     }

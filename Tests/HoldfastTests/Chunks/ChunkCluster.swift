@@ -69,6 +69,7 @@ final class ChunkCluster: Sendable {
 
     let directory: String
     let state = Mutex(State())
+    let recentLog = RecentLog()
     private let replicas = Mutex<[NodeID: ChunkReplica]>([:])
     /// Serialises proposals, as one log does.
     private let logLock = Mutex(())
@@ -81,6 +82,17 @@ final class ChunkCluster: Sendable {
                 node: node, members: members, directory: "\(directory)/\(node)", cluster: self, options: options)
             replicas.withLock { $0[node] = replica }
             replica.chunks.start()
+        }
+        // The reference is strong: a test that throws does not stop the replicas, and they need their cluster.
+        ClusterReports.add(self) { [self] say in self.report(to: say) }
+    }
+
+    private func report(to say: @Sendable (String) -> Void) {
+        say(recentLog.text)
+        for node in nodes {
+            guard let found = replicas.withLock({ $0[node] }) else { continue }
+            let plane = found.chunks
+            say("chunk node \(node): revision \(found.revision), \(plane.completeness), \(plane.figures)")
         }
     }
 
@@ -103,6 +115,7 @@ final class ChunkCluster: Sendable {
 
     func stop() async {
         for replica in replicas.withLock({ Array($0.values) }) { await replica.chunks.stop() }
+        ClusterReports.remove(self)
         try? FileManager.default.removeItem(atPath: directory)
     }
 
@@ -181,20 +194,6 @@ final class ChunkCluster: Sendable {
     func count(_ material: Material, at node: NodeID) throws -> Int {
         let store = try replica(node).store
         return try material.ids.count { try store.contains($0) }
-    }
-}
-
-/// Waits for a condition, at most 30 seconds.
-func eventually(
-    _ what: String, sourceLocation: SourceLocation = #_sourceLocation, _ condition: () throws -> Bool
-) async throws {
-    let deadline = NIODeadline.now() + .seconds(30)
-    while try !condition() {
-        guard NIODeadline.now() < deadline else {
-            Issue.record("it never came to be that \(what)", sourceLocation: sourceLocation)
-            return
-        }
-        try await Task.sleep(nanoseconds: 2_000_000)
     }
 }
 

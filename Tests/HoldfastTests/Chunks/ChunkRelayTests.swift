@@ -1,6 +1,7 @@
 import NIOCore
 import ReplicaCore
 import Storage
+import TestSupport
 import Testing
 
 @testable import Holdfast

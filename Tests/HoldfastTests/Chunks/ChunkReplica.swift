@@ -1,5 +1,4 @@
 import Foundation
-import Logging
 import NIOCore
 import RaftCore
 import ReplicaCore
@@ -76,8 +75,7 @@ final class ChunkReplica: CommandPlane, Sendable {
     }
 
     private func makePlane() {
-        var logger = Logger(label: "chunks.\(node)")
-        logger.logLevel = .critical
+        let logger = cluster.recentLog.logger(for: "chunk node \(node)")
         let made = NodeChunks(
             store: store, commands: self, peers: ChunkNetwork(node: node, cluster: cluster), options: options,
             logger: logger)

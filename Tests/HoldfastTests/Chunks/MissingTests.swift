@@ -2,6 +2,7 @@ import Foundation
 import NIOCore
 import ReplicaCore
 import Storage
+import TestSupport
 import Testing
 
 @testable import Holdfast

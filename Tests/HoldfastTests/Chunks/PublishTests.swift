@@ -2,6 +2,7 @@ import NIOCore
 import ReplicaCore
 import Storage
 import Synchronization
+import TestSupport
 import Testing
 
 @testable import Holdfast

@@ -13,6 +13,7 @@ private final class Places: Sendable {
     let scratch: ScratchDirectory
     let addresses: [String]
     private let nodes = Shared<[HoldfastNode]>([])
+    private let recentLog = RecentLog()
 
     private init() throws {
         scratch = try ScratchDirectory()
@@ -21,8 +22,27 @@ private final class Places: Sendable {
 
     static func with(_ body: (Places) async throws -> Void) async throws {
         let places = try Places()
+        ClusterReports.add(places) { say in await places.report(to: say) }
         await #expect(throws: Never.self) { try await body(places) }
+        ClusterReports.remove(places)
         for node in places.nodes.withLock({ $0 }) { await node.stop() }
+    }
+
+    /// Asks as a client, because the tests stop nodes themselves, and a stopped node has no store.
+    private func report(to say: @Sendable (String) -> Void) async {
+        say(recentLog.text)
+        let tokens: [Token] = (try? scratch.tokens) ?? []
+        for address in addresses {
+            do {
+                let client = try HoldfastNode(.client([address], tokens), logger: quiet)
+                try await client.start()
+                let status = await client.store.statusText()
+                say("\(address): \(status)")
+                await client.stop()
+            } catch {
+                say("\(address): no status: \(error)")
+            }
+        }
     }
 
     @discardableResult
@@ -35,7 +55,7 @@ private final class Places: Sendable {
         configuration.join = join.map { [addresses[$0]] } ?? []
         if join != nil { configuration.joinToken = try token ?? scratch.tokens.first }
         if knowsOthers { configuration.tokens = try scratch.tokens }
-        let node = try HoldfastNode(configuration, logger: quiet)
+        let node = try HoldfastNode(configuration, logger: recentLog.logger(for: "\(name) at \(addresses[place])"))
         try await node.start()
         nodes.withLock { $0.append(node) }
         await node.ready()

@@ -1,4 +1,5 @@
 import ReplicaCore
+import TestSupport
 import Testing
 
 @testable import Holdfast

@@ -3,6 +3,7 @@ import Foundation
 import NIOPosix
 import ReplicaCore
 import Storage
+import TestSupport
 import Testing
 import Transport
 

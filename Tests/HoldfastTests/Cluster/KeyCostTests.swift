@@ -1,5 +1,6 @@
 import NIOCore
 import ReplicaCore
+import TestSupport
 import Testing
 
 @testable import Holdfast

@@ -1,6 +1,7 @@
 import Foundation
 import NIOCore
 import ReplicaCore
+import TestSupport
 import Testing
 
 @testable import Holdfast

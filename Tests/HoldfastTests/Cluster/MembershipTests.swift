@@ -70,6 +70,16 @@ final class ElasticCluster: Sendable {
         let node = try base.make(id)
         try await node.start()
         nodes.withLock { $0[id] = node }
+        ClusterReports.add(self) { [weak self] say in await self?.report(to: say) }
+    }
+
+    /// `base` reports the log lines of all nodes, and the status of the founders.
+    private func report(to say: @Sendable (String) -> Void) async {
+        let stores: [UInt64: Store] = nodes.withLock { nodes in nodes.mapValues { $0.store } }
+        for (id, store) in stores {
+            let status = await store.statusText()
+            say("\(base.name) node \(id): \(status)")
+        }
     }
 
     /// Stops a node in order.
@@ -80,6 +90,7 @@ final class ElasticCluster: Sendable {
     }
 
     func stop() async {
+        ClusterReports.remove(self)
         let all = nodes.withLock { nodes in
             defer { nodes = [:] }
             return nodes.values

@@ -1,6 +1,7 @@
 import NIOCore
 import RaftCore
 import ReplicaCore
+import TestSupport
 import Testing
 
 @testable import Holdfast

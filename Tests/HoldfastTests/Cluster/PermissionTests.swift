@@ -2,6 +2,7 @@ import Foundation
 import NIOCore
 import NIOPosix
 import ReplicaCore
+import TestSupport
 import Testing
 import Transport
 

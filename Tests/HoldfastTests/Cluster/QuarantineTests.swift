@@ -2,6 +2,7 @@ import Foundation
 import Logging
 import ReplicaCore
 import Storage
+import TestSupport
 import Testing
 
 @testable import Holdfast

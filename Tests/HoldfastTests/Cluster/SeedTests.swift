@@ -35,7 +35,7 @@ extension ClusterTests {
         }
 
         private func caughtUp(_ primary: Store, _ standby: Store) async throws {
-            try await eventually("the standby has everything") {
+            try await eventually("the standby has everything", seconds: 90) {
                 let (here, there) = (try await primary.siteStatus(), try await standby.siteStatus())
                 guard there.revision == here.revision, there.seeding == nil, there.link == .connected else {
                     return false
@@ -106,7 +106,7 @@ extension ClusterTests {
                 for id in standby.ids { try await standby.start(id) }
                 var killed = false
                 var seen: SiteStatus.Seeding?
-                try await eventually("the standby is seeded") {
+                try await eventually("the standby is seeded", seconds: 90) {
                     let status = try await there.siteStatus()
                     if let seeding = status.seeding {
                         #expect(status.revision == before, "it is what it was")

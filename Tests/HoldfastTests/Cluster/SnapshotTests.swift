@@ -34,7 +34,7 @@ extension ClusterTests {
                     }
                 }
                 try await cluster.start(away)
-                try await eventually("the follower has installed a state snapshot") {
+                try await eventually("the follower has installed a state snapshot", seconds: 90) {
                     try await cluster.figure("snapshots_installed", at: away) == 1
                 }
                 writer.cancel()
@@ -84,7 +84,7 @@ extension ClusterTests {
                     }
                     return seen
                 }
-                try await eventually("the follower has installed a state snapshot") {
+                try await eventually("the follower has installed a state snapshot", seconds: 90) {
                     try await cluster.figure("snapshots_installed", at: away) ?? 0 >= 1
                 }
                 #expect(try await watched.value == Array(first...last))
@@ -165,11 +165,11 @@ extension ClusterTests {
                 for number in 1...80 { try await client.put("k", "\(number)") }
                 try await cluster.compacted(past: had)
                 try await cluster.start(away)
-                try await eventually("the follower has installed a state snapshot") {
+                try await eventually("the follower has installed a state snapshot", seconds: 90) {
                     try await cluster.figure("snapshots_installed", at: away) ?? 0 >= 1
                 }
                 // Its own word: complete only with every byte, which it fetches by itself.
-                try await eventually("the follower holds every published byte") {
+                try await eventually("the follower holds every published byte", seconds: 90) {
                     try await cluster.statuses().first { $0.id == away }?.complete == true
                 }
                 #expect(try await cluster.figure("chunks_fetched_bytes", at: away) ?? 0 >= Double(bytes.count))

@@ -1,6 +1,5 @@
 import Foundation
 import Logging
-import NIOCore
 import Storage
 import Synchronization
 import TestSupport
@@ -44,20 +43,6 @@ final class Shared<Value: Sendable>: Sendable {
 /// A logger that says nothing.
 let quiet = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
 
-/// Waits for a condition that is asked for asynchronously, at most 30 seconds.
-func eventually(
-    _ what: String, sourceLocation: SourceLocation = #_sourceLocation, _ condition: () async throws -> Bool
-) async throws {
-    let deadline = NIODeadline.now() + .seconds(90)
-    while try await !condition() {
-        guard NIODeadline.now() < deadline else {
-            Issue.record("it never came to be that \(what)", sourceLocation: sourceLocation)
-            throw HoldfastError(.deadlineExceeded, what)
-        }
-        try await Task.sleep(nanoseconds: 5_000_000)
-    }
-}
-
 /// Members of one cluster in this process, on directories and ports of their own.
 final class TestCluster: Sendable {
     let scratch: ScratchDirectory
@@ -67,6 +52,7 @@ final class TestCluster: Sendable {
     private let configure: @Sendable (inout NodeConfiguration) -> Void
     private let nodes = Mutex<[UInt64: HoldfastNode]>([:])
     private let others = Mutex<[HoldfastNode]>([])
+    private let recentLog = RecentLog()
     /// Further tokens for the clients, such as those of the other site.
     let extraTokens = Shared<[Token]>([])
 
@@ -111,7 +97,17 @@ final class TestCluster: Sendable {
         var configuration = NodeConfiguration(.member(directory: directory(id)))
         configuration.rowCacheBytes = 4 << 20
         configure(&configuration)
-        return try HoldfastNode(configuration, logger: quiet)
+        ClusterReports.add(self) { [weak self] say in await self?.report(to: say) }
+        return try HoldfastNode(configuration, logger: recentLog.logger(for: "\(name) node \(id)"))
+    }
+
+    private func report(to say: @Sendable (String) -> Void) async {
+        say(recentLog.text)
+        for id in ids {
+            let store: Store? = nodes.withLock { $0[id]?.store }
+            let status = await store?.statusText() ?? "does not run"
+            say("\(name) node \(id): \(status)")
+        }
     }
 
     func start(_ id: UInt64) async throws {
@@ -133,6 +129,7 @@ final class TestCluster: Sendable {
     }
 
     func stop() async {
+        ClusterReports.remove(self)
         let all = others.withLock { others in
             defer { others = [] }
             return others

@@ -1,0 +1,22 @@
+/// How long a test waits for a condition, unless it names another time.
+package let defaultWaitSeconds = 30
+
+/// Waits for a condition. At the deadline it throws, and the error has the reports of all clusters that run.
+package func eventually(
+    _ what: String, seconds: Int = defaultWaitSeconds, file: String = #fileID, line: Int = #line,
+    _ condition: () async throws -> Bool
+) async throws {
+    if try await becomesTrue(within: seconds, condition) { return }
+    let failure = "\(file):\(line) waited \(seconds) s in vain for this: \(what)"
+    throw Unexpected(([failure] + (await ClusterReports.gather())).joined(separator: "\n"))
+}
+
+/// Asks until the condition holds; false at the deadline.
+package func becomesTrue(within seconds: Int, _ condition: () async throws -> Bool) async throws -> Bool {
+    let deadline = ContinuousClock.now + .seconds(seconds)
+    while try await !condition() {
+        guard ContinuousClock.now < deadline else { return false }
+        try await Task.sleep(for: .milliseconds(5))
+    }
+    return true
+}
