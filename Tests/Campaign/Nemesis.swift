@@ -1,5 +1,4 @@
 internal import Holdfast
-internal import Processes
 internal import TestSupport
 
 /// A kind of fault that a campaign can inject.
