@@ -96,14 +96,14 @@ extension Applier {
     }
 
     /// The version that has this name or this alias.
-    func find(_ name: String, _ word: String, _ group: inout ApplyGroup) throws(RowError) -> ModelVersion? {
+    func find(_ name: String, _ word: String, _ group: inout ApplyGroup) throws(RowError) -> StoredVersion? {
         if word == AliasTable.latest { return try latest(of: name, &group) }
         return try model(name, try aliases(of: name, &group)[word]?.version ?? word, &group)
     }
 
     /// The highest version that is not deleted. No other write is applied meanwhile, so the search gives up after
     /// `Limits.rangeBytesMax` of versions.
-    func latest(of name: String, _ group: inout ApplyGroup) throws(RowError) -> ModelVersion? {
+    func latest(of name: String, _ group: inout ApplyGroup) throws(RowError) -> StoredVersion? {
         group.overlay.settle()
         return try ModelReader.latest(of: name, bytesMax: Limits.rangeBytesMax, at: readPoint, rows: group.overlay)
     }

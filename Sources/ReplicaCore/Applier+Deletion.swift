@@ -4,7 +4,7 @@ extension Applier {
     mutating func perform(_ deletion: Deletion, _ group: inout ApplyGroup) throws(RowError) -> Outcome {
         let (name, hides) = (deletion.name, deletion.state != .undeleted)
         let table = try aliases(of: name, &group)
-        var changing: [ModelVersion] = []
+        var changing: [StoredVersion] = []
         var outcome = Outcome.done(revision: state.revision)
         for version in deletion.versions {
             guard let model = try model(name, version, &group) else { return .refused(.noVersion(name, version)) }
@@ -70,7 +70,7 @@ extension Applier {
 
 extension Outcome {
     /// The version without its notes. A session keeps thousands of answers, and writes them all with every command.
-    fileprivate static func brief(_ model: ModelVersion) -> Outcome {
+    fileprivate static func brief(_ model: StoredVersion) -> Outcome {
         var model = model
         (model.record.notes, model.record.marks) = (VersionNotes(), FileMarks())
         return .model(model)

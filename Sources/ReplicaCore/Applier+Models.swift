@@ -60,7 +60,7 @@ extension Applier {
     }
 
     /// A version has a new state.
-    mutating func tell(of model: ModelVersion, _ group: inout ApplyGroup) {
+    mutating func tell(of model: StoredVersion, _ group: inout ApplyGroup) {
         group.output.models.append(model)
         if model.record.state == .freed { state.lastFreed = max(state.lastFreed, model.modRevision) }
         publishedRevision = max(publishedRevision, model.publishedRevision)
@@ -128,7 +128,7 @@ extension Applier {
         _ name: String,
         _ version: String,
         _ group: inout ApplyGroup
-    ) throws(RowError) -> ModelVersion {
+    ) throws(RowError) -> StoredVersion {
         begin(&group)
         try put(ModelName.key(name, version), record.encoded()[...], lease: 0, in: .system, &group)
         if !signed.signers.isEmpty {
@@ -136,7 +136,7 @@ extension Applier {
         }
         try log(.published, name, version: version, &group)
         let revision = commit(&group)
-        return ModelVersion(
+        return StoredVersion(
             name: name, version: version, record: record, publishedRevision: revision, modRevision: revision,
             modTime: group.time)
     }
@@ -145,7 +145,7 @@ extension Applier {
         _ name: String,
         _ version: String,
         _ group: inout ApplyGroup
-    ) throws(RowError) -> ModelVersion? {
+    ) throws(RowError) -> StoredVersion? {
         group.overlay.settle()
         return try ModelReader.version(name, version, at: state.revision, rows: group.overlay)
     }

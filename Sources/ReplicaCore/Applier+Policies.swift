@@ -51,7 +51,7 @@ extension Applier {
     }
 
     /// Why the policies do not let a version appear under this name of a version or an alias, if so.
-    func breach(of model: ModelVersion, as word: String, _ group: inout ApplyGroup) throws(RowError) -> Refusal? {
+    func breach(of model: StoredVersion, as word: String, _ group: inout ApplyGroup) throws(RowError) -> Refusal? {
         let signed = try endorsement(model.name, model.version, &group)
         return access.policies.breach(model.name, as: word, model.record.marks, signed)?
             .refusal(model.name, model.version)

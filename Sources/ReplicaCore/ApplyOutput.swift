@@ -59,7 +59,7 @@ package struct ApplyOutput: Sendable {
     package var keys: [KeyChange]? = []
     package var uploads: [UploadChange] = []
     /// Versions that have a new state.
-    package var models: [ModelVersion] = []
+    package var models: [StoredVersion] = []
     /// The chunks of some freed versions may go.
     package var hasFreed = false
     /// What tokens have deleted, for `AbuseTally`.

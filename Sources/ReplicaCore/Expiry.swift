@@ -76,7 +76,7 @@ package struct Expiry: Sendable {
 
 extension ModelReader {
     /// The versions that can be undeleted, in the order in which they were deleted.
-    package static func deleted<Rows: RowReader & ~Copyable>(rows: borrowing Rows) throws(RowError) -> [ModelVersion] {
+    package static func deleted<Rows: RowReader & ~Copyable>(rows: borrowing Rows) throws(RowError) -> [StoredVersion] {
         try list(at: ReadPoint(AppliedState(loading: rows)), rows: rows).filter { $0.record.state == .deleted }
             .sorted { $0.modRevision < $1.modRevision }
     }
@@ -87,7 +87,7 @@ extension ModelReader {
     /// freed chunks wait for the standby, freeing more would give no room.
     package static func expendable<Rows: RowReader & ~Copyable>(
         for node: UInt64, of members: Members, rows: borrowing Rows
-    ) throws(RowError) -> [ModelVersion] {
+    ) throws(RowError) -> [StoredVersion] {
         let view = try SiteView(loading: rows)
         let waits = view.state.lastFreed > view.progress.hold ?? .max
         guard members.voters.contains(node), view.record.refusalOfWrites == nil, !waits else { return [] }
@@ -97,7 +97,7 @@ extension ModelReader {
 
 extension Command {
     /// Frees a deleted version, if it is still as it was read.
-    package static func free(_ model: ModelVersion) -> Command {
+    package static func free(_ model: StoredVersion) -> Command {
         .free(name: model.name, version: model.version, deletedAt: model.modRevision)
     }
 }

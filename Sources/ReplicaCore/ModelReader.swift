@@ -6,7 +6,7 @@ package enum ModelReader {
         of name: String,
         at point: ReadPoint,
         rows: borrowing Rows
-    ) throws(RowError) -> [ModelVersion] {
+    ) throws(RowError) -> [StoredVersion] {
         try models(.prefix(ModelName.keys(of: name)), at: point, rows: rows).filter { $0.name == name }
             .sorted { ModelName.precedes($0.version, $1.version) }
     }
@@ -15,7 +15,7 @@ package enum ModelReader {
     package static func list<Rows: RowReader & ~Copyable>(
         at point: ReadPoint,
         rows: borrowing Rows
-    ) throws(RowError) -> [ModelVersion] {
+    ) throws(RowError) -> [StoredVersion] {
         try models(.prefix(ModelName.allKeys), at: point, rows: rows).sorted { left, right in
             left.name == right.name ? ModelName.precedes(left.version, right.version) : left.name < right.name
         }
@@ -27,7 +27,7 @@ package enum ModelReader {
         version: String?,
         at point: ReadPoint,
         rows: borrowing Rows
-    ) throws(RowError) -> ModelVersion? {
+    ) throws(RowError) -> StoredVersion? {
         guard ModelName.isValid(name) else { return nil }
         return try ErasedRows.with(rows) { rows throws(RowError) in
             guard let version, version != AliasTable.latest else {
@@ -41,7 +41,7 @@ package enum ModelReader {
     /// The highest version that is not deleted; nil if there is none, or if `bytesMax` of versions do not show which.
     static func latest<Rows: RowReader & ~Copyable>(
         of name: String, bytesMax: Int, at point: ReadPoint, rows: borrowing Rows
-    ) throws(RowError) -> ModelVersion? {
+    ) throws(RowError) -> StoredVersion? {
         // Whole numbers rank above all others, and so do their keys: usually the first one found is the answer.
         for limit: UInt64 in [1, 64, 0] {
             let query = RangeQuery(.prefix(ModelName.keys(of: name)), space: .system, limit: limit, order: .descending)
@@ -57,7 +57,7 @@ package enum ModelReader {
     /// `after` of the next page; nil at the end.
     package static func page<Rows: RowReader & ~Copyable>(
         of name: String?, after: String?, limit: UInt64, at point: ReadPoint, rows: borrowing Rows
-    ) throws(RowError) -> (versions: [ModelVersion], next: String?) {
+    ) throws(RowError) -> (versions: [StoredVersion], next: String?) {
         let prefix = name.map(ModelName.keys) ?? ModelName.allKeys
         let found = try models(
             .range(from: prefix + (after ?? "").utf8 + [0], below: prefix + [0xFF]), limit: limit, at: point, rows: rows
@@ -106,7 +106,7 @@ package enum ModelReader {
     /// The version with this name or alias, as of the last revision of these rows.
     package static func resolve<Rows: RowReader & ~Copyable>(
         name: String, version: String?, rows: borrowing Rows
-    ) throws(RowError) -> ModelVersion? {
+    ) throws(RowError) -> StoredVersion? {
         try resolve(name: name, version: version, at: ReadPoint(AppliedState(loading: rows)), rows: rows)
     }
 
@@ -235,7 +235,7 @@ package enum ModelReader {
         _ version: String,
         at revision: UInt64,
         rows: borrowing Rows
-    ) throws(RowError) -> ModelVersion? {
+    ) throws(RowError) -> StoredVersion? {
         guard ModelName.isValidVersion(version) else { return nil }
         guard let kv = try History.key(ModelName.key(name, version), in: .system, at: revision, rows: rows) else {
             return nil
@@ -248,19 +248,19 @@ package enum ModelReader {
         limit: UInt64 = 0,
         at point: ReadPoint,
         rows: borrowing Rows
-    ) throws(RowError) -> [ModelVersion] {
+    ) throws(RowError) -> [StoredVersion] {
         let query = RangeQuery(keys, space: .system, limit: limit)
         let page = try ErasedRows.with(rows) { rows throws(RowError) in
             try History.read(query, at: point, bytesMax: .max, rows: rows)
         }
-        var models: [ModelVersion] = []
+        var models: [StoredVersion] = []
         for kv in page.kvs { models.append(try model(kv)) }
         return models
     }
 
     /// The version in a system row of a model.
-    private static func model(_ kv: KeyValue) throws(RowError) -> ModelVersion {
-        guard let model = ModelVersion(kv) else { throw .corrupted("the row of a model version") }
+    private static func model(_ kv: KeyValue) throws(RowError) -> StoredVersion {
+        guard let model = StoredVersion(kv) else { throw .corrupted("the row of a model version") }
         return model
     }
 
@@ -299,7 +299,7 @@ package enum ModelReader {
     }
 }
 
-extension ModelVersion {
+extension StoredVersion {
     /// The version that a system row, or a watch event of one, is about; nil if the row is not one of a model version.
     package init?(_ kv: KeyValue) {
         guard let found = ModelName.decode(kv.key) else { return nil }

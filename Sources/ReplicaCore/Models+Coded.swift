@@ -67,7 +67,7 @@ extension ModelRecord.State {
     }
 }
 
-extension ModelVersion: Coded {
+extension StoredVersion: Coded {
     package static var codedName: String { "model version" }
 
     package func encode(into writer: inout ByteWriter) {
@@ -79,8 +79,8 @@ extension ModelVersion: Coded {
         writer.varint(modTime)
     }
 
-    package static func decode(from reader: inout ByteReader) throws(DecodeError) -> ModelVersion {
-        ModelVersion(
+    package static func decode(from reader: inout ByteReader) throws(DecodeError) -> StoredVersion {
+        StoredVersion(
             name: try reader.text(),
             version: try reader.text(),
             record: try ModelRecord.decode(from: &reader),

@@ -1,5 +1,5 @@
-/// A published model version.
-package struct ModelVersion: Sendable, Hashable {
+/// A published model version, as the rows hold it.
+package struct StoredVersion: Sendable, Hashable {
     package var name: String
     package var version: String
     package var record: ModelRecord

@@ -38,7 +38,7 @@ extension Outcome: Coded {
         case 3: return .transaction(try TransactionResult.decode(from: &reader))
         case 4: return .upload(try UploadInfo.decode(from: &reader))
         case 5: return .uploadsClosed(count: try reader.varint())
-        case 6: return .model(try ModelVersion.decode(from: &reader))
+        case 6: return .model(try StoredVersion.decode(from: &reader))
         case 7: return .refused(try Refusal.decode(from: &reader))
         case 8: return .alias(try ModelLogEntry.decode(from: &reader))
         case let tag: throw .unknownTag(what: codedName, tag)

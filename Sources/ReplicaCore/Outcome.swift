@@ -11,7 +11,7 @@ package enum Outcome: Sendable, Hashable {
     /// Uploads that were aborted or have expired.
     case uploadsClosed(count: UInt64)
     /// The version that was published, or the last one that a deletion changed.
-    case model(ModelVersion)
+    case model(StoredVersion)
     /// What became of an alias. If it names the same version as before, no revision was made.
     case alias(ModelLogEntry)
     case refused(Refusal)

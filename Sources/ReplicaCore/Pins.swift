@@ -1,4 +1,4 @@
-/// Which chunks must stay: those of open uploads, of versions that are kept (`ModelVersion.isKept`), and of orphans.
+/// Which chunks must stay: those of open uploads, of versions that are kept (`StoredVersion.isKept`), and of orphans.
 package enum Pins {
     /// The chunk must stay, and a node may take it and give a receipt for it. Ask again immediately before unlinking.
     package static func isPinned<Rows: RowReader & ~Copyable>(
@@ -127,7 +127,7 @@ package enum Pins {
             return false
         }
         guard upload.isPublished, let version = upload.version else { return true }
-        func keeps(_ model: ModelVersion?) -> Bool {
+        func keeps(_ model: StoredVersion?) -> Bool {
             guard let model, model.record.upload == id, model.record.uploadNumber == number else { return false }
             return model.isKept(at: point)
         }

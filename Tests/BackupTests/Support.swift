@@ -84,7 +84,7 @@ struct WordSource: ChunkSource {
 
     func localFile(of id: ChunkID) -> String? { nil }
 
-    func source(for model: Holdfast.ModelVersion) -> any ChunkSource { self }
+    func source(for model: ModelVersion) -> any ChunkSource { self }
 }
 
 extension BackupDraft {

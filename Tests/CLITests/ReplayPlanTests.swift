@@ -25,8 +25,8 @@ import Testing
         return plan
     }
 
-    private func model(_ name: String, _ version: String, root: String = "r") -> Holdfast.ModelVersion {
-        Holdfast.ModelVersion(
+    private func model(_ name: String, _ version: String, root: String = "r") -> ModelVersion {
+        ModelVersion(
             name: name, version: version, root: root, revision: 1, bytes: 1, files: 1, chunks: 1,
             publishedMilliseconds: 0)
     }

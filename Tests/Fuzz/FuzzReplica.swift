@@ -18,7 +18,7 @@ enum FuzzCommands {
         case 4: check(RangeResult.self, rest)
         case 5: check(WatchEvent.self, rest)
         case 6: check(Transaction.self, rest)
-        case 7: check(ModelVersion.self, rest)
+        case 7: check(StoredVersion.self, rest)
         case 8: check(UploadInfo.self, rest)
         case 9: check(Publication.self, rest)
         case 10: check(MemberRecord.self, rest)

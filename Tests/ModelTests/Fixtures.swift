@@ -66,7 +66,7 @@ final class MemoryPlane: UploadPlane, ChunkSource {
         var chunks: [ChunkID: [UInt8]] = [:]
         var uploads: [UploadID: [Int: ChunkID]] = [:]
         /// The uploads that were published, each with its answer.
-        var closed: [UploadID: Holdfast.ModelVersion] = [:]
+        var closed: [UploadID: ModelVersion] = [:]
         /// Rises each time another site takes over.
         var epoch: UInt64 = 0
         var numbers: [UploadID: UInt64] = [:]
@@ -76,7 +76,7 @@ final class MemoryPlane: UploadPlane, ChunkSource {
         var sendsInFlightPeak = 0
         var reads = 0
         var readsByID: [ChunkID: Int] = [:]
-        var published: [Holdfast.ModelVersion] = []
+        var published: [ModelVersion] = []
         var faults: [String] = []
 
         /// Another site takes over. It knows the published uploads, but not the open ones.
@@ -185,7 +185,7 @@ final class MemoryPlane: UploadPlane, ChunkSource {
 
     func publish(
         _ upload: UploadID, name: String, version: String?, root: ChunkID, totals: UploadTotals
-    ) async throws(HoldfastError) -> Holdfast.ModelVersion {
+    ) async throws(HoldfastError) -> ModelVersion {
         try await beforePublish(self)
         if let model = state.withLock({ $0.closed[upload] }) { return model }
         let model = try state.withLock { (state) throws(HoldfastError) in
@@ -197,7 +197,7 @@ final class MemoryPlane: UploadPlane, ChunkSource {
             guard ordinals.values.allSatisfy({ state.chunks[$0] != nil }) else {
                 throw HoldfastError(.notFound, "chunks are missing")
             }
-            let model = Holdfast.ModelVersion(
+            let model = ModelVersion(
                 name: name, version: version ?? "\(state.published.count + 1)", root: root.hex, revision: 1,
                 bytes: totals.bytes, files: totals.files, chunks: totals.chunks, publishedMilliseconds: 0)
             state.published.append(model)

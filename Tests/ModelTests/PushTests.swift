@@ -402,7 +402,7 @@ import Testing
         let scratch = try ScratchDirectory()
         var random = SeededRandom(seed: 8)
         let path = try scratch.write("a", random.bytes(8 << 20))
-        let file = OpenFile(owning: open(path, O_RDONLY), path: path)
+        let file = OpenModelFile(owning: open(path, O_RDONLY), path: path)
         let buffers = ChunkBuffers(bytes: ModelLimits.chunkBytesMax)
         func address(of buffer: ChunkBuffer) -> UInt {
             buffer.bytes.withUnsafeReadableBytes { UInt(bitPattern: $0.baseAddress) }

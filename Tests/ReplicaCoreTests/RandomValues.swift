@@ -103,8 +103,8 @@ extension SeededRandom {
             previous: chance(1, in: 2) ? keyValue() : nil)
     }
 
-    mutating func model() -> ModelVersion {
-        ModelVersion(
+    mutating func model() -> StoredVersion {
+        StoredVersion(
             name: text(), version: text(),
             record: ModelRecord(
                 root: digest(), bytes: number(), chunks: number(), files: number(), upload: identifier(),

@@ -182,7 +182,7 @@ struct SitePair {
 
     /// Names the chunks of a version at the standby, as its puller does.
     @discardableResult
-    mutating func stage(_ model: ModelVersion, chunks: [ChunkID]) throws -> Outcome {
+    mutating func stage(_ model: StoredVersion, chunks: [ChunkID]) throws -> Outcome {
         try sites[1].run(
             .stage(
                 SiteStage(

@@ -194,7 +194,7 @@ extension Outcome {
         return nil
     }
 
-    var model: ModelVersion? {
+    var model: StoredVersion? {
         if case .model(let model) = self { return model }
         return nil
     }

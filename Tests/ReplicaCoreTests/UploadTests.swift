@@ -287,13 +287,13 @@ import Testing
         try push(&replica, 1)
         #expect(try replica.events(after: 0, in: .system).map(\.space) == [.system, .system])
         let live = try #require(try replica.events(after: 0, in: .system).first)
-        #expect(ModelVersion(live.kv)?.version == "1")
+        #expect(StoredVersion(live.kv)?.version == "1")
         _ = try replica.run(.deletion(Deletion("m", ["1"], to: .freed)))
         func events(_ space: Keyspace) throws -> [WatchEvent] {
             try FeedReader.events(from: 1, keys: .prefix([]), space: space, at: replica.point, rows: replica.rows)
                 .events
         }
-        #expect(try events(.system).compactMap { ModelVersion($0.kv)?.record.isDeleted } == [false, true])
+        #expect(try events(.system).compactMap { StoredVersion($0.kv)?.record.isDeleted } == [false, true])
         #expect(try events(.system).first == live)
         #expect(try events(.user).isEmpty)
         #expect(try replica.range(RangeQuery(.prefix([]))).kvs.isEmpty)

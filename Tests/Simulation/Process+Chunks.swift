@@ -157,7 +157,7 @@ extension Process {
         sweepChunks()
     }
 
-    private var keptModels: [ModelVersion] {
+    private var keptModels: [StoredVersion] {
         models().filter { $0.isKept(at: applier.readPoint) }
     }
 
@@ -204,7 +204,7 @@ extension Process {
         }
     }
 
-    func models() -> [ModelVersion] {
+    func models() -> [StoredVersion] {
         read([]) { rows throws(RowError) in try ModelReader.list(at: applier.readPoint, rows: rows) }
     }
 

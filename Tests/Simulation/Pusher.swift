@@ -26,7 +26,7 @@ final class Pusher: Customer {
     private var calls: UInt64 = 0
     private var hint = noNode
     private var attempts = 0
-    private var published: [ModelVersion] = []
+    private var published: [StoredVersion] = []
     private var due: Instant = 0
 
     init(world: World, number: Int) {

@@ -294,8 +294,8 @@ struct SiteCheckerTests {
 
     @Test("a version that a rewind has undone is asked for no more, and one whose freeing was undone is again")
     func publishedAndRewound() {
-        func version(_ upload: UInt64, published: UInt64, freed: UInt64? = nil) -> ModelVersion {
-            ModelVersion(
+        func version(_ upload: UInt64, published: UInt64, freed: UInt64? = nil) -> StoredVersion {
+            StoredVersion(
                 name: "m", version: "\(upload)",
                 record: ModelRecord(
                     root: .zero, bytes: 1, chunks: 1, files: 1, upload: UploadID(0, upload), uploadNumber: upload,

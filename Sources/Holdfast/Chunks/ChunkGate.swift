@@ -23,7 +23,7 @@ struct ChunkGate: Sendable {
     /// - Parameter running: the upload numbers of versions whose pull may finish although they were deleted meanwhile.
     func allow(
         _ get: ChunkGet, running: Set<UInt64>, deadline: NIODeadline
-    ) async throws(HoldfastError) -> ReplicaCore.ModelVersion? {
+    ) async throws(HoldfastError) -> StoredVersion? {
         if sender.isMember { return nil }
         let rights = rights
         var model = try await version(of: get)
@@ -53,7 +53,7 @@ struct ChunkGate: Sendable {
     }
 
     /// The bytes of a chunk that `allow` has allowed, from this disk or from a peer.
-    func bytes(of id: ChunkID, in model: ReplicaCore.ModelVersion?, deadline: NIODeadline) async throws(HoldfastError)
+    func bytes(of id: ChunkID, in model: StoredVersion?, deadline: NIODeadline) async throws(HoldfastError)
         -> ByteBuffer
     {
         let bytes = try await parts.chunks.read(id, deadline: deadline)
@@ -62,7 +62,7 @@ struct ChunkGate: Sendable {
     }
 
     /// Logs and counts bytes that are about to be sent. Throws if the sender has lost its right while it waited for them.
-    func serve(_ bytes: Int, of model: ReplicaCore.ModelVersion?) throws(HoldfastError) {
+    func serve(_ bytes: Int, of model: StoredVersion?) throws(HoldfastError) {
         guard let model else { return }
         try parts.state.require(.model(.pull, model.name), of: sender)
         if parts.state.access.policies.isProtected(model.name) {
@@ -73,7 +73,7 @@ struct ChunkGate: Sendable {
 
     /// The version that the request names, if the sender may pull it and it has the chunk. A freed version may have lost
     /// its list.
-    private func version(of get: ChunkGet) async throws(HoldfastError) -> ReplicaCore.ModelVersion? {
+    private func version(of get: ChunkGet) async throws(HoldfastError) -> StoredVersion? {
         guard let named = get.model else { return nil }
         return try await read { rights, point, rows in
             guard rights.mayPull(named.name),
@@ -171,8 +171,8 @@ struct ChunkGate: Sendable {
     /// or 0 if it is not open.
     func publish(
         _ asked: PublishRequest, deadline: NIODeadline,
-        _ body: (_ number: UInt64) async throws(HoldfastError) -> ReplicaCore.ModelVersion
-    ) async throws(HoldfastError) -> ReplicaCore.ModelVersion {
+        _ body: (_ number: UInt64) async throws(HoldfastError) -> StoredVersion
+    ) async throws(HoldfastError) -> StoredVersion {
         try parts.chunks.publisher.collector.requireLeader()
         // A new leader may not have applied the end of the upload yet.
         try await parts.replica.barrier(deadline: deadline)
@@ -253,8 +253,8 @@ struct ChunkGet: Sendable {
         else { throw HoldfastError(.invalidArgument, "The request names no chunk. Check the client.") }
         guard rest.readableBytes > 0 else { return ChunkGet(id: id) }
         let model = try ModelReference(parsing: String(buffer: rest))
-        try ModelName.check(model.name)
-        if let version = model.version { try ModelName.check(version: version) }
+        try NameRules.check(model.name)
+        if let version = model.version { try NameRules.check(version: version) }
         return ChunkGet(id: id, model: model)
     }
 }

@@ -182,7 +182,7 @@ package final class NodeChunks: Sendable {
         _ upload: UploadID, number: UInt64? = nil, name: String, version: String?, root: ChunkID, totals: UploadTotals,
         notes: VersionNotes = VersionNotes(), deadline: NIODeadline,
         inspect: (inout Publication) async throws(HoldfastError) -> Void = { (_) in }
-    ) async throws(HoldfastError) -> ReplicaCore.ModelVersion {
+    ) async throws(HoldfastError) -> StoredVersion {
         try await publisher.publish(
             upload, number: number, name: name, version: version, root: root, totals: totals, notes: notes,
             deadline: deadline,
@@ -192,7 +192,7 @@ package final class NodeChunks: Sendable {
     /// Keeps every chunk of a version from being swept here while the pin is held.
     ///
     /// - Throws: `notFound` if the version was freed.
-    package func pin(_ model: ReplicaCore.ModelVersion) async throws(HoldfastError) -> ChunkPin {
+    package func pin(_ model: StoredVersion) async throws(HoldfastError) -> ChunkPin {
         let record = model.record
         return try await keeper.readers.run { () throws(HoldfastError) in
             var ids: [ChunkID] = []

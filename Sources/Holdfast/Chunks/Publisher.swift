@@ -23,7 +23,7 @@ struct Publisher: Sendable {
         _ upload: UploadID, number: UInt64?, name: String, version: String?, root: ChunkID, totals: UploadTotals,
         notes: VersionNotes,
         deadline: NIODeadline, inspect: (inout Publication) async throws(HoldfastError) -> Void
-    ) async throws(HoldfastError) -> ReplicaCore.ModelVersion {
+    ) async throws(HoldfastError) -> StoredVersion {
         if let refusal = notes.refusal { throw HoldfastError(refusal) }
         var pause = RetryPause()
         while true {

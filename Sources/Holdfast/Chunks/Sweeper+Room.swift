@@ -50,7 +50,7 @@ extension Sweeper {
     }
 
     /// Nil if freeing a version would give this node no room.
-    private func nextToFree() async throws(HoldfastError) -> ReplicaCore.ModelVersion? {
+    private func nextToFree() async throws(HoldfastError) -> StoredVersion? {
         guard commands.isCaughtUpWithStart, !commands.isQuarantined else { return nil }
         let versions = try await keeper.readers.run { () throws(HoldfastError) in
             try keeper.rows { try ModelReader.expendable(for: commands.node, of: commands.members, rows: $0) }
@@ -65,7 +65,7 @@ extension Sweeper {
     }
 
     /// Returns when the version's chunks may go here, or somebody has undeleted it.
-    private func free(_ model: ReplicaCore.ModelVersion) async throws(HoldfastError) {
+    private func free(_ model: StoredVersion) async throws(HoldfastError) {
         let deadline = NIODeadline.now() + ChunkLimits.appliedWait
         let outcome = try await commands.propose(.free(model), deadline: deadline)
         if case .refused(let refusal) = outcome { throw ChunkFault.refused(refusal) }

@@ -144,7 +144,7 @@ extension Transaction {
 }
 
 extension ModelVersion {
-    init(_ version: ReplicaCore.ModelVersion) {
+    init(_ version: StoredVersion) {
         self.init(
             name: version.name, version: version.version, root: version.record.root.hex,
             revision: version.publishedRevision, bytes: version.record.bytes,

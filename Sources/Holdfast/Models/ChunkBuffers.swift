@@ -18,7 +18,7 @@ package final class ChunkBuffer: Sendable {
 
     /// Fills the buffer with `count` bytes of `file`; throws `changed` where the file is shorter. Blocks on the disk.
     package func read(
-        _ count: Int, of file: OpenFile, at offset: UInt64, changed: @autoclosure () -> HoldfastError
+        _ count: Int, of file: OpenModelFile, at offset: UInt64, changed: @autoclosure () -> HoldfastError
     ) throws(HoldfastError) {
         var failure: HoldfastError?
         let done = buffer.withLock { buffer in

@@ -54,14 +54,14 @@ package final class DirectoryHandle: Sendable {
     }
 
     /// Opens `name` in this directory with `flags`; a symbolic link is refused unless `following`.
-    package func file(_ name: String, flags: Int32, following: Bool = false) throws(HoldfastError) -> OpenFile {
+    package func file(_ name: String, flags: Int32, following: Bool = false) throws(HoldfastError) -> OpenModelFile {
         let below = "\(path)/\(name)"
         let opened = openat(descriptor, name, flags | (following ? 0 : O_NOFOLLOW) | O_CLOEXEC | O_NONBLOCK, 0o666)
         guard opened >= 0 else {
             if errno == ELOOP { throw Self.linkRefused(below) }
             throw fileError("open", below, errno)
         }
-        return OpenFile(owning: opened, path: below)
+        return OpenModelFile(owning: opened, path: below)
     }
 
     /// What stands at `name`, or with `following` at the end of a link; nil where nothing does.

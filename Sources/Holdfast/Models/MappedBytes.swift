@@ -49,7 +49,7 @@ package final class MappedBytes: Sendable {
         for file in files {
             let descriptor = open(file.path, O_RDONLY | O_CLOEXEC | O_NOFOLLOW)
             guard descriptor >= 0 else { return nil }
-            let opened = OpenFile(owning: descriptor, path: file.path)
+            let opened = OpenModelFile(owning: descriptor, path: file.path)
             var status = stat()
             guard fstat(opened.descriptor, &status) == 0, Int(status.st_size) == file.bytes,
                 let place = UnsafeMutableRawPointer(bitPattern: region.address + UInt(offset)),

@@ -54,7 +54,7 @@ package enum ModelPath {
 }
 
 /// The rules of model names and versions.
-package enum ModelName {
+package enum NameRules {
     /// Throws `invalidArgument` unless `name` is `[A-Za-z0-9][A-Za-z0-9._-]*`, with at most one `org/` before it, in 96 bytes.
     package static func check(_ name: String) throws(HoldfastError) {
         let parts = name.utf8.split(separator: UInt8(ascii: "/"), omittingEmptySubsequences: false)

@@ -11,7 +11,7 @@ internal import Synchronization
 /// Invariants: (1) the temporary file has no other name; (2) every byte in it that counts has matched its chunk's name in
 /// this process.
 package final class PullFile: Sendable {
-    private let file: OpenFile
+    private let file: OpenModelFile
     private let writing = Mutex<Void>(())
     /// Whether an earlier pull left bytes that may be right.
     package let isResumed: Bool

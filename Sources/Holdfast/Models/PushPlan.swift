@@ -47,7 +47,7 @@ package struct PushPlan: Sendable {
     }
 
     /// Opens a planned file and checks that it is still the one that was planned. Blocks on the disk.
-    package func open(_ file: File) throws(HoldfastError) -> OpenFile {
+    package func open(_ file: File) throws(HoldfastError) -> OpenModelFile {
         let (directory, name) = try root.parent(of: file.path)
         let opened = try directory.file(name, flags: O_RDONLY, following: true)
         guard FileIdentity(try opened.status()) == file.identity else { throw Self.changed(file) }
@@ -55,7 +55,7 @@ package struct PushPlan: Sendable {
     }
 
     /// Checks after reading that neither the open file nor its name has changed.
-    package func checkUnchanged(_ file: File, _ opened: OpenFile) throws(HoldfastError) {
+    package func checkUnchanged(_ file: File, _ opened: OpenModelFile) throws(HoldfastError) {
         guard FileIdentity(try opened.status()) == file.identity else { throw Self.changed(file) }
         let (directory, name) = try root.parent(of: file.path)
         guard let status = try directory.status(name, following: true) else {
@@ -123,7 +123,8 @@ package struct PushPlan: Sendable {
         totalBytes += identity.bytes
     }
 
-    private static func file(_ opened: OpenFile, _ path: String, _ identity: FileIdentity) throws(HoldfastError) -> File
+    private static func file(_ opened: OpenModelFile, _ path: String, _ identity: FileIdentity) throws(HoldfastError)
+        -> File
     {
         let table = try TensorTable(path: path, fileBytes: identity.bytes, from: opened.read(count:at:))
         return File(

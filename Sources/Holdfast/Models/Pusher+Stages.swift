@@ -67,7 +67,7 @@ extension Pusher {
 
     private func readFiles(into queue: ChunkQueue<Piece>) async throws(HoldfastError) -> Outcome {
         for (index, file) in plan.files.enumerated() {
-            var opened: OpenFile?
+            var opened: OpenModelFile?
             var offset: UInt64 = 0
             if file.chunks.isEmpty {
                 _ = try await ModelThreads.run { () throws(HoldfastError) in
@@ -91,7 +91,7 @@ extension Pusher {
         return .done
     }
 
-    private func openForReading(_ file: PushPlan.File) throws(HoldfastError) -> OpenFile {
+    private func openForReading(_ file: PushPlan.File) throws(HoldfastError) -> OpenModelFile {
         let source = try plan.open(file)
         // Advice only: a file system that ignores it is no fault.
         _ = posix_fadvise(source.descriptor, 0, 0, POSIX_FADV_SEQUENTIAL)

@@ -30,8 +30,8 @@ package struct Pusher<Plane: UploadPlane>: Sendable {
         progress: (@Sendable (TransferProgress) -> Void)? = nil, began: (@Sendable (_ upload: String) -> Void)? = nil,
         admit: (PushPlan) async throws(HoldfastError) -> Void = { (_) in }
     ) async throws(HoldfastError) -> PushResult {
-        try ModelName.check(name)
-        if let version { try ModelName.check(version: version) }
+        try NameRules.check(name)
+        if let version { try NameRules.check(version: version) }
         if rateLimitBytesPerSecond == 0 {
             throw HoldfastError(.invalidArgument, "The rate limit must be at least 1 byte per second.")
         }

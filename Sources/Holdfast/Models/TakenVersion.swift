@@ -25,8 +25,8 @@ private struct TakenVersion: UploadPlane {
 extension Store {
     /// Throws before a push begins if the cluster would refuse the name of the version at the end.
     func checkVersion(_ version: String, of name: String, for path: String) async throws(HoldfastError) {
-        try ModelName.check(name)
-        try ModelName.check(version: version)
+        try NameRules.check(name)
+        try NameRules.check(version: version)
         let isAlias = HoldfastError(Refusal.isAlias(name, version))
         guard version != AliasTable.latest else { throw isAlias }
         let question = ModelLogQuestion(name: name, isNewestFirst: false, resolving: version)

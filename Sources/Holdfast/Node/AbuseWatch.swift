@@ -25,7 +25,7 @@ final class AbuseWatch: Sendable {
         tally.withLock { $0.refused(token, now: Self.now) }
     }
 
-    func read(_ bytes: Int, of model: ReplicaCore.ModelVersion, by sender: Sender) {
+    func read(_ bytes: Int, of model: StoredVersion, by sender: Sender) {
         guard let token = sender.token else { return }
         let share = Double(bytes) / Double(max(model.record.bytes, 1))
         tally.withLock { $0.read(share, of: model.name, by: token, now: Self.now) }

@@ -86,7 +86,7 @@ public struct BackupOptions: Codable, Sendable {
         for pattern in exclude {
             guard
                 pattern == "*"
-                    || ReplicaCore.ModelName.isValid(pattern.hasSuffix("*") ? pattern.dropLast() + "x" : pattern)
+                    || ModelName.isValid(pattern.hasSuffix("*") ? pattern.dropLast() + "x" : pattern)
             else {
                 throw HoldfastError(
                     .invalidArgument,

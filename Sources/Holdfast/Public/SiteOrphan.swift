@@ -66,14 +66,14 @@ public struct SiteOrphan: Sendable, Equatable {
                 case nil, .token?: break
                 default: changes.append(.rule(String(decoding: key, as: UTF8.self)))
                 }
-                guard let found = ReplicaCore.ModelName.decode(key) else { continue }
+                guard let found = ModelName.decode(key) else { continue }
                 let record = try ModelRecord(decoding: value)
                 changes.append(
                     record.isDeleted
                         ? .deleted(name: found.name, version: found.version)
                         : .published(
                             ModelVersion(
-                                ReplicaCore.ModelVersion(
+                                StoredVersion(
                                     name: found.name, version: found.version, record: record,
                                     publishedRevision: orphan.revision, modRevision: orphan.revision))))
             case .delete(_, let keys): changes.append(.delete(KeyScope(keys)))

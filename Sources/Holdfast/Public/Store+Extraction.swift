@@ -81,7 +81,7 @@ extension Store {
     }
 
     private func versions(of name: String) async throws(HoldfastError) -> [ModelVersion] {
-        try ModelName.check(name)
+        try NameRules.check(name)
         return try await models(named: name)
     }
 

@@ -123,7 +123,7 @@ public struct ModelVersionSequence: AsyncSequence, Sendable {
         private mutating func take(_ page: ModelLogPage) {
             for event in page.events {
                 guard let model = event.model else { continue }
-                let isHighest = last.map { ReplicaCore.ModelName.precedes($0.version, model.version) } ?? true
+                let isHighest = last.map { ModelName.precedes($0.version, model.version) } ?? true
                 if followed.alias == AliasTable.latest ? event.alias == nil && isHighest : event.alias == followed.alias
                 {
                     give(model)

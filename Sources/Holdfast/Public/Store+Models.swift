@@ -107,7 +107,7 @@ extension Store {
             filter.after = page.next
         } while filter.after != nil
         return models.sorted {
-            $0.name == $1.name ? ReplicaCore.ModelName.precedes($0.version, $1.version) : $0.name < $1.name
+            $0.name == $1.name ? ModelName.precedes($0.version, $1.version) : $0.name < $1.name
         }
     }
 

@@ -13,8 +13,8 @@ enum ModelLogRequests {
     static var handlers: [Handler] {
         [
             .read(log) { (asked, view) throws(HoldfastError) in
-                try ModelName.check(asked.name)
-                if let version = asked.resolving { try ModelName.check(version: version) }
+                try NameRules.check(asked.name)
+                if let version = asked.resolving { try NameRules.check(version: version) }
                 return try RequestService.rows { () throws(RowError) in try page(asked, view) }
             },
             .read(newChunks) { (asked, view, call) throws(HoldfastError) in
@@ -61,7 +61,7 @@ extension ReadView {
     }
 
     /// These versions as callers see them.
-    func withAliases(_ versions: [ReplicaCore.ModelVersion], at revision: Revision) throws(RowError) -> [ModelVersion] {
+    func withAliases(_ versions: [StoredVersion], at revision: Revision) throws(RowError) -> [ModelVersion] {
         var tables: [String: AliasTable] = [:]
         return try versions.map { found throws(RowError) in
             if tables[found.name] == nil {

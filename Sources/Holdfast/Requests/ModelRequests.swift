@@ -70,7 +70,7 @@ enum ModelRequests {
     private static func page(_ asked: ModelFilter, _ view: borrowing ReadView, for rights: Rights) throws(HoldfastError)
         -> ModelList?
     {
-        if let name = asked.name { try ModelName.check(name) }
+        if let name = asked.name { try NameRules.check(name) }
         var point = view.point
         point.revision = asked.after?.revision ?? point.revision
         guard point.revision <= view.point.revision else {

@@ -103,7 +103,7 @@ extension Applier {
     }
 
     /// A version has become visible or hidden, and its upload is closed. Keeps (6).
-    mutating func countInQuotas(_ model: ModelVersion, _ group: inout ApplyGroup) throws(RowError) {
+    mutating func countInQuotas(_ model: StoredVersion, _ group: inout ApplyGroup) throws(RowError) {
         for models in quotaBytes.keys where models.covers(NamePattern(exactly: model.name)) {
             group.overlay.settle()
             let bytes = Int128(try model.record.countedBytes(rows: group.overlay))

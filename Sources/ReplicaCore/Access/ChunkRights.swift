@@ -7,7 +7,7 @@ package struct ChunkRights: Sendable {
     private enum Holder {
         case hidden
         case ownUpload
-        case version(ModelVersion)
+        case version(StoredVersion)
     }
 
     private let token: TokenID?
@@ -49,9 +49,9 @@ package struct ChunkRights: Sendable {
 
     /// The oldest version that fits and has the chunk, among the kept versions of the models that the sender may pull.
     package mutating func version<Rows: RowReader & ~Copyable>(
-        with chunk: ChunkID, at point: ReadPoint, rows: borrowing Rows, where fits: (ModelVersion) -> Bool
-    ) throws(RowError) -> ModelVersion? {
-        var found: ModelVersion?
+        with chunk: ChunkID, at point: ReadPoint, rows: borrowing Rows, where fits: (StoredVersion) -> Bool
+    ) throws(RowError) -> StoredVersion? {
+        var found: StoredVersion?
         _ = try search(chunk, at: point, rows: rows) { holder, _ in
             if case .version(let model) = holder, fits(model) { found = model }
             return found != nil

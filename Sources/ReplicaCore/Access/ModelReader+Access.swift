@@ -6,8 +6,8 @@ extension ModelReader {
     package static func page<Rows: RowReader & ~Copyable>(
         of name: String?, for rights: Rights, after: String?, limit: UInt64, mustBeWhole: Bool, at point: ReadPoint,
         rows: borrowing Rows
-    ) throws(RowError) -> (versions: [ModelVersion], next: String?)? {
-        var (visible, after) = ([ModelVersion](), after)
+    ) throws(RowError) -> (versions: [StoredVersion], next: String?)? {
+        var (visible, after) = ([StoredVersion](), after)
         repeat {
             let found = try page(of: name, after: after, limit: limit, at: point, rows: rows)
             if mustBeWhole, found.next != nil { return nil }

@@ -37,7 +37,7 @@ package struct QuotaRecord: Sendable, Hashable {
         let query = RangeQuery(.prefix(ModelName.allKeys + models.stem), space: .system)
         var versions: Int128 = 0
         for kv in try History.read(query, at: point, bytesMax: .max, rows: rows).kvs {
-            guard let model = ModelVersion(kv) else { throw .corrupted("the row of a model version") }
+            guard let model = StoredVersion(kv) else { throw .corrupted("the row of a model version") }
             guard covers(model.name), !model.record.isDeleted else { continue }
             versions += Int128(try model.record.countedBytes(rows: rows))
         }

@@ -177,7 +177,7 @@ final class ChunkCluster: Sendable {
 
     func publish(
         _ material: Material, name: String = "m", seconds: Int64 = 20
-    ) async throws -> ReplicaCore.ModelVersion {
+    ) async throws -> StoredVersion {
         let leader = state.withLock { $0.leader }
         return try await chunks(leader).publish(
             material.upload, name: name, version: nil, root: material.root, totals: material.totals,

@@ -8,7 +8,7 @@ import Testing
 
 extension Store {
     /// Every chunk of a version, the root last.
-    fileprivate func material(of model: Holdfast.ModelVersion) async throws -> Material {
+    fileprivate func material(of model: ModelVersion) async throws -> Material {
         let (manifest, root, parts) = try await VerifiedChunks(chunkSource).manifestAndChunks(of: model)
         var material = Material(seed: model.revision, count: 0)
         material.ids = manifest.chunks.map(\.id) + parts + [root]

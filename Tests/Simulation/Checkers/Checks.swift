@@ -114,7 +114,7 @@ extension World {
         if outcome.refusal == nil { checkHolders(process) }
     }
 
-    func checkPublished(_ changes: [ModelVersion], _ process: Process) {
+    func checkPublished(_ changes: [StoredVersion], _ process: Process) {
         for model in changes {
             switch model.record.state {
             case .freed: checks.published.free(model)

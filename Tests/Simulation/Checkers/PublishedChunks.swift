@@ -22,7 +22,7 @@ struct PublishedChunks {
     private var closed: Set<Upload> = []
 
     /// A version became visible somewhere.
-    mutating func publish(_ model: ModelVersion, chunks: [ChunkID]) {
+    mutating func publish(_ model: StoredVersion, chunks: [ChunkID]) {
         let upload = Upload(id: model.record.upload, number: model.record.uploadNumber)
         guard closed.insert(upload).inserted else { return }
         versions.append(
@@ -40,7 +40,7 @@ struct PublishedChunks {
     }
 
     /// A seed has brought a revision, at which these versions are live: all others were freed on the way, some of them under the name of another.
-    mutating func seed(_ live: [ModelVersion], at revision: UInt64) {
+    mutating func seed(_ live: [StoredVersion], at revision: UInt64) {
         let uploads = Set(live.map { Upload(id: $0.record.upload, number: $0.record.uploadNumber) })
         for var version in versions where !uploads.contains(Upload(id: version.upload, number: version.number)) {
             version.freed = revision
@@ -50,7 +50,7 @@ struct PublishedChunks {
     }
 
     /// A version was freed: its chunks may go.
-    mutating func free(_ model: ModelVersion) {
+    mutating func free(_ model: StoredVersion) {
         guard
             let place = versions.firstIndex(where: {
                 $0.upload == model.record.upload && $0.number == model.record.uploadNumber

@@ -22,7 +22,7 @@ package struct FileIdentity: Sendable, Hashable {
 ///
 /// Invariant: (1) `descriptor` is open for the life of the value and closed by nobody else, so that reads and writes at
 /// offsets may come from any thread.
-package final class OpenFile: Sendable {
+package final class OpenModelFile: Sendable {
     /// The descriptor; borrowed for calls while the value lives.
     package let descriptor: Int32
     /// The name in messages.
