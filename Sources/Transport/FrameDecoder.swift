@@ -40,7 +40,7 @@ package struct FrameDecoder: Sendable {
     private var state = State.header
     /// Bytes of an incomplete header or payload.
     private var held = ByteBuffer()
-    private var payloadBytesMax: Int
+    private let payloadBytesMax: Int
 
     /// A decoder at the beginning of a stream that takes payloads up to `payloadBytesMax`.
     package init(payloadBytesMax: Int) {
@@ -58,9 +58,6 @@ package struct FrameDecoder: Sendable {
 
     /// Bytes reserved for an incomplete frame.
     package var heldCapacity: Int { held.capacity }
-
-    /// Sets the largest payload for the frames to come (it grows once the handshake is over).
-    package mutating func setPayloadBytesMax(_ bytes: Int) { payloadBytesMax = bytes }
 
     /// Takes the next frame from `input`, which shrinks from the front; call until it answers `needMore`.
     package mutating func next(_ input: inout ByteBuffer) -> Verdict {

@@ -53,7 +53,6 @@ import Testing
             #expect(try store.size(id) == content.count)
             #expect(try readBack(id) == content)
             #expect(try bytes(of: path(of: id)) == content)
-            #expect(try store.map(id).withBytes { Array($0) } == content)
             #expect(try store.verify(id) == .whole)
             let file = try store.open(id)
             #expect(file.byteCount == content.count)
@@ -125,7 +124,7 @@ import Testing
         #expect(error?.message.contains("move away what lies there") == true)
         #expect(try !store.contains(id))
         #expect(try ScratchDirectory.walk(root + "/incoming").isEmpty)
-        #expect(throws: ChunkError.self) { try store.map(id) }
+        #expect(throws: ChunkError.self) { _ = try store.open(id).release() }
     }
 
     @Test(arguments: ["", "/SHARD", "/incoming"], [false, true])
@@ -204,7 +203,6 @@ import Testing
         #expect(try !store.contains(id))
         #expect(try store.verify(id) == .missing)
         #expect(try !store.remove(id))
-        #expect(throws: ChunkError.self) { try store.map(id) }
         let error = #expect(throws: ChunkError.self) { _ = try store.open(id).release() }
         #expect(error?.cause == .missing)
     }
@@ -238,12 +236,15 @@ import Testing
         }
     }
 
-    @Test func `a removed chunk is gone, and who mapped it keeps its bytes`() throws {
+    @Test func `a removed chunk is gone, and who opened it keeps its bytes`() throws {
         let id = try write([1, 2, 3])
-        let mapped = try store.map(id)
+        let descriptor = try store.open(id).release()
+        defer { close(descriptor) }
         #expect(try store.remove(id))
         #expect(try !store.contains(id))
-        #expect(mapped.withBytes { Array($0) } == [1, 2, 3])
+        var kept = [UInt8](repeating: 0, count: 4)
+        #expect(pread(descriptor, &kept, 4, 0) == 3)
+        #expect(kept == [1, 2, 3, 0])
     }
 
     @Test func `chunks are listed in the order of names, until told to stop, and files that are not ours are not`()

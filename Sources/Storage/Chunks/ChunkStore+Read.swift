@@ -49,17 +49,6 @@ extension ChunkStore {
         return ChunkFile(file, byteCount: count)
     }
 
-    /// Maps a chunk into memory. The bytes are not checked against the name.
-    package func map(_ id: ChunkID) throws(ChunkError) -> MappedChunk {
-        let file = try openFile(id)
-        let count = try size(of: file)
-        do {
-            return try MappedChunk(file, count: count)
-        } catch {
-            throw ChunkError(error, doing: "map a chunk")
-        }
-    }
-
     /// Reads a chunk and compares its digest with its name. A wrong one is moved to the quarantine, never deleted.
     package func verify(_ id: ChunkID) throws(ChunkError) -> ChunkVerdict {
         do throws(ChunkError) {
@@ -115,35 +104,5 @@ extension ChunkStore {
                 throw ChunkError(error, doing: "verify a chunk")
             }
         }
-    }
-}
-
-/// The bytes of a chunk, mapped from its file until the last reference goes.
-///
-/// `@unchecked Sendable`: the address and the length never change, the memory is read-only, and the file behind it is
-/// immutable.
-package final class MappedChunk: @unchecked Sendable {
-    private let start: UnsafeMutableRawPointer?
-    /// The size in bytes.
-    package let byteCount: Int
-
-    fileprivate init(_ file: borrowing OpenFile, count: Int) throws(FileError) {
-        byteCount = count
-        guard count > 0 else {
-            start = nil
-            return
-        }
-        let mapped = mmap(nil, count, PROT_READ, MAP_SHARED, file.descriptor, 0)
-        guard let mapped, mapped != MAP_FAILED else { throw FileError.now("map", file.path) }
-        start = mapped
-    }
-
-    deinit {
-        if let start { munmap(start, byteCount) }
-    }
-
-    /// The bytes; valid only inside the call. A disk that cannot read them ends the process (SIGBUS).
-    package func withBytes<R, E: Error>(_ body: (UnsafeRawBufferPointer) throws(E) -> R) throws(E) -> R {
-        try body(UnsafeRawBufferPointer(start: start, count: byteCount))
     }
 }
