@@ -65,7 +65,7 @@ import Testing
             }
             begun.push(number)
             _ = try? await never.next()
-            await ModelThreads.compute { ended.withLock { $0 += 1 } }
+            await WorkThreads.models.compute { ended.withLock { $0 += 1 } }
         }
         let error = await #expect(throws: HoldfastError.self) { try await copy.copy(0..<chunks) }
         #expect(error?.code == .resourceExhausted)

@@ -47,7 +47,7 @@ final class AccessLog: Sendable {
     private let onRefusal: @Sendable (Sender) -> Void
     private let lost: Counter
     private let logger: Logger
-    private let thread = ChunkThreads(count: 1)
+    private let thread = WorkThreads(count: 1)
     private let queues = Mutex<[Part: Queue]>([:])
     private let readers = Mutex<[Reader: UInt64]>([:])
 

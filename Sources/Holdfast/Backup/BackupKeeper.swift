@@ -110,7 +110,7 @@ final class BackupKeeper: Sendable {
         tasks?.cancel()
         await tasks?.value
         await repository.vault.store.close()
-        repository.vault.threads.pool.shutdownGracefully { _ in }
+        repository.vault.threads.work.pool.shutdownGracefully { _ in }
     }
 
     /// The timeline that this node may write to now.

@@ -20,7 +20,7 @@ extension Store {
         // This names the newest acknowledged revision, and brings the requests that follow to a node that has it.
         let acknowledged = try await list(.prefix(""), limit: 1, consistency: consistency).revision
         let status = try await status()
-        let (threads, staging) = (ChunkThreads(count: 1), SnapshotStaging(DataLayout(directory)))
+        let (threads, staging) = (WorkThreads(count: 1), SnapshotStaging(DataLayout(directory)))
         let fetch = SnapshotFetch(
             plane: RoutedSnapshots(router: router), staging: staging, threads: threads, options: RowStoreOptions(),
             cluster: status.cluster, lineage: { Lineage(hex: status.lineage) }, seal: { _ in },

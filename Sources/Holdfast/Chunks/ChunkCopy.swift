@@ -26,7 +26,7 @@ struct ChunkCopy<Item: Sendable>: Sendable {
     }
     /// Runs the hashing, off the threads of tasks.
     var hash: @Sendable (ByteBuffer) async throws(HoldfastError) -> Digest = { bytes in
-        await ModelThreads.compute { SHA256.digest(of: bytes) }
+        await WorkThreads.models.compute { SHA256.digest(of: bytes) }
     }
 
     /// Copies the chunks, about in their order. Wrong bytes fail with `corrupted` and the detail `chunk`.

@@ -29,9 +29,9 @@ final class ChunkKeeper: Sendable {
     let counters = ChunkCounters()
     let pins = ReaderPins()
     /// Hash, write and fsync.
-    let writers: ChunkThreads
+    let writers: WorkThreads
     /// Rows, stat, open, read, unlink.
-    let readers: ChunkThreads
+    let readers: WorkThreads
     private let stripes = (0..<64).map { _ in Stripe() }
     private let budget = ByteBudget(bytes: ChunkLimits.acceptBytesMax)
     private let waiting = Atomic<Int>(0)
@@ -45,8 +45,8 @@ final class ChunkKeeper: Sendable {
         self.roomRefusal = roomRefusal
         self.store = store
         self.commands = commands
-        self.writers = ChunkThreads(count: writers)
-        self.readers = ChunkThreads(count: readers)
+        self.writers = WorkThreads(count: writers)
+        self.readers = WorkThreads(count: readers)
     }
 
     /// Ends the threads.

@@ -23,7 +23,7 @@ final class Inspection {
         _ manifest: Manifest, from chunks: VerifiedChunks,
         _ body: @escaping @Sendable (Inspection) throws(HoldfastError) -> Value
     ) async throws(HoldfastError) -> Value {
-        let thread = ChunkThreads(count: 1)
+        let thread = WorkThreads(count: 1)
         let isCancelled = NIOLockedValueBox(false)
         let result = await withTaskCancellationHandler {
             await Result.of { () async throws(HoldfastError) in

@@ -72,7 +72,7 @@ private struct TensorCursor {
             let isShared = mine.chunk == theirs.chunk && offset - mine.start == other.offset - theirs.start
             if !isShared {
                 let (left, right) = (try await read(count, of: mine), try await other.read(count, of: theirs))
-                changed += await ModelThreads.compute {
+                changed += await WorkThreads.models.compute {
                     left.withUnsafeBytes { left in right.withUnsafeBytes { Self.differing(left, $0, width: width) } }
                 }
             }

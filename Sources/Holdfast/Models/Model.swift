@@ -101,7 +101,7 @@ public struct Model: Sendable {
     ) async throws(HoldfastError) -> Tensor? {
         guard let first = pieces.first else { return nil }
         let source = chunks.source
-        return try await ModelThreads.run { () throws(HoldfastError) in
+        return try await WorkThreads.models.run { () throws(HoldfastError) in
             var files: [(path: String, bytes: Int)] = []
             for piece in pieces {
                 guard let path = source.localFile(of: piece.chunk.id) else { return nil }
@@ -119,7 +119,7 @@ public struct Model: Sendable {
         let memory = try MappedBytes.pages(range.count)
         do throws(HoldfastError) {
             try await chunks.copying { (piece: Piece, bytes) in
-                await ModelThreads.compute { Self.copy(bytes, piece, range, memory) }
+                await WorkThreads.models.compute { Self.copy(bytes, piece, range, memory) }
             }.copy(pieces.lazy.map { ($0.chunk.id, Int($0.chunk.bytes), owner, $0) })
         } catch {
             throw ChunkFault.reading(version, error)

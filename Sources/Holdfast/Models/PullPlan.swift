@@ -31,7 +31,7 @@ struct PullPlan: Sendable {
     ) async throws(HoldfastError) {
         self.root = root
         self.force = force
-        let record = try await ModelThreads.run { () throws(HoldfastError) in try PullRecord.read(in: root) }
+        let record = try await WorkThreads.models.run { () throws(HoldfastError) in try PullRecord.read(in: root) }
         guard record != nil || force else {
             let path = "\(root.path)/\(ModelPath.recordName)"
             throw HoldfastError(
@@ -128,7 +128,7 @@ struct PullPlan: Sendable {
         guard oldDirectories.contains(Array(path.utf8)), try await look(at: path) == .directory else {
             throw StandingFile.inTheWay("\(root.path)/\(path)")
         }
-        let names = try await ModelThreads.run { [root] () throws(HoldfastError) in
+        let names = try await WorkThreads.models.run { [root] () throws(HoldfastError) in
             let (directory, name) = try root.parent(of: path)
             return try directory.directory(name).names()
         }
@@ -136,7 +136,7 @@ struct PullPlan: Sendable {
     }
 
     private func look(at path: String) async throws(HoldfastError) -> StandingFile {
-        try await ModelThreads.run { [root] () throws(HoldfastError) in try StandingFile(path, below: root) }
+        try await WorkThreads.models.run { [root] () throws(HoldfastError) in try StandingFile(path, below: root) }
     }
 
     /// Which of the entries of one path the file has. It is read in steps, so that a cancelled pull ends.
@@ -145,14 +145,14 @@ struct PullPlan: Sendable {
     ) async throws(HoldfastError) -> PullRecord.Entry? {
         let candidates = entries.filter { $0.bytes == identity.bytes }
         guard let path = candidates.first?.path else { return nil }
-        let file = try await ModelThreads.run { [root] () throws(HoldfastError) in
+        let file = try await WorkThreads.models.run { [root] () throws(HoldfastError) in
             let (directory, name) = try root.parent(of: path)
             return try directory.file(name, flags: O_RDONLY)
         }
         var hash = SHA256()
         for offset in stride(from: 0, to: identity.bytes, by: ModelLimits.chunkBytesMax) {
             let count = min(ModelLimits.chunkBytesMax, Int(identity.bytes - offset))
-            hash = try await ModelThreads.run { [hash] () throws(HoldfastError) in
+            hash = try await WorkThreads.models.run { [hash] () throws(HoldfastError) in
                 var hash = hash
                 try file.read(count: count, at: offset).withUnsafeBytes { hash.update($0) }
                 return hash

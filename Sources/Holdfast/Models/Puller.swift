@@ -28,7 +28,7 @@ package struct Puller: Sendable {
                 throw model.lacks(file: unknown)
             }
             let described = try model.described(manifest).filter { paths.isEmpty || paths.contains($0.path) }
-            let root = try await ModelThreads.run { () throws(HoldfastError) in
+            let root = try await WorkThreads.models.run { () throws(HoldfastError) in
                 try DirectoryHandle.create(path: directory)
             }
             try root.lock()  // Keeps (5).
@@ -65,7 +65,7 @@ package struct Puller: Sendable {
     }
 
     private func update(_ root: DirectoryHandle, by plan: PullPlan, isWhole: Bool) async throws {
-        let staging = try await ModelThreads.run { () throws(HoldfastError) -> DirectoryHandle? in
+        let staging = try await WorkThreads.models.run { () throws(HoldfastError) -> DirectoryHandle? in
             // A directory that is up to date may be read-only.
             if plan.isEmpty, try root.status(ModelPath.stagingName) == nil { return nil }
             let staging = try root.directory(ModelPath.stagingName, creating: true)
@@ -75,7 +75,7 @@ package struct Puller: Sendable {
         guard let staging else { return }
         try await fetch(plan.wanted, into: staging)  // Keeps (2).
         meter.finish(next: .placing)
-        try await ModelThreads.run { () throws(HoldfastError) in
+        try await WorkThreads.models.run { () throws(HoldfastError) in
             try plan.carryOut(from: staging)
             try root.removeIfEmpty(ModelPath.stagingName)
         }
@@ -107,15 +107,19 @@ package struct Puller: Sendable {
                 }
             }
         }
-        for file in files where file.chunkCount == 0 { _ = try await ModelThreads.run(opener(file)) }
+        for file in files where file.chunkCount == 0 { _ = try await WorkThreads.models.run(opener(file)) }
         var copy = chunks.copying {
             (place: (open: Open, chunk: Manifest.Chunk, offset: UInt64), bytes) throws(HoldfastError) in
-            try await ModelThreads.run { () throws(HoldfastError) in try place.open().write(bytes, at: place.offset) }
+            try await WorkThreads.models.run { () throws(HoldfastError) in
+                try place.open().write(bytes, at: place.offset)
+            }
             meter.add(UInt64(bytes.readableBytes))
         }
         copy.isThere = { (wanted) throws(HoldfastError) in
             let (open, chunk, offset) = wanted.place
-            let isThere = try await ModelThreads.run { () throws(HoldfastError) in try open().holds(chunk, at: offset) }
+            let isThere = try await WorkThreads.models.run { () throws(HoldfastError) in
+                try open().holds(chunk, at: offset)
+            }
             if isThere { meter.add(UInt64(chunk.bytes), wasPresent: true) }
             return isThere
         }

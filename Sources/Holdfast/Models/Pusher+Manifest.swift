@@ -76,7 +76,7 @@ extension Pusher {
             try await ChunkCopy<ChunkID>(
                 rate: rate, id: { $0 },
                 read: { (_) throws(HoldfastError) in
-                    try await ModelThreads.run { () throws(HoldfastError) in
+                    try await WorkThreads.models.run { () throws(HoldfastError) in
                         try buffer.read(bytes, of: try plan.open(file), at: offset, changed: PushPlan.changed(file))
                         return buffer.bytes
                     }

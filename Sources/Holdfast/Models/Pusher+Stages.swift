@@ -70,14 +70,14 @@ extension Pusher {
             var opened: OpenModelFile?
             var offset: UInt64 = 0
             if file.chunks.isEmpty {
-                _ = try await ModelThreads.run { () throws(HoldfastError) in
+                _ = try await WorkThreads.models.run { () throws(HoldfastError) in
                     try plan.checkUnchanged(file, try plan.open(file))
                 }
             }
             for (chunk, length) in file.chunks.enumerated() {
                 let buffer = try await buffers.take(Int(length))
                 let (source, start, isLast) = (opened, offset, chunk == file.chunks.count - 1)
-                opened = try await ModelThreads.run { () throws(HoldfastError) in
+                opened = try await WorkThreads.models.run { () throws(HoldfastError) in
                     let source = if let source { source } else { try openForReading(file) }
                     try buffer.read(Int(length), of: source, at: start, changed: PushPlan.changed(file))
                     if isLast { try plan.checkUnchanged(file, source) }
@@ -125,7 +125,7 @@ extension Pusher {
     }
 
     private static func digest(_ bytes: ByteBuffer) async -> Digest {
-        await ModelThreads.compute { SHA256.digest(of: bytes) }
+        await WorkThreads.models.compute { SHA256.digest(of: bytes) }
     }
 
     private func announce(

@@ -36,7 +36,7 @@ package struct Pusher<Plane: UploadPlane>: Sendable {
             throw HoldfastError(.invalidArgument, "The rate limit must be at least 1 byte per second.")
         }
         let upload = try uploadID(upload)
-        let plan = try await ModelThreads.run { () throws(HoldfastError) in try PushPlan(path: path) }
+        let plan = try await WorkThreads.models.run { () throws(HoldfastError) in try PushPlan(path: path) }
         try await admit(plan)
         // Not before: a path that cannot be pushed leaves no upload that could be resumed.
         began?(upload.hex)

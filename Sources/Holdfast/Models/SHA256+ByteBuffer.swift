@@ -8,9 +8,9 @@ extension SHA256 {
         buffer.withUnsafeReadableBytes { digest(of: $0) }
     }
 
-    /// This hash after it has also taken `bytes`. The work runs on `ModelThreads`.
+    /// This hash after it has also taken `bytes`. The work runs on `WorkThreads.models`.
     func adding(_ bytes: ByteBuffer) async -> SHA256 {
-        await ModelThreads.compute {
+        await WorkThreads.models.compute {
             var hash = self
             bytes.withUnsafeReadableBytes { hash.update($0) }
             return hash

@@ -42,7 +42,7 @@ extension Store {
         guard model.version == version else { throw isAlias }
         guard !model.isDeleted else { throw HoldfastError(Refusal.wasDeleted(name, version)) }
         let taken = TakenVersion(model: model)
-        let plan = try await ModelThreads.run { () throws(HoldfastError) in try PushPlan(path: path) }
+        let plan = try await WorkThreads.models.run { () throws(HoldfastError) in try PushPlan(path: path) }
         guard plan.totalBytes == model.bytes, plan.files.count == model.files else { throw taken.refusal }
         do throws(HoldfastError) {
             _ = try await Pusher.push(path, as: name, version: version, plane: taken)

@@ -61,7 +61,7 @@ package struct VerifiedChunks: Sendable {
             encoded.append(contentsOf: bytes.readableBytesView)
         }
         let complete = encoded
-        let manifest = try await ModelThreads.run { () throws(HoldfastError) in try Manifest(decoding: complete) }
+        let manifest = try await WorkThreads.models.run { () throws(HoldfastError) in try Manifest(decoding: complete) }
         guard manifest.totalBytes == model.bytes, manifest.files.count == model.files else {
             throw HoldfastError(
                 .corrupted, "\(model.reference) does not have the files and bytes that were published. Push it again.")

@@ -40,7 +40,7 @@ final class Member: Sendable {
     let seal: FeatureSeal
     let raiser: FeatureRaiser
     let shelf: SnapshotShelf
-    let fetchThreads = ChunkThreads(count: 1)
+    let fetchThreads = WorkThreads(count: 1)
     let departure: Departure
     let space: SpaceWatch
     private let parts: NodeParts

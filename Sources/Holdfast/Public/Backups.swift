@@ -220,7 +220,7 @@ extension BackupLocation {
             let address = try StoreAddress(parsing: url)
             let store: any ObjectStore
             switch address {
-            case .directory(let path): store = DirectoryStore(path: path, threads: threads.pool)
+            case .directory(let path): store = DirectoryStore(path: path, threads: threads.work.pool)
             case .s3(let bucket):
                 guard let credentials else {
                     throw Refusal(
@@ -231,7 +231,7 @@ extension BackupLocation {
                     bucket,
                     credentials: S3Credentials(
                         accessKey: credentials.accessKey, secretKey: credentials.secretKey,
-                        sessionToken: credentials.sessionToken), threads: threads.pool)
+                        sessionToken: credentials.sessionToken), threads: threads.work.pool)
             }
             return (Vault(store, key: try key.map(AgeKey.init(parsing:)), threads: threads), address)
         } catch {

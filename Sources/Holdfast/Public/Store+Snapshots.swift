@@ -27,7 +27,7 @@ extension Store {
             throw HoldfastError(.alreadyExists, "The file \(path) exists already. Choose another name.")
         }
         let file = try await SnapshotFile.onDisk(path, failure: "The file \(path) cannot be written. ") {
-            try TarStore(creating: path, threads: BackupThreads.normal.pool)
+            try TarStore(creating: path, threads: BackupThreads.normal.work.pool)
         }
         var options = BackupOptions()
         if !withChunks { options.exclude = ["*"] }
@@ -88,7 +88,7 @@ private struct SnapshotFile {
 
     /// Opens a file, and reads every object in it.
     static func checked(_ path: String) async throws(HoldfastError) -> SnapshotFile {
-        let file = try await onDisk(path) { try TarStore(reading: path, threads: BackupThreads.normal.pool) }
+        let file = try await onDisk(path) { try TarStore(reading: path, threads: BackupThreads.normal.work.pool) }
         let damaged = HoldfastError(
             .corrupted, "\(path) is damaged or cut off. Use another backup.", details: ["file": path])
         do throws(HoldfastError) {

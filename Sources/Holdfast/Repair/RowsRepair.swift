@@ -76,7 +76,7 @@ struct RowsRepair {
             members: others.compactMapValues { Endpoint($0) }, self: identity.node, loops: loops, settings: settings,
             logger: logger,
             introduction: Introduction(rules: rules, endpoint: "\(endpoint)"))
-        let threads = ChunkThreads(count: 1)
+        let threads = WorkThreads(count: 1)
         let fetch = SnapshotFetch(
             plane: PeerSnapshots(peers: peers, members: { state.now.members }),
             staging: SnapshotStaging(directory.layout), threads: threads,

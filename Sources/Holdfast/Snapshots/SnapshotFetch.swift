@@ -36,7 +36,7 @@ struct SnapshotFetch: Sendable {
 
     let plane: any SnapshotPlane
     let staging: SnapshotStaging
-    let threads: ChunkThreads
+    let threads: WorkThreads
     /// How the rows are opened.
     let options: RowStoreOptions
     /// Nil for whoever may take the state of any cluster.

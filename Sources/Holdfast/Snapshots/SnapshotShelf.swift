@@ -35,7 +35,7 @@ final class SnapshotShelf: Sendable {
     private let directory: String
     private let cluster: String
     private let rows: RowStore
-    private let threads = ChunkThreads(count: 2)
+    private let threads = WorkThreads(count: 2)
     private let rate: SendRate?
     /// Why nothing is given now; nil while the rows are sound.
     private let refusal: @Sendable () -> String?

@@ -65,7 +65,7 @@ import Testing
     }
 
     private let scratch: ScratchDirectory
-    private let threads = ChunkThreads(count: 1)
+    private let threads = WorkThreads(count: 1)
     private let counters = SnapshotCounters()
 
     init() throws { scratch = try ScratchDirectory() }
