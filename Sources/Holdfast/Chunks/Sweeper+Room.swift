@@ -69,7 +69,7 @@ extension Sweeper {
         let deadline = NIODeadline.now() + ChunkLimits.appliedWait
         let outcome = try await commands.propose(.free(model), deadline: deadline)
         if case .refused(let refusal) = outcome { throw ChunkFault.refused(refusal) }
-        guard case .model(let now) = outcome else { throw Store.unexpected(outcome) }
+        guard case .model(let now) = outcome else { throw HoldfastError.unexpected(outcome) }
         let isFreed = now.record.state == .freed
         if isFreed {
             logger.warning("The disk is full, so the deleted version \(model.name)@\(model.version) goes early.")

@@ -118,15 +118,12 @@ struct Attempts {
         return error
     }
 
-    /// The warning that stands before the reason why a write got no answer.
-    static let unansweredWrite = "The write got no answer and may have been applied, so check before you repeat it. "
-
     /// What the caller is told when an error that says nothing of the attempts before it ends the request.
     func outcome(after error: HoldfastError) -> HoldfastError {
         guard isWrite, mayHaveHappened else { return error }
         return HoldfastError(
             .outcomeUnknown,
-            Self.unansweredWrite + error.message,
+            HoldfastError.unansweredWrite + error.message,
             details: error.details)
     }
 

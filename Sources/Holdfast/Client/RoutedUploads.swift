@@ -27,7 +27,7 @@ struct RoutedUploads: UploadPlane {
     {
         do throws(HoldfastError) {
             let outcome = try await repeated(.uploadBegin(upload, name: name, version: version))
-            guard case .upload(let info) = outcome else { throw Store.unexpected(outcome) }
+            guard case .upload(let info) = outcome else { throw HoldfastError.unexpected(outcome) }
             if info.statedBytes != bytes { try await reserve(bytes, for: info) }
             return .open(number: info.number)
         } catch {

@@ -165,7 +165,7 @@ final class SharedDirectory: RequestTarget {
                     continue
                 } catch {
                     // The holder of the lock is starting or stopping.
-                    guard let process = error.details[MemberStores.lockHolder] else { throw error }
+                    guard let process = error.details[HoldfastError.lockHolder] else { throw error }
                     if !process.isEmpty { holder = "Process \(process)" }
                 }
             }
@@ -202,7 +202,7 @@ final class SharedDirectory: RequestTarget {
 
     private func becomeHost() async throws(HoldfastError) {
         if DataDirectory.isClaimedByServer(layout), DataDirectory.lacksIdentity(layout) {
-            throw HoldfastError(.unavailable, "A server is making the store.", details: [MemberStores.lockHolder: ""])
+            throw HoldfastError(.unavailable, "A server is making the store.", details: [HoldfastError.lockHolder: ""])
         }
         let (isFirst, wasHost) = state.withLock { ($0.identity == nil, $0.wasHost) }
         // If root took over from a server that restarts, it would leave files that the server cannot read.

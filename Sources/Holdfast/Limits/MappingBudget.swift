@@ -6,7 +6,7 @@ internal import Synchronization
 /// Invariant: what was taken is given back once, so `used` is what is mapped now, and never above `most`.
 package final class MappingBudget: Sendable {
     /// The one of this process.
-    package static let process = MappingBudget(most: ProcessLimits.mappings - ResourceBudget.ownMappings)
+    package static let process = MappingBudget(most: ProcessLimits.mappings - ProcessLimits.ownMappings)
 
     /// Mappings that may be taken.
     package let most: Int

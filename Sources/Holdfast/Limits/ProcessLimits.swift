@@ -2,13 +2,18 @@ internal import Glibc
 
 /// What the operating system allows this process.
 package enum ProcessLimits {
+    /// The soft limit is raised to the hard one, at most to this: a larger one only makes tables of the kernel and of libraries larger.
+    package static let filesWanted = 1 << 20
+    /// Mappings that are not chunks: libraries, stacks and arenas of threads, memory of RocksDB and of the host process.
+    package static let ownMappings = 4_096
+
     /// Where Linux keeps the number of mappings that a process may have.
     private static let mappingsFile = "/proc/sys/vm/max_map_count"
     /// Linux' own default, for where the file cannot be read.
     private static let mappingsDefault = 65_530
 
     /// Raises the soft limit of open files to the hard one, as far as it is of use, and returns what holds then.
-    package static func raiseFiles(to wanted: Int = ResourceBudget.filesWanted) -> Int {
+    package static func raiseFiles(to wanted: Int = filesWanted) -> Int {
         var limit = rlimit()
         guard getrlimit(openFiles, &limit) == 0 else { return wanted }
         let target = min(limit.rlim_max, rlim_t(wanted))

@@ -23,11 +23,7 @@ package struct ResourceBudget: Sendable, Equatable {
     package static let tablesMax = 512
     package static let connectionsMin = 88
     package static let connectionsMax = 4_864
-    /// The soft limit is raised to the hard one, at most to this: a larger one only makes tables of the kernel and of libraries larger.
-    package static let filesWanted = 1 << 20
 
-    /// Mappings that are not chunks: libraries, stacks and arenas of threads, memory of RocksDB and of the host process.
-    package static let ownMappings = 4_096
     /// Mappings of chunks below which a node does not start: 16 GiB of weights in chunks of 4 MiB.
     package static let chunkMappingsMin = 4_096
 
@@ -54,7 +50,7 @@ package struct ResourceBudget: Sendable, Equatable {
                 "This process may have \(files) open files, and a node needs \(least) at least. "
                     + "Run 'ulimit -n 65536' first, or set LimitNOFILE=65536 in the systemd unit.")
         }
-        guard mappings >= Self.ownMappings + Self.chunkMappingsMin else {
+        guard mappings >= ProcessLimits.ownMappings + Self.chunkMappingsMin else {
             throw HoldfastError(
                 .resourceExhausted,
                 "This process may have \(mappings) memory mappings, too few for a node. "
@@ -67,7 +63,7 @@ package struct ResourceBudget: Sendable, Equatable {
         memberConnections = min(connections / 4, TransportLimits.memberConnectionsMax)
         handshakes = min(connections / 4, TransportLimits.handshakesMax)
         bulkConnections = min(connections / 4, TransportLimits.bulkConnectionsMax)
-        chunkMappings = mappings - Self.ownMappings
+        chunkMappings = mappings - ProcessLimits.ownMappings
     }
 
     /// The most memory that all accepted connections take together, in bytes. This includes what `ClientBudget` counts.

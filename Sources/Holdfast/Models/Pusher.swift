@@ -50,7 +50,7 @@ package struct Pusher<Plane: UploadPlane>: Sendable {
         } catch {
             var failure = error
             // Every step of a push may be repeated, so nobody has to check first.
-            failure.message.trimPrefix(Attempts.unansweredWrite)
+            failure.message.trimPrefix(HoldfastError.unansweredWrite)
             if error.code == .outcomeUnknown {
                 failure.message = "It is not known whether the version was published. " + failure.message
             }

@@ -18,9 +18,6 @@ struct MemberStores: Sendable {
     let memory: MemberMemory
     let start: RaftStart
 
-    /// The detail of an error that says that the directory is locked: the process ID, or empty if it is unknown.
-    static let lockHolder = "process"
-
     /// Opens everything; blocks on the disk, so not on a thread of the cooperative pool.
     static func open(
         at path: String, configuration: NodeConfiguration, budget: ResourceBudget, logger: Logger,
@@ -194,72 +191,5 @@ extension RowStoreOptions {
         blockCacheBytes = configuration.rowCacheBytes
         writeBufferBytes = min(writeBufferBytes, max(1 << 20, reserveBytes / writeBuffersMax))
         createsIfMissing = false
-    }
-}
-
-extension HoldfastError {
-    /// A store that could not be opened, in a sentence that says what to do.
-    init(opening error: any Error, at path: String) {
-        switch error {
-        case let error as HoldfastError:
-            self = error
-        case let error as DirectoryError:
-            self.init(error.cause.code, error.message, details: ["file": path])
-            if case .locked(let holder) = error.cause {
-                details[MemberStores.lockHolder] = holder.map { "\($0)" } ?? ""
-            }
-        case let error as RowStoreError:
-            let code: Code = error.cause == .noSpace ? .resourceExhausted : .unavailable
-            self.init(error.cause == .corruption ? .corrupted : code, error.message)
-            // A process that ends may let go of the directory a moment before it lets go of the rows.
-            if error.cause == .locked { details[MemberStores.lockHolder] = "" }
-        case let error as RowError:
-            self.init(error)
-        case let error as LogError:
-            self.init(log: error, at: path)
-        default:
-            self.init(.unavailable, "The data directory \(path) could not be opened: \(error)")
-        }
-    }
-
-    /// A failure of the log.
-    init(log error: LogError, at path: String) {
-        switch error {
-        case .corrupted(let index, let detail):
-            self.init(
-                .corrupted,
-                "The log of \(path) is damaged at index \(index) (\(detail)), where it may hold an acknowledged write. "
-                    + "Replace this node, or restore a backup.", details: ["index": "\(index)"])
-        case .hardStateLost(let detail):
-            self.init(
-                .corrupted,
-                "The record of this node's votes in \(path) is damaged (\(detail)). Replace the node with a new one.")
-        case .noSpace(let detail):
-            self.init(
-                .resourceExhausted,
-                "There is no space for the log of \(path) (\(detail)). Free some space, and restart the node.")
-        case .failed(let operation, let file, let code):
-            self.init(
-                .unavailable,
-                "The log failed: cannot \(operation) \(file): \(String(cString: strerror(code))). "
-                    + "Check the disk, and restart the node.", details: ["path": file])
-        default:
-            self.init(.unavailable, "The log of \(path) failed: \(error). Check the disk, and restart the node.")
-        }
-    }
-}
-
-extension DirectoryError.Cause {
-    fileprivate var code: HoldfastError.Code {
-        switch self {
-        case .notFormatted: .notFound
-        case .alreadyFormatted, .notEmpty, .halfFormatted: .alreadyExists
-        case .foreign, .version, .lineageDiffers, .removed: .incompatible
-        case .locked: .unavailable
-        case .corrupted: .corrupted
-        case .invalidArgument, .lacksKey: .invalidArgument
-        case .noSpace: .resourceExhausted
-        case .inputOutput: .unavailable
-        }
     }
 }

@@ -164,7 +164,7 @@ extension Store {
 
     private func change(_ command: AccessCommand) async throws(HoldfastError) {
         let outcome = try await router.command(.access(command), deadline: deadline)
-        guard case .done = outcome else { throw Self.unexpected(outcome) }
+        guard case .done = outcome else { throw HoldfastError.unexpected(outcome) }
     }
 
     /// The whole token works as a name too, so that its finder can revoke it.

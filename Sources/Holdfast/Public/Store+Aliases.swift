@@ -75,7 +75,7 @@ extension Store {
             }
         let change = AliasChange(name: name, alias: alias, step, if: condition)
         let outcome = try await router.command(.alias(change), deadline: deadline)
-        guard case .alias(let entry) = outcome else { throw Self.unexpected(outcome) }
+        guard case .alias(let entry) = outcome else { throw HoldfastError.unexpected(outcome) }
         return ModelEvent(entry, of: name)
     }
 }

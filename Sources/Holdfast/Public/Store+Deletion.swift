@@ -129,7 +129,7 @@ extension Store {
             let step = Deletion(
                 name, Array(versions[first...].prefix(Limits.deletionVersionsMax)), to: state, isForced: force)
             let outcome = try await router.command(.deletion(step), deadline: deadline)
-            guard case .model(let model) = outcome else { throw Self.unexpected(outcome) }
+            guard case .model(let model) = outcome else { throw HoldfastError.unexpected(outcome) }
             changed.append(ModelVersion(model))
         }
         return changed

@@ -54,7 +54,7 @@ public struct Store: Sendable {
         guard let ifRevision else {
             let outcome = try await router.command(
                 .put(key: key.bytes[...], value: value[...], lease: 0), deadline: deadline)
-            guard case .done(let revision) = outcome else { throw Self.unexpected(outcome) }
+            guard case .done(let revision) = outcome else { throw HoldfastError.unexpected(outcome) }
             return KeyValue(key: key, value: value, revision: revision, createRevision: 0, version: 0)
         }
         let result = try await transaction(
@@ -70,7 +70,7 @@ public struct Store: Sendable {
     public func delete(_ key: Key, ifRevision: Revision? = nil) async throws(HoldfastError) -> Revision? {
         guard let ifRevision else {
             let outcome = try await router.command(.delete(.key(key.bytes[...])), deadline: deadline)
-            guard case .deleted(let revision, let count) = outcome else { throw Self.unexpected(outcome) }
+            guard case .deleted(let revision, let count) = outcome else { throw HoldfastError.unexpected(outcome) }
             return count == 0 ? nil : revision
         }
         let result = try await transaction(
@@ -122,7 +122,7 @@ public struct Store: Sendable {
         let deadline = self.deadline
         while true {
             let outcome = try await router.command(.transaction(transaction.command), deadline: deadline)
-            guard case .transaction(let kept) = outcome else { throw Self.unexpected(outcome) }
+            guard case .transaction(let kept) = outcome else { throw HoldfastError.unexpected(outcome) }
             if let result = try transaction.result(kept) { return result }
             guard .now() < deadline else {
                 throw HoldfastError(.deadlineExceeded, "The transaction got no complete answer in time. Try again.")
@@ -177,11 +177,6 @@ public struct Store: Sendable {
             throw HoldfastError(
                 .incompatible, "The node's answer cannot be read (\(error)). Use the same release as the node.")
         }
-    }
-
-    static func unexpected(_ outcome: Outcome) -> HoldfastError {
-        HoldfastError(
-            .incompatible, "The node gave an unexpected answer (\(outcome)). Use the same release as the node.")
     }
 
     private static func changed(_ key: Key, _ expected: Revision) -> HoldfastError {

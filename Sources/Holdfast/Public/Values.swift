@@ -1,6 +1,3 @@
-/// A revision: the store's gap-free count of applied writes. 0 means "none".
-public typealias Revision = UInt64
-
 /// A key: 1 to 4,096 bytes, compared bytewise.
 public struct Key: Sendable, Hashable, ExpressibleByStringLiteral, CustomStringConvertible {
     /// The key's bytes.

@@ -91,28 +91,3 @@ enum ErrorCodec {
         return buffer.readString(length: Int(count))
     }
 }
-
-extension HoldfastError {
-    /// A refusal of the state machine in the words of the public interface.
-    init(_ refusal: ReplicaCore.Refusal) {
-        self.init(
-            Code(rawValue: refusal.code.rawValue) ?? .unavailable, refusal.message,
-            details: refusal.code == .compacted ? ["earliest": String(refusal.earliestRevision)] : [:])
-    }
-
-    /// A refusal with facts that programs may use.
-    init(_ refusal: ReplicaCore.Refusal, details: [String: String]) {
-        self.init(refusal)
-        self.details.merge(details) { _, new in new }
-    }
-
-    /// What the caller is told when this node's rows cannot be read.
-    init(_ error: RowError) {
-        self.init(error.isCorruption ? .corrupted : .unavailable, "The stored data cannot be read: \(error.message)")
-    }
-
-    /// What the caller is told about bytes that are not a request.
-    init(_ error: DecodeError, _ what: String) {
-        self.init(.invalidArgument, "malformed \(what): \(error)")
-    }
-}

@@ -1,5 +1,4 @@
 internal import NIOCore
-internal import Storage
 
 /// Bounds of how state snapshots are kept and sent, with the sums that led to them.
 enum SnapshotLimits {
@@ -22,19 +21,4 @@ enum SnapshotLimits {
     static let busyMin = TimeAmount.seconds(20)
     /// Failed tries at one source without a byte between them before another one is asked.
     static let triesMax = 6
-}
-
-extension HoldfastError {
-    /// What the failure of a state snapshot means to whoever asked for it.
-    init(_ error: SnapshotError) {
-        let code: Code =
-            switch error.cause {
-            case .corrupted: .corrupted
-            case .foreign: .incompatible
-            case .missing: .notFound
-            case .noSpace: .resourceExhausted
-            case .inputOutput: .unavailable
-            }
-        self.init(code, error.message)
-    }
 }
