@@ -169,24 +169,7 @@ extension Member {
             metadata: ["found": "\(found)", "last-index": "\(replica.raft.lastIndex)"])
         state.update { $0.hasNoVote = true }
         let mark = RepairMark(.log, found, milliseconds: WallClock.milliseconds)
-        running.withLock { $0.repair = repairLog(marking: mark) }
-    }
-
-    /// Starts the repair of this node's log. It records `mark` first, so that the repair goes on after a restart.
-    func repairLog(marking mark: RepairMark? = nil) -> Task<Void, Never> {
-        Task { [services, state, logger] in
-            do {
-                if let mark { try await LaneThread.run("hf-repair") { try services.directory.record(mark) } }
-            } catch {
-                // The other members still know this, and will tell the node at its next start.
-                logger.error("This node could not record that it needs a repair.", metadata: ["error": "\(error)"])
-            }
-            // The repair throws only if the node stops.
-            guard (try? await LogRepair(node: services).run()) != nil else { return }
-            // First, so that the metric shows the repair when the status shows the vote.
-            services.replica.figures.logRepairs.increment()
-            state.update { $0.hasNoVote = false }
-        }
+        jobs.start([logRepair(marking: mark)])
     }
 
     /// Some configuration entries were applied.

@@ -23,42 +23,8 @@ extension Member {
             replica.turn()
         }
         await handOver()
-        let parts = running.withLock { running in
-            defer { running = Running() }
-            return running
-        }
-        for clock in parts.clocks { clock.cancel() }
-        parts.repair?.cancel()
-        parts.scrub?.cancel()
-        parts.check?.cancel()
-        parts.site?.cancel()
-        for task in parts.space { task.cancel() }
-        parts.growth?.cancel()
-        parts.trust?.cancel()
-        parts.backups?.cancel()
-        site.stop()
-        damage.stop()
-        rebuild.stop()
-        // First, so that a watch of this process ends instead of beginning anew here.
-        router.close()
-        let replica = self.replica
-        let stopping = HoldfastError(.unavailable, "The node is stopping.")
-        await drain()
-        state.update { $0.isStopped = true }
-        // Whoever still waits is answered before the connections go: it asks another node.
-        await replica.loop.run { [watches] in
-            watches.stopAll(stopping)
-            replica.stop()
-            replica.replies.flush()
-        }
-        await listener.close()
-        await replica.loop.run { [peers] in
-            // Lets go of the connections that were answered last.
-            replica.replies.flush()
-            replica.replies.close()
-            peers.stop()
-        }
-        await parts.backups?.value
+        for clock in running.withLock({ exchange(&$0, with: Running()) }).clocks { clock.cancel() }
+        await jobs.stop(meanwhile: stopServing)
         await chunks.stop()
         await shelf.stop()
         await fetchThreads.stop()
@@ -80,6 +46,32 @@ extension Member {
                     "This node could not save its database before it stopped. The next start catches up from the log.",
                     metadata: ["error": "\(error)"])
             }
+        }
+    }
+
+    /// Answers everybody who waits, and closes the connections.
+    private func stopServing() async {
+        site.stop()
+        damage.stop()
+        rebuild.stop()
+        // First, so that a watch of this process ends instead of beginning anew here.
+        router.close()
+        let replica = self.replica
+        let stopping = HoldfastError(.unavailable, "The node is stopping.")
+        await drain()
+        state.update { $0.isStopped = true }
+        // Whoever still waits is answered before the connections go: it asks another node.
+        await replica.loop.run { [watches] in
+            watches.stopAll(stopping)
+            replica.stop()
+            replica.replies.flush()
+        }
+        await listener.close()
+        await replica.loop.run { [peers] in
+            // Lets go of the connections that were answered last.
+            replica.replies.flush()
+            replica.replies.close()
+            peers.stop()
         }
     }
 

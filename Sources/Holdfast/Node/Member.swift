@@ -43,10 +43,10 @@ final class Member: Sendable {
     let fetchThreads = WorkThreads(count: 1)
     let departure: Departure
     let space: SpaceWatch
-    private let parts: NodeParts
+    let parts: NodeParts
     private let feedCheck: FeedCheck
     let services: NodeServices
-    private let startCheck: StartCheck
+    let startCheck: StartCheck
     let recollection: Recollection
     let orphans: NodeOrphans
     let quarantine: Quarantine
@@ -56,23 +56,16 @@ final class Member: Sendable {
     let backups: BackupService
     let accessLog: AccessLog
     let damage: RowsDamage
-    private let scrub: Scrub
+    let scrub: Scrub
     let logger: Logger
     let running = Mutex(Running())
+    let jobs = RunningJobs()
     private let refusals = Mutex(Refusals())
 
     struct Running {
         /// Whether others are let in.
         var isOpen = false
         var clocks: [RepeatedTask] = []
-        var repair: Task<Void, Never>?
-        var scrub: Task<Void, Never>?
-        var check: Task<Void, Never>?
-        var site: Task<Void, Never>?
-        var space: [Task<Void, Never>] = []
-        var growth: Task<Void, Never>?
-        var trust: Task<Void, Never>?
-        var backups: Task<Void, Never>?
     }
 
     /// The first failure that a member cannot survive.
@@ -290,7 +283,7 @@ final class Member: Sendable {
 
     // MARK: Starting and stopping
 
-    /// Starts the log thread, the links and the clock.
+    /// Starts the log thread, the links, the clock and the jobs.
     func start() async throws(HoldfastError) {
         let replica = self.replica
         let fault = self.fault
@@ -355,22 +348,8 @@ final class Member: Sendable {
                 service.gate.sweep()
                 service.gate.closeUnproven(by: keyring.keys)
             }
-            running.withLock {
-                $0.clocks = [clock, care]
-                if stores.start.withholdsVotes { $0.repair = repairLog() }
-                $0.scrub = Task { [scrub] in await scrub.run() }
-                $0.check = Task { [startCheck] in await startCheck.run() }
-                $0.site = Task { [site] in await site.run() }
-                $0.space = [
-                    Task { [abuse = parts.abuse, services] in await abuse.run(at: services) },
-                    Task { [housekeeping] in await housekeeping.run() },
-                    Task { [accessLog] in await accessLog.run() },
-                    Task { [use = parts.diskUse] in await use.run() },
-                ]
-                $0.backups = Task { [backups] in await backups.run() }
-                $0.trust = Task { [services] in await TrustKeeper(node: services).run() }
-                $0.growth = Task { [services] in await Reconfiguration.keepGrowing(at: services) }
-            }
+            running.withLock { $0.clocks = [clock, care] }
+            jobs.start(backgroundJobs)
             if replica.raft.confState.voters == [replica.raft.id] { replica.take(.campaign) }
         }
     }

@@ -1,0 +1,39 @@
+internal import Logging
+internal import ReplicaCore
+internal import Storage
+
+// What a member does in the background. A new job is one line of `backgroundJobs`.
+extension Member {
+    /// The jobs that begin when the member starts.
+    var backgroundJobs: [MemberJob] {
+        (stores.start.withholdsVotes ? [logRepair()] : []) + [
+            MemberJob("scrub", isAwaited: false) { [scrub] in await scrub.run() },
+            MemberJob("start check", isAwaited: false) { [startCheck] in await startCheck.run() },
+            MemberJob("other site", isAwaited: false) { [site] in await site.run() },
+            MemberJob("abuse", isAwaited: false) { [abuse = parts.abuse, services] in await abuse.run(at: services) },
+            MemberJob("housekeeping", isAwaited: false) { [housekeeping] in await housekeeping.run() },
+            MemberJob("access log", isAwaited: false) { [accessLog] in await accessLog.run() },
+            MemberJob("disk use", isAwaited: false) { [use = parts.diskUse] in await use.run() },
+            MemberJob("backups", isAwaited: true) { [backups] in await backups.run() },
+            MemberJob("trust", isAwaited: false) { [services] in await TrustKeeper(node: services).run() },
+            MemberJob("growth", isAwaited: false) { [services] in await Reconfiguration.keepGrowing(at: services) },
+        ]
+    }
+
+    /// The repair of this node's log. It records `mark` first, so that the repair goes on after a restart.
+    func logRepair(marking mark: RepairMark? = nil) -> MemberJob {
+        MemberJob("log repair", isAwaited: false) { [services, state, logger] in
+            do {
+                if let mark { try await LaneThread.run("hf-repair") { try services.directory.record(mark) } }
+            } catch {
+                // The other members still know this, and will tell the node at its next start.
+                logger.error("This node could not record that it needs a repair.", metadata: ["error": "\(error)"])
+            }
+            // The repair throws only if the node stops.
+            guard (try? await LogRepair(node: services).run()) != nil else { return }
+            // First, so that the metric shows the repair when the status shows the vote.
+            services.replica.figures.logRepairs.increment()
+            state.update { $0.hasNoVote = false }
+        }
+    }
+}
