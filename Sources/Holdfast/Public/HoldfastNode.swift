@@ -289,189 +289,20 @@ public final class HoldfastNode: Sendable {
     }
 
     private func startMember(_ directory: String, isLocal: Bool) async throws(HoldfastError) {
-        // Before anything is opened: a limit that is too low is a refusal, not a failure in the middle of the work.
-        let budget = try ResourceBudget(
-            files: ProcessLimits.raiseFiles(), mappings: ProcessLimits.mappings)
-        let group = MultiThreadedEventLoopGroup(numberOfThreads: isLocal ? 2 : 3)
-        let loops = ClientLoops(request: group.next(), bulk: group.next(), clients: isLocal ? nil : group.next())
-        var settings = TransportSettings(logger: logger)
-        settings.connectionsMax = budget.clientConnections
-        settings.bulkConnectionsMax = budget.bulkConnections
-        settings.memberConnectionsMax = budget.memberConnections
-        settings.handshakesMax = budget.handshakes
-        let held = Mutex<HeldStores?>(nil)
-        do throws(HoldfastError) {
-            began(try await runMember(directory, budget, isLocal: isLocal, group, loops, settings, held))
-            // This comes only now: if the directory was refused, standard error must show nothing but the refusal.
-            if !isLocal {
-                logger.info(
-                    "This node has set its limits for connections.",
-                    metadata: [
-                        "clients": "\(budget.clientConnections)", "bulk": "\(budget.bulkConnections)",
-                        "members": "\(budget.memberConnections)", "megabytes": "\(budget.connectionBytes >> 20)",
-                    ])
-            }
-        } catch {
-            // The first error is the one to report.
-            _ = try? await group.shutdownGracefully()
-            await held.withLock { $0 }?.released()
-            throw error
-        }
-    }
-
-    /// Opens the stores and starts the member on them; tells in `held` what it opened.
-    private func runMember(
-        _ directory: String, _ budget: ResourceBudget, isLocal: Bool, _ group: MultiThreadedEventLoopGroup,
-        _ loops: ClientLoops, _ settings: TransportSettings, _ held: borrowing Mutex<HeldStores?>
-    ) async throws(HoldfastError) -> Running {
-        let inbox = Inbox(loop: loops.request)
-        var settings = settings
-        let passes = KnownPasses(inbox)
-        settings.passes = { passes.own }
-        settings.knowsPass = { passes.contains($0) }
-        settings.pages = { try await inbox.page(for: $0) }
-        let doorway = Doorway(configuration: configuration, loops: loops, settings: settings, inbox: inbox)
-        let first = FirstStart(directory: directory, configuration: configuration, doorway: doorway, logger: logger)
-        var door = isLocal ? nil : try await first.run()
-        let isNew = door != nil
-        let stores: MemberStores
-        do throws(HoldfastError) {
-            stores = try await openWholeStores(directory, budget, isLocal: isLocal, loops, settings)
-        } catch {
-            await door?.listener.close()
-            throw error
-        }
-        held.withLock { $0 = HeldStores(stores) }
-        var made: Member?
-        do throws(HoldfastError) {
-            if !isLocal, !isNew { door = try await doorway.open(for: stores) }
-            try await LaneThread.run("hf-open") {
-                [tls = settings.identity, host = door?.address.host] () throws(HoldfastError) in
-                try stores.keyring.show(on: tls, host: host, stores.applier.replicated)
-            }
-            let listener =
-                door?.listener
-                ?? Listener(controlLoop: loops.request, bulkLoop: loops.bulk, settings: settings, admit: inbox.admit)
-            let member = Member(
-                stores: stores, inbox: inbox, configuration: configuration, loops: loops, listener: listener,
-                address: door?.address,
-                registry: registry,
-                factory: factory, settings: settings, logger: logger)
-            made = member
-            try await member.start()
-            if let door { try await member.takePlace(at: door, doorway, configuration, isNew: isNew) }
-            if isLocal { try await member.settle() }
-            await member.open()
-            let source = RoutedChunks(
-                router: member.router, timeout: .milliseconds(Int64(configuration.timeoutMilliseconds)),
-                directory: stores.directory.layout)
-            return Running(
-                store: Store(
-                    router: member.router, chunkSource: source,
-                    timeoutMilliseconds: configuration.timeoutMilliseconds),
-                member: member, router: member.router, group: group, fault: member.fault)
-        } catch {
-            if let made {
-                await made.stop()
-            } else {
-                stores.log.close()
-            }
-            throw error
-        }
+        let opening = try MemberOpening(
+            directory, isLocal: isLocal, configuration: configuration, registry: registry, factory: factory,
+            logger: logger)
+        let (member, group) = try await opening.run()
+        let source = RoutedChunks(
+            router: member.router, timeout: .milliseconds(Int64(configuration.timeoutMilliseconds)),
+            directory: member.stores.directory.layout)
+        let store = Store(
+            router: member.router, chunkSource: source, timeoutMilliseconds: configuration.timeoutMilliseconds)
+        began(Running(store: store, member: member, router: member.router, group: group, fault: member.fault))
     }
 
     private func began(_ running: Running) { phase.withLock { $0 = .running(running) } }
 
-    /// Opens the stores; rows that cannot be read are fetched from the peers first.
-    private func openWholeStores(
-        _ directory: String, _ budget: ResourceBudget, isLocal: Bool, _ loops: ClientLoops,
-        _ settings: TransportSettings
-    ) async throws(HoldfastError) -> MemberStores {
-        do throws(HoldfastError) {
-            return try await openStores(directory, budget, isLocal: isLocal)
-        } catch {
-            guard !isLocal, error.details[MemberStores.needsRows] != nil else { throw error }
-        }
-        let repair = RowsRepair(
-            path: directory, configuration: configuration, budget: budget, loops: loops, settings: settings,
-            logger: logger)
-        try await repair.run()
-        return try await openStores(directory, budget, isLocal: isLocal)
-    }
-
-    private func openStores(
-        _ directory: String, _ budget: ResourceBudget, isLocal: Bool
-    ) async throws(HoldfastError) -> MemberStores {
-        let configuration = self.configuration
-        let logger = self.logger
-        return try await LaneThread.run("hf-open") { () throws(HoldfastError) in
-            if isLocal { try Self.requireStore(directory, creating: configuration.createsStore) }
-            let stores = try MemberStores.open(
-                at: directory, configuration: configuration, budget: budget, logger: logger)
-            if isLocal { try Self.checkAlone(stores, directory) }
-            return stores
-        }
-    }
-
-    /// Makes a missing store, or says that it is missing. Waits if another process is just making it.
-    private static func requireStore(_ directory: String, creating: Bool) throws(HoldfastError) {
-        do {
-            try DataDirectory.inTurn(at: directory, creating: creating) {
-                if creating { return try formatIfAbsent(directory) }
-                guard DataDirectory.isAbsentOrEmpty(directory) else { return }
-                throw HoldfastError(
-                    .notFound,
-                    "There is no store at \(directory). Check the path, or make a store with a first model: "
-                        + "holdfast model push NAME PATH")
-            }
-        } catch {
-            throw HoldfastError(opening: error, at: directory)
-        }
-    }
-
-    /// A local node makes its own directory: one member that nobody dials.
-    private static func formatIfAbsent(_ directory: String) throws(HoldfastError) {
-        guard DataDirectory.isAbsentOrEmpty(directory) else { return }
-        _ = try format(directory: directory, id: 1, cluster: "local", members: [1: NodeIdentity.noAddress])
-    }
-
-    /// A member of several has no quorum without its peers: a local node would wait for them in vain.
-    private static func checkAlone(_ stores: MemberStores, _ directory: String) throws(HoldfastError) {
-        let identity = stores.directory.identity
-        guard stores.applier.members.everyone != [identity.node] else { return }
-        stores.log.close()
-        throw .needsItsCluster(directory)
-    }
-}
-
-extension HoldfastError {
-    /// Why no local node can open the directory of a member.
-    static func needsItsCluster(_ directory: String) -> HoldfastError {
-        HoldfastError(
-            .incompatible,
-            "\(directory) belongs to one of several nodes of a cluster, and that node is not running. "
-                + "Start it with: holdfast serve --data \(directory)")
-    }
-}
-
-/// The locks of a member that has stopped: they go with the last reference, which an answer under way may hold a moment longer.
-private struct HeldStores: Sendable {
-    let directory: Closing
-    let rows: Closing
-
-    init(_ stores: MemberStores) {
-        directory = stores.directory.closing
-        rows = stores.rows.closing
-    }
-
-    /// Waits until both are let go, five seconds at most: longer than any question to a peer that was closed.
-    func released() async {
-        let deadline = NIODeadline.now() + .seconds(5)
-        while !directory.hasEnded || !rows.hasEnded, .now() < deadline {
-            // Detached, so that a cancelled caller waits as well.
-            await Task.detached { try? await Task.sleep(nanoseconds: 1_000_000) }.value
-        }
-    }
 }
 
 extension NodeConfiguration {
