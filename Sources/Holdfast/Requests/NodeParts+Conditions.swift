@@ -1,0 +1,60 @@
+internal import RaftCore
+internal import ReplicaCore
+internal import Storage
+internal import Synchronization
+
+// Gathers the conditions of a node from its parts.
+extension NodeParts {
+    /// What is wrong here and, at the leader, with the cluster. The node looks again first, so the list misses nothing new.
+    var conditions: [Condition] {
+        let found = facts.conditions
+        return conditionLog.withLock { log in
+            log.add(found, now: WallClock.milliseconds)
+            return log.conditions
+        }
+    }
+
+    /// Looks for what is wrong; about once a second, on the control loop.
+    func lookForConditions() {
+        let connected = peers.connected
+        let others = state.now.members.everyone.filter { $0 != identity.node && !connected.contains($0) }
+        silentMembers.withLock { $0 = others }
+        let found = facts.conditions
+        conditionLog.withLock { $0.update(found, now: WallClock.milliseconds) }
+        let before = loggedConditions.withLock { exchange(&$0, with: Set(found.map(\.id))) }
+        for new in found where !before.contains(new.id) && ConditionFacts.Kind(rawValue: new.id)?.isLogged == true {
+            services.log(new.severity == .critical ? .error : .notice, new.text, ["command": new.command ?? ""])
+        }
+    }
+
+    private var facts: ConditionFacts {
+        let now = state.now
+        var facts = ConditionFacts(node: identity.node, knowsLeader: now.leadership.leader != noNode)
+        if let reason = now.quarantine {
+            let cause = seal.directory.repairMarks.last { $0.concernsRows }?.cause ?? .rows
+            facts.quarantine = (reason, cause.command(on: identity.node))
+        }
+        (facts.isDiskFull, facts.freeBytes) = space.report
+        facts.missingBytes = chunks.completeness.missingBytes
+        facts.trailComplaint = site.witness.complaint
+        facts.abuse = abuse.conditions
+        facts.backups = backups.conditions
+        facts.isVoteWithheld = now.hasNoVote
+        facts.failedRenewal = keyring.failure.map { ($0, Int(keyring.daysLeft)) }
+        let growth = Growth(now.members, now.roster)
+        // While the node applies its log again after a crash, the members are those of long ago.
+        if now.applied.index >= now.startIndex {
+            facts.claims = now.claims.current(configuration: now.roster.index)
+            if growth.waitsForPartner == identity.node { facts.waitsForPartnerAt = now.endpoint(of: identity.node) }
+        }
+        if now.leadership.role == .leader {
+            facts.cluster = ConditionFacts.ClusterFacts(
+                silentMembers: silentMembers.withLock { $0 }.map { ($0, now.endpoint(of: $0) ?? "") },
+                fullQuorum: space.fullQuorum(of: now.members),
+                areHistoriesTied: now.isFeedTied, isChangingMembers: now.members.isJoint, joining: growth.joining,
+                featureVersion: now.featureVersion, knownFeatureVersion: seal.known,
+                site: now.site.role == .alone ? nil : site.knownStatus(now.site, at: now.applied.revision))
+        }
+        return facts
+    }
+}
