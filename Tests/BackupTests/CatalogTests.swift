@@ -176,10 +176,12 @@ import Testing
     @Test func `each trouble of a repository has its condition, and a sound one has none`() {
         let now = 9 * day
         func conditions(_ change: (inout BackupRepository) -> Void) -> [String] {
+            var standing = BackupRepository.Standing()
+            (standing.newestMilliseconds, standing.restorableMilliseconds) = (now, now)
+            standing.provenMilliseconds = ["existence": now]
             var repository = BackupRepository(
                 name: "main", url: "", schedule: schedule, isOwn: true, deletes: true, addedMilliseconds: 0,
-                standing: .init(
-                    newestMilliseconds: now, provenMilliseconds: ["existence": now], restorableMilliseconds: now))
+                standing: standing)
             change(&repository)
             return repository.conditions(at: now).map(\.id)
         }

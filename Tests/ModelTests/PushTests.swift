@@ -452,20 +452,6 @@ import Testing
         #expect(plane.state.withLock { $0.published.isEmpty })
     }
 
-    @Test func `the room for a push is that of the roomiest quorum`() {
-        func room(_ bytes: [UInt64?]) -> UInt64? {
-            let nodes = bytes.enumerated().map { index, bytes in
-                var node = ClusterStatus.Node(id: UInt64(index), endpoint: "", role: .follower)
-                node.roomBytes = bytes
-                return node
-            }
-            return PushRoom(nodes) { $0.count >= 2 }.bytes
-        }
-        #expect(room([0, 9, 5]) == 5)
-        #expect(room([0, nil, 5]) == 5)
-        #expect(room([0, nil, nil]) == nil)
-    }
-
     @Test func `a rate limit gives every byte its time`() {
         let rate = SendRate(bytesPerSecond: 1_000)
         let start = ContinuousClock.now

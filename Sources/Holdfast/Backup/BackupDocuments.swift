@@ -1,11 +1,11 @@
 internal import NIOCore
-internal import ReplicaCore
+package import ReplicaCore
 
 // What lies in a repository. `Docs/Reference/BackupFormat.md` draws it. Times are milliseconds since 1970.
 
 /// The object `repository`. It is never encrypted.
-struct RepositoryHead: Codable, Sendable {
-    static let name = "repository"
+package struct RepositoryHead: Codable, Sendable {
+    package static let name = "repository"
     static let knownFormat = 1
 
     var format = knownFormat
@@ -14,48 +14,53 @@ struct RepositoryHead: Codable, Sendable {
 }
 
 /// `backups/RUN`: written last, and small, because every listing reads it.
-struct BackupManifest: Codable, Sendable, Hashable {
-    var id = ""
+package struct BackupManifest: Codable, Sendable, Hashable {
+    package var id = ""
     /// One more than that of the owner's backup before it. It orders backups without a clock.
     var number: UInt64 = 0
-    var cluster: String
-    var timeline: Timeline
+    package var cluster: String
+    package var timeline: Timeline
     var kind = BackupKind.incremental
     /// The backup has every write that was acknowledged before this time.
-    var time: UInt64
+    package var time: UInt64
     /// The time of its last revision.
-    var lastWrite: UInt64
+    package var lastWrite: UInt64
     /// How long it took.
-    var milliseconds: UInt64 = 0
-    var revision: UInt64
+    package var milliseconds: UInt64 = 0
+    package var revision: UInt64
     /// The chain hash after that revision.
-    var hash: Digest
-    var exclude: [String]
+    package var hash: Digest
+    package var exclude: [String]
     /// The versions that it holds, and the bytes of all objects that it needs.
     var versions = 0
-    var bytes: UInt64 = 0
-    var sentBytes: UInt64 = 0
-    var release = HoldfastVersion.number
-    var contents = ObjectReference(hash: .zero, name: "")
-    var succeeds: Succession?
+    package var bytes: UInt64 = 0
+    package var sentBytes: UInt64 = 0
+    package var release = HoldfastVersion.number
+    package var contents = ObjectReference(hash: .zero, name: "")
+    package var succeeds: Succession?
 
     /// Whether this backup is older than the other one of the same owner.
-    func precedes(_ other: BackupManifest) -> Bool {
+    package func precedes(_ other: BackupManifest) -> Bool {
         (timeline.epoch, number, time, id) < (other.timeline.epoch, other.number, other.time, other.id)
     }
 }
 
 /// The clusters whose place a restored cluster has taken in a repository, and since when.
-struct Succession: Codable, Sendable, Hashable {
-    var owners: [Lineage]
+package struct Succession: Codable, Sendable, Hashable {
+    package var owners: [Lineage]
     var since: UInt64
+
+    package init(owners: [Lineage], since: UInt64) {
+        self.owners = owners
+        self.since = since
+    }
 }
 
 /// Names an object, and says which bytes it must have.
-struct ObjectReference: Codable, Sendable, Hashable {
-    var hash: Digest
+package struct ObjectReference: Codable, Sendable, Hashable {
+    package var hash: Digest
     /// `objects/CONTENT-RUN`. The stored name adds the attempt and the size.
-    var name: String
+    package var name: String
 
     /// The object with the chunks of a version: one line for each.
     static func list(_ references: [ObjectReference]) -> ByteBuffer {
@@ -78,38 +83,54 @@ struct ObjectReference: Codable, Sendable, Hashable {
 }
 
 /// The object that lists everything in one backup.
-struct BackupContents: Codable, Sendable {
-    struct Version: Codable, Sendable {
+package struct BackupContents: Codable, Sendable {
+    package struct Version: Codable, Sendable {
         /// Both are empty for a version that only an orphan names.
-        var name: String
-        var version: String
-        var aliases: [String]
-        var notes: VersionNotes
-        var deleted: Bool
-        var root: Digest
+        package var name: String
+        package var version: String
+        package var aliases: [String]
+        package var notes: VersionNotes
+        package var deleted: Bool
+        package var root: Digest
         /// The number of its upload.
-        var upload: UInt64
-        var bytes: UInt64
-        var files: UInt64
-        var chunks: UInt64
+        package var upload: UInt64
+        package var bytes: UInt64
+        package var files: UInt64
+        package var chunks: UInt64
         /// Nil if the version was left out.
-        var list: ObjectReference?
+        package var list: ObjectReference?
 
-        var label: String { name.isEmpty ? "an orphan" : "\(name)@\(version)" }
+        package init(
+            name: String, version: String, aliases: [String], notes: VersionNotes, deleted: Bool, root: Digest,
+            upload: UInt64, bytes: UInt64, files: UInt64, chunks: UInt64
+        ) {
+            self.name = name
+            self.version = version
+            self.aliases = aliases
+            self.notes = notes
+            self.deleted = deleted
+            self.root = root
+            self.upload = upload
+            self.bytes = bytes
+            self.files = files
+            self.chunks = chunks
+        }
+
+        package var label: String { name.isEmpty ? "an orphan" : "\(name)@\(version)" }
     }
 
     /// The `SnapshotManifest` of the rows.
-    var state: Base64
+    package var state: Base64
     /// The pieces of each file of the rows, by its name.
-    var rows: [String: [ObjectReference]] = [:]
-    var program: [ObjectReference] = []
+    package var rows: [String: [ObjectReference]] = [:]
+    package var program: [ObjectReference] = []
     /// The settings of each member that answered, by its ID.
-    var nodes: [String: [String: String]]
-    var versions: [Version] = []
+    package var nodes: [String: [String: String]]
+    package var versions: [Version] = []
 }
 
 /// `needs/RUN`: everything that a backup or a restore relies on. No sweep removes it.
-struct BackupClaim: Codable, Sendable {
+package struct BackupClaim: Codable, Sendable {
     /// Nil for a restore.
     var owner: Lineage?
     var time: UInt64
@@ -125,41 +146,63 @@ struct DeletionRecord: Codable, Sendable {
 }
 
 /// `proofs/ID`: what a verification has found.
-struct BackupProof: Codable, Sendable {
-    var id = Repository.newRun()
+package struct BackupProof: Codable, Sendable {
+    package var id = Repository.newRun()
     var level: BackupLevel
     /// One more than that of the proof before it.
-    var number: UInt64
+    package var number: UInt64
     var time: UInt64
     var milliseconds: UInt64
-    var passed: [String]
+    package var passed: [String]
     /// What is wrong, by backup.
     var failed: [String: String]
     /// The last object that a sample has read.
-    var cursor: String?
+    package var cursor: String?
     /// True if moments that the archive should have cannot be restored.
-    var damagedArchive: Bool?
+    package var damagedArchive: Bool?
+
+    package init(
+        id: String = Repository.newRun(), level: BackupLevel, number: UInt64, time: UInt64, milliseconds: UInt64,
+        passed: [String], failed: [String: String], cursor: String? = nil, damagedArchive: Bool? = nil
+    ) {
+        self.id = id
+        self.level = level
+        self.number = number
+        self.time = time
+        self.milliseconds = milliseconds
+        self.passed = passed
+        self.failed = failed
+        self.cursor = cursor
+        self.damagedArchive = damagedArchive
+    }
 }
 
 /// `marks/TIMELINE-NODE`: how far the archive of a timeline should reach. Only marks are ever overwritten.
-struct ArchiveMark: Codable, Sendable {
+package struct ArchiveMark: Codable, Sendable {
     var timeline: Timeline
     /// No write that was acknowledged before this time has a higher revision.
-    var time: UInt64
+    package var time: UInt64
     var revision: UInt64
     /// The newest revision that had published a version.
     var published: UInt64
+
+    package init(timeline: Timeline, time: UInt64, revision: UInt64, published: UInt64) {
+        self.timeline = timeline
+        self.time = time
+        self.revision = revision
+        self.published = published
+    }
 }
 
 /// One stored attempt of an object: `NAME.ATTEMPT.SIZE`.
-struct StoredCopy: Sendable, Hashable {
+package struct StoredCopy: Sendable, Hashable {
     /// With attempt and size.
-    var storedName: String
+    package var storedName: String
     /// What references and claims call it.
     var name: String
-    var bytes: UInt64
+    package var bytes: UInt64
     /// Whether it has the size that its name states, and no verification has found wrong bytes in it.
-    var isSound: Bool
+    package var isSound: Bool
 
     /// Nil for a name that is not ours.
     init?(_ storedName: String, bytes: UInt64, damaged: Set<String> = []) {
@@ -177,32 +220,32 @@ struct StoredCopy: Sendable, Hashable {
     }
 
     /// The empty object that says that a copy is damaged.
-    static func marker(of storedName: String) -> String { "damaged/" + storedName.replacing("/", with: "_") }
+    package static func marker(of storedName: String) -> String { "damaged/" + storedName.replacing("/", with: "_") }
 }
 
 /// One listing of `objects/` or `feed/`.
-struct Inventory: Sendable {
+package struct Inventory: Sendable {
     private var byContent: [String: [StoredCopy]] = [:]
 
-    init(_ copies: [StoredCopy] = []) {
+    package init(_ copies: [StoredCopy] = []) {
         for copy in copies { byContent[StoredCopy.content(of: copy.name), default: []].append(copy) }
     }
 
-    var all: some Sequence<StoredCopy> { byContent.values.joined() }
+    package var all: some Sequence<StoredCopy> { byContent.values.joined() }
 
     /// All copies with the same bytes as the object with this name.
-    func copies(like name: String) -> [StoredCopy] { byContent[StoredCopy.content(of: name)] ?? [] }
+    package func copies(like name: String) -> [StoredCopy] { byContent[StoredCopy.content(of: name)] ?? [] }
 
     /// A sound copy with exactly this name.
-    func sound(_ name: String) -> StoredCopy? { copies(like: name).first { $0.isSound && $0.name == name } }
+    package func sound(_ name: String) -> StoredCopy? { copies(like: name).first { $0.isSound && $0.name == name } }
 }
 
 /// `feed/TIMELINE/AFTER-THROUGH-TIME-RUN`: the revisions above `after`, up to `through`. RUN ends with a seal.
-struct ArchivePiece: Sendable, Hashable {
-    var copy: StoredCopy
-    var timeline: String
+package struct ArchivePiece: Sendable, Hashable {
+    package var copy: StoredCopy
+    package var timeline: String
     var after: UInt64
-    var through: UInt64
+    package var through: UInt64
     /// No write that was acknowledged before this time has a higher revision than `through`.
     var time: UInt64
 

@@ -1,11 +1,11 @@
 internal import NIOCore
-internal import ReplicaCore
-internal import Storage
+package import ReplicaCore
+package import Storage
 internal import Synchronization
 
 /// What one backup is to hold: a state of the rows, and every chunk that this state names. It is computed from the
 /// state alone, and never from what has changed since another backup.
-struct BackupDraft: Sendable {
+package struct BackupDraft: Sendable {
     /// Collects the chunks that no member has.
     private final class Losses: Sendable {
         let chunks = Mutex<Set<ChunkID>>([])
@@ -14,14 +14,14 @@ struct BackupDraft: Sendable {
     /// The detail of an error that says that versions lack chunks.
     static let lostDetail = "lost"
 
-    var manifest: BackupManifest
+    package var manifest: BackupManifest
     var state: SnapshotManifest
     /// The pieces of each file of the rows, and of the program.
     var rows: [String: [ChunkID]] = [:]
     var program: [ChunkID] = []
-    var nodes: [String: [String: String]] = [:]
+    package var nodes: [String: [String: String]] = [:]
     /// The chunks of a version are nil if it is left out.
-    var versions: [(version: BackupContents.Version, chunks: [ChunkID]?)] = []
+    package var versions: [(version: BackupContents.Version, chunks: [ChunkID]?)] = []
     var source: any ChunkSource
     private var pieces: [ChunkID: FilePiece] = [:]
     private var threads: BackupThreads
@@ -30,7 +30,7 @@ struct BackupDraft: Sendable {
     /// Reads a state whose files do not change. Blocks.
     ///
     /// - Parameter time: the state has every write that was acknowledged before.
-    init(
+    package init(
         _ state: SnapshotManifest, rows: RowStore, path: (SnapshotManifest.File) -> String, time: UInt64,
         options: BackupOptions, source: any ChunkSource, threads: BackupThreads
     ) throws {
@@ -54,7 +54,9 @@ struct BackupDraft: Sendable {
     }
 
     /// The versions whose chunks a cluster needs: those that are not freed, and those of orphans.
-    static func versions(at state: AppliedState, rows: RowStore) throws -> [(BackupContents.Version, ModelRecord)] {
+    package static func versions(at state: AppliedState, rows: RowStore) throws -> [(
+        BackupContents.Version, ModelRecord
+    )] {
         let all = try ModelReader.list(at: ReadPoint(state), rows: rows)
         let named = Set(all.map(\.record.uploadNumber))
         let orphans = try ModelReader.kept(at: state, rows: rows).map(\.record).filter {
@@ -128,7 +130,7 @@ struct BackupDraft: Sendable {
 
 extension Repository {
     /// Writes a backup. A deleted version that has lost its chunks is left out; with `toleratesLoss`, every such version is.
-    func backUp(
+    package func backUp(
         _ draft: BackupDraft, _ options: BackupOptions, toleratesLoss: Bool = false, progress: BackupMeter
     ) async throws(HoldfastError) -> BackupManifest {
         var draft = draft
@@ -146,5 +148,5 @@ extension Repository {
 
 extension [String] {
     /// The first of these names, for a sentence.
-    var inWords: String { prefix(5).joined(separator: ", ") + (count > 5 ? " and \(count - 5) more" : "") }
+    package var inWords: String { prefix(5).joined(separator: ", ") + (count > 5 ? " and \(count - 5) more" : "") }
 }

@@ -1,19 +1,19 @@
 internal import Glibc
-internal import NIOCore
-internal import ReplicaCore
+package import NIOCore
+package import ReplicaCore
 internal import Storage
 internal import Synchronization
 
 /// The threads on which backups hash, encrypt and wait for disks.
-struct BackupThreads: Sendable {
+package struct BackupThreads: Sendable {
     /// For somebody who waits for a restore. They live as long as the process.
-    static let normal = BackupThreads()
+    package static let normal = BackupThreads()
 
     /// New threads for one repository of a node, so that a mount that hangs holds up no other one. Puts come first: the
     /// kernel gives these threads a tenth of a busy processor, and a lower priority at the disk.
     ///
     /// - Parameter revision: the node's newest revision. While it rises, only one of the threads works at a time.
-    static func gentle(beside revision: @escaping @Sendable () -> UInt64) async -> BackupThreads {
+    package static func gentle(beside revision: @escaping @Sendable () -> UInt64) async -> BackupThreads {
         await withCheckedContinuation { continuation in
             // On Linux the priority belongs to a thread, and the threads that it starts inherit it.
             LaneThread.start("hf-backup") {
@@ -43,7 +43,7 @@ struct BackupThreads: Sendable {
         }
     }
 
-    let work = WorkThreads(count: BackupLimits.window)
+    package let work = WorkThreads(count: BackupLimits.window)
     private(set) var writes: Writes?
 
     /// Runs work that keeps a processor or a disk busy. Beside the node's writes, it waits until no other such work runs.
@@ -55,21 +55,23 @@ struct BackupThreads: Sendable {
     }
 
     /// Runs blocking work to its end, also if the task is cancelled.
-    func compute<Value: Sendable>(_ body: @escaping @Sendable () -> Value) async -> Value {
+    package func compute<Value: Sendable>(_ body: @escaping @Sendable () -> Value) async -> Value {
         await givingWay { await work.compute(body) }
     }
 
     /// The same for work that may fail in the words of any layer.
-    func run<Value: Sendable>(_ body: @escaping @Sendable () throws -> Value) async throws(HoldfastError) -> Value {
+    package func run<Value: Sendable>(_ body: @escaping @Sendable () throws -> Value) async throws(HoldfastError)
+        -> Value
+    {
         try await compute { Result(catching: body).mapError(HoldfastError.init(ofBackup:)) }.get()
     }
 
-    @Sendable func hash(_ bytes: ByteBuffer) async -> Digest { await compute { SHA256.digest(of: bytes) } }
+    @Sendable package func hash(_ bytes: ByteBuffer) async -> Digest { await compute { SHA256.digest(of: bytes) } }
 }
 
 extension HoldfastError {
     /// An error of a store, a disk or the rows.
-    init(ofBackup error: any Error) {
+    package init(ofBackup error: any Error) {
         switch error {
         case let error as ReplicaCore.Refusal: self.init(error)
         case let error as SnapshotError: self.init(error)
@@ -82,5 +84,5 @@ extension HoldfastError {
     }
 
     /// Whether a repository has lost or changed something, and not just failed to answer.
-    var isDamage: Bool { code == .corrupted || code == .notFound }
+    package var isDamage: Bool { code == .corrupted || code == .notFound }
 }

@@ -1,21 +1,21 @@
-internal import ReplicaCore
+package import ReplicaCore
 
 /// What a repository holds, as of one reading. Everything here is arithmetic on values.
-struct Catalog: Sendable {
+package struct Catalog: Sendable {
     /// The backups of each owner stand oldest first.
-    var backups: [BackupManifest] = []
+    package var backups: [BackupManifest] = []
     /// The IDs of backups whose manifests are damaged.
-    var unreadable: [String] = []
+    package var unreadable: [String] = []
     /// Oldest first.
-    var proofs: [BackupProof] = []
+    package var proofs: [BackupProof] = []
     /// By their names.
-    var marks: [String: ArchiveMark] = [:]
-    var pieces: [ArchivePiece] = []
+    package var marks: [String: ArchiveMark] = [:]
+    package var pieces: [ArchivePiece] = []
 
-    func backups(of owner: Lineage) -> [BackupManifest] { backups.filter { $0.timeline.owner == owner } }
+    package func backups(of owner: Lineage) -> [BackupManifest] { backups.filter { $0.timeline.owner == owner } }
 
     /// The backup whose ID is or begins with this word.
-    func backup(_ word: String) throws(HoldfastError) -> BackupManifest {
+    package func backup(_ word: String) throws(HoldfastError) -> BackupManifest {
         let found = backups.filter { $0.id == word || (word.count >= 4 && $0.id.hasPrefix(word)) }
         if found.count == 1 { return found[0] }
         if unreadable.contains(word) {
@@ -32,7 +32,7 @@ struct Catalog: Sendable {
     func proven(_ id: String) -> BackupLevel? { verdicts[id]?.level }
 
     /// What the proofs say about each backup: its highest level, or why it has failed the last one.
-    var verdicts: [String: (level: BackupLevel?, damage: String?)] {
+    package var verdicts: [String: (level: BackupLevel?, damage: String?)] {
         var verdicts: [String: (level: BackupLevel?, damage: String?)] = [:]
         var failedAt: [String: BackupLevel] = [:]
         for proof in proofs {
@@ -71,7 +71,7 @@ struct Catalog: Sendable {
     }
 
     /// Guesses whether an unfinished run is dead: its cluster has finished a later one, or it is a week old.
-    func isDead(at now: UInt64) -> (BackupClaim) -> Bool {
+    package func isDead(at now: UInt64) -> (BackupClaim) -> Bool {
         { claim in
             now - min(now, claim.time) > BackupLimits.claimMilliseconds
                 || backups.contains { $0.timeline.owner == claim.owner && $0.time >= claim.time }
@@ -81,7 +81,7 @@ struct Catalog: Sendable {
     // MARK: Moments
 
     /// The pieces that lead on from a revision without a gap, in their order.
-    func chain(in timeline: Timeline, from revision: UInt64) -> [ArchivePiece] {
+    package func chain(in timeline: Timeline, from revision: UInt64) -> [ArchivePiece] {
         let name = timeline.name
         let sorted = pieces.filter { $0.copy.isSound && $0.timeline == name && $0.through > revision }
             .sorted { ($0.after, $1.through, $0.copy.storedName) < ($1.after, $0.through, $1.copy.storedName) }
@@ -98,7 +98,7 @@ struct Catalog: Sendable {
     }
 
     /// The stretches of time in which every moment can be restored, for each timeline the oldest first.
-    var ranges: [MomentRange] {
+    package var ranges: [MomentRange] {
         var ranges: [MomentRange] = []
         var last: [Timeline: Int] = [:]
         let verdicts = verdicts
@@ -121,7 +121,7 @@ struct Catalog: Sendable {
     }
 
     /// How far the archive leads on from a backup.
-    func range(from backup: BackupManifest) -> MomentRange {
+    package func range(from backup: BackupManifest) -> MomentRange {
         let end = chain(in: backup.timeline, from: backup.revision).last
         let revision = end?.through ?? backup.revision
         let marked = lastMarks(in: backup.timeline, through: revision)
@@ -139,7 +139,7 @@ struct Catalog: Sendable {
     }
 
     /// Whether the archive of a timeline should have, or has, revisions above this one.
-    func goesBeyond(_ revision: UInt64, in timeline: Timeline) -> Bool {
+    package func goesBeyond(_ revision: UInt64, in timeline: Timeline) -> Bool {
         let name = timeline.name
         return marks.values.contains { $0.timeline == timeline && $0.revision > revision }
             || pieces.contains { $0.timeline == name && $0.through > revision }
@@ -148,7 +148,7 @@ struct Catalog: Sendable {
     // MARK: For callers
 
     /// The public form. Ages count only the backups of `owner` that leave out no more than `exclude`.
-    func summary(for owner: Lineage? = nil, exclude: [String]? = nil) -> BackupCatalog {
+    package func summary(for owner: Lineage? = nil, exclude: [String]? = nil) -> BackupCatalog {
         let verdicts = verdicts
         let newest = backups.max { $0.time < $1.time }
         let own = backups(of: owner ?? newest?.timeline.owner ?? .zero)

@@ -1,17 +1,22 @@
-internal import NIOCore
-internal import ReplicaCore
-internal import Storage
+package import NIOCore
+package import ReplicaCore
+package import Storage
 
 /// Writes the feed of one timeline into a repository. It reads from the rows and keeps no backlog of its own, so a
 /// repository that is away fills no disk. If the cluster forgets history that the archive lacks, there is a gap.
-struct FeedArchive: Sendable {
+package struct FeedArchive: Sendable {
     let repository: Repository
     let timeline: Timeline
+
+    package init(repository: Repository, timeline: Timeline) {
+        self.repository = repository
+        self.timeline = timeline
+    }
 
     /// Stores the revisions that follow `revision`, as many as fit a piece; nil if the feed no longer has them.
     ///
     /// - Parameter time: `state` has every write that was acknowledged before.
-    func store(
+    package func store(
         after revision: UInt64, of state: AppliedState, at time: UInt64, rows: RowStore
     ) async throws(HoldfastError) -> ArchivePiece? {
         let segment = try await repository.vault.threads.run {
@@ -28,7 +33,7 @@ struct FeedArchive: Sendable {
     }
 
     /// Joins the small pieces of each hour that is over. The sweep then removes them.
-    func join(_ chain: [ArchivePiece], now: UInt64) async throws(HoldfastError) -> [ArchivePiece] {
+    package func join(_ chain: [ArchivePiece], now: UInt64) async throws(HoldfastError) -> [ArchivePiece] {
         var groups: [[ArchivePiece]] = []
         var bytes: UInt64 = 0
         let hour = BackupLimits.joinedMilliseconds
@@ -73,7 +78,7 @@ struct FeedArchive: Sendable {
     }
 
     /// Reads the body of a piece.
-    static func segments(in body: ByteBuffer) throws(HoldfastError) -> [FeedSegment] {
+    package static func segments(in body: ByteBuffer) throws(HoldfastError) -> [FeedSegment] {
         do throws(DecodeError) {
             return try [FeedSegment](decoding: Array(buffer: body))
         } catch {

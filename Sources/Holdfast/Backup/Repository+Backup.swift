@@ -8,7 +8,7 @@ extension Repository {
     /// Writes a backup, and returns when it exists. Whatever an interrupted backup has sent is used again.
     ///
     /// - Throws: if a chunk cannot be read, the error has the detail `chunk`.
-    func backUp(
+    package func backUp(
         _ draft: BackupDraft, kind: BackupKind, rate: SendRate? = nil, progress: BackupMeter = BackupMeter()
     ) async throws(HoldfastError) -> BackupManifest {
         let begun = NIODeadline.now()
@@ -182,27 +182,29 @@ private struct BackupLayout: Sendable {
 }
 
 /// Counts how far a job is. Any task may use it.
-final class BackupMeter: Sendable {
+package final class BackupMeter: Sendable {
     private let state = Mutex(BackupProgress())
     private let awaited = Mutex<BackupMeter?>(nil)
     private let report: (@Sendable (BackupProgress) -> Void)?
 
-    init(_ report: (@Sendable (BackupProgress) -> Void)? = nil) { self.report = report }
+    package init(_ report: (@Sendable (BackupProgress) -> Void)? = nil) { self.report = report }
 
-    var now: BackupProgress {
+    package var now: BackupProgress {
         guard var other = awaited.withLock({ $0 })?.state.withLock({ $0 }) else { return state.withLock { $0 } }
         other.isWaiting = true
         return other
     }
 
     /// Shows the figures of the work that this one waits for; nil once it waits no more.
-    func follow(_ other: BackupMeter?) { awaited.withLock { $0 = other } }
+    package func follow(_ other: BackupMeter?) { awaited.withLock { $0 = other } }
 
     /// So many more objects are to be moved.
-    func begin(_ count: Int) { change { $0.objects = $0.doneObjects + count } }
+    package func begin(_ count: Int) { change { $0.objects = $0.doneObjects + count } }
 
     /// One of them is done.
-    func add(_ bytes: Int) { change { ($0.doneObjects, $0.bytes) = ($0.doneObjects + 1, $0.bytes + UInt64(bytes)) } }
+    package func add(_ bytes: Int) {
+        change { ($0.doneObjects, $0.bytes) = ($0.doneObjects + 1, $0.bytes + UInt64(bytes)) }
+    }
 
     private func change(_ body: (inout BackupProgress) -> Void) {
         state.withLock { state in

@@ -1,10 +1,11 @@
+internal import NIOCore
 internal import ObjectStores
-internal import ReplicaCore
+package import ReplicaCore
 
 // Forgetting backups, and freeing what nobody needs. The numbers are the steps in `Docs/Reference/BackupFormat.md`.
 extension Repository {
     /// Ends backups. The next sweep frees their space.
-    func forget(_ ids: [String]) async throws(HoldfastError) {
+    package func forget(_ ids: [String]) async throws(HoldfastError) {
         // In this order, a listed backup always has its claim.
         try await vault.delete(ids.map { "backups/" + $0 })
         try await vault.delete(ids.map { "needs/" + $0 })
@@ -13,7 +14,7 @@ extension Repository {
     /// Forgets one backup at somebody's wish, and sweeps. Returns the bytes that this has freed.
     ///
     /// - Parameter owner: only its backups may go; nil for a caller who has the key.
-    func forget(_ word: String, as owner: Lineage?) async throws(HoldfastError) -> UInt64 {
+    package func forget(_ word: String, as owner: Lineage?) async throws(HoldfastError) -> UInt64 {
         let catalog = try await catalog()
         var id = word
         if !catalog.unreadable.contains(word) {
@@ -49,7 +50,7 @@ extension Repository {
     ///   - withObjects: false leaves `objects/` alone, which saves its listing and the reading of all lists.
     ///   - isDead: guesses whether an unfinished run will never end. A wrong guess costs that run a new start.
     @discardableResult
-    func sweep(
+    package func sweep(
         pieces: [StoredCopy] = [], withObjects: Bool = true, isDead: (BackupClaim) -> Bool
     ) async throws(HoldfastError) -> UInt64 {
         let inventory = withObjects ? try await remember() : Inventory()
@@ -129,7 +130,7 @@ extension Repository {
     }
 
     /// All objects that these backups need, as far as their claims and lists can be read.
-    func needs(of runs: [String]) async throws(HoldfastError) -> Set<String> {
+    package func needs(of runs: [String]) async throws(HoldfastError) -> Set<String> {
         var (needed, lists) = (Set<String>(), ListCache())
         for run in runs {
             do throws(HoldfastError) {
@@ -173,5 +174,16 @@ extension Repository {
             }
         }
         return needed
+    }
+
+    /// Tells later backups not to rely on these copies. A verification with credentials that only read goes on without.
+    package func markDamaged(_ copies: [StoredCopy]) async throws(HoldfastError) {
+        try await forEach(copies, window: BackupLimits.window) { [vault] (copy) throws(HoldfastError) in
+            do throws(HoldfastError) {
+                try await vault.put(StoredCopy.marker(of: copy.storedName), ByteBuffer(), replacing: true)
+            } catch {
+                guard error.code == .permissionDenied else { throw error }
+            }
+        }
     }
 }

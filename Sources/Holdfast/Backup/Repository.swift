@@ -1,6 +1,6 @@
-internal import NIOCore
+package import NIOCore
 internal import ObjectStores
-internal import ReplicaCore
+package import ReplicaCore
 internal import Synchronization
 
 /// A repository of backups. It has no locks, and no decision about data depends on a clock.
@@ -14,7 +14,7 @@ internal import Synchronization
 /// 3. A restore that has its claim finds everything.
 ///
 /// Any task may call any function, and any number of processes may use the repository at once.
-final class Repository: Sendable {
+package final class Repository: Sendable {
     /// What was read before. Manifests and proofs never change, and a reader lists the objects again if it misses one.
     struct Memory {
         var manifests: [String: BackupManifest] = [:]
@@ -25,20 +25,23 @@ final class Repository: Sendable {
         var unfinished: [String] = []
     }
 
-    let vault: Vault
-    let id: Identifier
+    package let vault: Vault
+    package let id: Identifier
     let memory = Mutex(Memory())
     private let listing = ByteBudget(bytes: 1)
 
-    init(_ vault: Vault, id: Identifier) { (self.vault, self.id) = (vault, id) }
+    package init(_ vault: Vault, id: Identifier) { (self.vault, self.id) = (vault, id) }
+
+    /// Makes the next catalog read every manifest from the store again.
+    package func forgetManifests() { memory.withLock { $0.manifests = [:] } }
 
     /// A name that nobody has used: 16 random hex digits.
-    static func newRun() -> String { Hex.encode((0..<8).map { _ in UInt8.random(in: 0...255) }) }
+    package static func newRun() -> String { Hex.encode((0..<8).map { _ in UInt8.random(in: 0...255) }) }
 
     // MARK: Opening
 
     /// Opens the repository in a store; nil if there is none.
-    static func open(_ vault: Vault, at place: String) async throws(HoldfastError) -> Repository? {
+    package static func open(_ vault: Vault, at place: String) async throws(HoldfastError) -> Repository? {
         guard let bytes = try await vault.get(RepositoryHead.name, bytesMax: 4_096) else { return nil }
         let line = ByteBuffer(bytes: bytes.readableBytesView.prefix { $0 != UInt8(ascii: "\n") })
         guard let head = try? Vault.decode(RepositoryHead.self, from: line) else {
@@ -67,7 +70,7 @@ final class Repository: Sendable {
     }
 
     /// Makes a repository in a store that has none.
-    static func create(_ vault: Vault, at place: String) async throws(HoldfastError) -> Repository {
+    package static func create(_ vault: Vault, at place: String) async throws(HoldfastError) -> Repository {
         guard try await vault.list("backups/").isEmpty else {
             throw HoldfastError(
                 .alreadyExists, "\(place) has backups, but its file 'repository' is missing. Choose another place.")
@@ -84,14 +87,14 @@ final class Repository: Sendable {
     // MARK: Reading
 
     /// The backups that exist, in the order of their IDs. Keeps (1): the claims are listed last.
-    func listed() async throws(HoldfastError) -> [String] {
+    package func listed() async throws(HoldfastError) -> [String] {
         let manifests = try await vault.names(in: "backups/")
         let claims = Set(try await vault.names(in: "needs/"))
         return manifests.filter(claims.contains)
     }
 
     /// Everything that says what can be restored.
-    func catalog() async throws(HoldfastError) -> Catalog {
+    package func catalog() async throws(HoldfastError) -> Catalog {
         let ids = try await listed()
         let manifests = try await documents(ids, in: "backups/", known: memory.withLock { $0.manifests })
         let proofs = try await documents(
@@ -168,12 +171,12 @@ final class Repository: Sendable {
         Set(try await records().values.flatMap(\.objects).compactMap { StoredCopy($0, bytes: 0)?.name })
     }
 
-    func claim(of run: String) async throws(HoldfastError) -> BackupClaim? {
+    package func claim(of run: String) async throws(HoldfastError) -> BackupClaim? {
         try await vault.read(BackupClaim.self, at: "needs/" + run, bytesMax: BackupLimits.largeBytesMax)
     }
 
     /// Removes claims that are no longer needed. If the store refuses deletions, no sweep runs there either.
-    func release(_ runs: [String]) async throws(HoldfastError) {
+    package func release(_ runs: [String]) async throws(HoldfastError) {
         do throws(HoldfastError) {
             try await vault.delete(runs.map { "needs/" + $0 })
         } catch {
@@ -183,14 +186,14 @@ final class Repository: Sendable {
 }
 
 /// Where a restore gets its bytes: from a repository, or from a node that has its key.
-protocol BackupReader: Sendable {
+package protocol BackupReader: Sendable {
     /// The bytes of an object, or the body of a piece of the archive. The caller checks the hash of an object.
     /// Throws `notFound` or `corrupted` if the repository has no good copy.
     func read(_ name: String, bytesMax: Int) async throws(HoldfastError) -> ByteBuffer
 }
 
 extension Repository: BackupReader {
-    func read(_ name: String, bytesMax: Int) async throws(HoldfastError) -> ByteBuffer {
+    package func read(_ name: String, bytesMax: Int) async throws(HoldfastError) -> ByteBuffer {
         var failure = HoldfastError(.notFound, "The object \(name) is missing from the repository.")
         for isSecondLook in [false, true] {
             let copies = try await copies(like: name, listsAgain: isSecondLook)
@@ -208,7 +211,7 @@ extension Repository: BackupReader {
     }
 
     /// The bytes of exactly this copy; nil if it is gone.
-    func read(_ copy: StoredCopy, bytesMax: Int) async throws(HoldfastError) -> ByteBuffer? {
+    package func read(_ copy: StoredCopy, bytesMax: Int) async throws(HoldfastError) -> ByteBuffer? {
         guard let bytes = try await vault.download(copy.storedName, bytesMax: bytesMax) else { return nil }
         if copy.name.hasPrefix("feed/") { return try vault.unsealed(bytes, as: copy.name) }
         // Encryption finds changed bytes. Without it, only the name can tell a good copy from a bad one.
@@ -234,7 +237,7 @@ extension Repository: BackupReader {
 
     /// Lists the objects for the reads that follow.
     @discardableResult
-    func remember() async throws(HoldfastError) -> Inventory {
+    package func remember() async throws(HoldfastError) -> Inventory {
         let begun = NIODeadline.now()
         let inventory = try await inventory()
         memory.withLock { ($0.inventory, $0.listedAt) = (inventory, begun) }
@@ -250,11 +253,11 @@ extension BackupReader {
         return bytes
     }
 
-    func contents(of backup: BackupManifest) async throws(HoldfastError) -> BackupContents {
+    package func contents(of backup: BackupManifest) async throws(HoldfastError) -> BackupContents {
         try Vault.decode(BackupContents.self, from: try await object(backup.contents))
     }
 
-    func chunks(in list: ObjectReference) async throws(HoldfastError) -> [ObjectReference] {
+    package func chunks(in list: ObjectReference) async throws(HoldfastError) -> [ObjectReference] {
         try ObjectReference.references(in: try await object(list))
     }
 }

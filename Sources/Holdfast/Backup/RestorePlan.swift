@@ -1,26 +1,26 @@
-internal import ReplicaCore
+package import ReplicaCore
 
 /// What a restore reads.
-struct RestorePlan: Codable, Sendable {
-    var base: BackupManifest
+package struct RestorePlan: Codable, Sendable {
+    package var base: BackupManifest
     /// Backups that may have the versions that the base lacks.
-    var donors: [BackupManifest] = []
+    package var donors: [BackupManifest] = []
     /// The pieces of the archive to apply, in their order, up to a time or a revision.
-    var pieces: [String] = []
-    var untilMilliseconds: UInt64?
-    var untilRevision: UInt64?
+    package var pieces: [String] = []
+    package var untilMilliseconds: UInt64?
+    package var untilRevision: UInt64?
     /// Why the result will be older than what was asked for; nil if it will not.
-    var shortfall: String?
+    package var shortfall: String?
     /// The claim that protects all of this; nil if the repository took none.
-    var claim: String?
+    package var claim: String?
 
     /// Exactly one backup.
-    init(_ base: BackupManifest) { self.base = base }
+    package init(_ base: BackupManifest) { self.base = base }
 
     /// Chooses from a catalog.
     ///
     /// - Parameter owner: whose backups are meant if there are several clusters; nil if the caller has no cluster.
-    init(_ point: RestorePoint, in catalog: Catalog, owner: Lineage?) throws(HoldfastError) {
+    package init(_ point: RestorePoint, in catalog: Catalog, owner: Lineage?) throws(HoldfastError) {
         let verdicts = catalog.verdicts
         (untilMilliseconds, untilRevision) = (point.milliseconds, point.revision)
         func isEarlyEnough(_ backup: BackupManifest) -> Bool {
@@ -91,7 +91,7 @@ struct RestorePlan: Codable, Sendable {
 
 extension Catalog {
     /// The fitting backups of the cluster that a caller can only mean, oldest first; one at least.
-    func candidates(
+    package func candidates(
         owner: Lineage?, where fits: (BackupManifest) -> Bool = { _ in true }
     ) throws(HoldfastError) -> [BackupManifest] {
         if let id = unreadable.first {
@@ -129,7 +129,7 @@ extension Catalog {
 
 extension Repository {
     /// Chooses what a restore reads, and claims it. The caller releases the claim. Keeps (3).
-    func plan(_ point: RestorePoint, owner: Lineage?) async throws(HoldfastError) -> RestorePlan {
+    package func plan(_ point: RestorePoint, owner: Lineage?) async throws(HoldfastError) -> RestorePlan {
         for _ in 0..<BackupLimits.startsMax {
             let doomedBefore = try await doomed()
             var catalog = try await catalog()
@@ -192,7 +192,7 @@ extension Repository {
 
 extension BackupContents {
     /// The version that a reference means, if its bytes are in the backup. Deleted versions count last.
-    func version(_ reference: ModelReference) -> Version? {
+    package func version(_ reference: ModelReference) -> Version? {
         let own = versions.filter { $0.name == reference.name && $0.list != nil }
         guard let word = reference.version, word != AliasTable.latest else {
             return own.last { !$0.deleted } ?? own.last

@@ -1,4 +1,4 @@
-internal import ReplicaCore
+package import ReplicaCore
 
 /// What a schedule keeps of one owner's backups, and what may go.
 ///
@@ -7,16 +7,16 @@ internal import ReplicaCore
 /// 2. Days, weeks and months are those that have a backup. So a clock that jumps ahead removes at most one of each.
 /// 3. While moments are kept, every backup of that time stays, and the newest one before it.
 /// 4. No backup and no piece of another owner goes.
-struct Retention: Sendable {
+package struct Retention: Sendable {
     /// The backups that go, oldest first.
-    let forgotten: [BackupManifest]
+    package let forgotten: [BackupManifest]
     /// The backups from which the archive must lead on.
-    let bases: [BackupManifest]
+    package let bases: [BackupManifest]
     private let catalog: Catalog
     private let current: Timeline
     private let keepsMoments: Bool
 
-    init(_ schedule: BackupSchedule, _ catalog: Catalog, current: Timeline, now: UInt64) {
+    package init(_ schedule: BackupSchedule, _ catalog: Catalog, current: Timeline, now: UInt64) {
         let verdicts = catalog.verdicts
         let since = now - min(now, schedule.keepMomentsSeconds * 1_000)
         var kept = catalog.indispensable(of: current.owner)
@@ -47,7 +47,7 @@ struct Retention: Sendable {
     }
 
     /// The pieces that no kept moment needs, or that a longer piece covers.
-    var obsoletePieces: [StoredCopy] {
+    package var obsoletePieces: [StoredCopy] {
         timelines.flatMap { timeline in
             let floor = bases.filter { $0.timeline == timeline }.map(\.revision).min()
             // The archive begins before the first backup has ended.
@@ -65,7 +65,7 @@ struct Retention: Sendable {
 
     /// The marks of timelines that have nothing left, and the proofs that say nothing about a kept backup that a newer
     /// proof of the same level does not say.
-    var obsoleteDocuments: [String] {
+    package var obsoleteDocuments: [String] {
         let (gone, used) = (Set(forgotten.map(\.id)), Set(catalog.pieces.map(\.timeline)))
         let kept = catalog.backups.filter { !gone.contains($0.id) }
         let marks = catalog.marks.filter { _, mark in

@@ -1,5 +1,5 @@
 internal import NIOCore
-internal import ObjectStores
+package import ObjectStores
 internal import ReplicaCore
 
 // Trying out what a store really does. Its documentation and its configuration do not count.
@@ -24,7 +24,7 @@ extension Vault {
 
     /// Writes through this vault and reads through `other`, which has its own connections to the same place.
     /// Throws if backups would not be safe there.
-    func probe(beside other: Vault, at address: StoreAddress) async throws(HoldfastError) -> (
+    package func probe(beside other: Vault, at address: StoreAddress) async throws(HoldfastError) -> (
         deletes: Bool, findings: [String]
     ) {
         let deletes = try await deletes()

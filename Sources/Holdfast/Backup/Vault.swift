@@ -1,6 +1,6 @@
 internal import CHoldfast
-internal import NIOCore
-internal import ObjectStores
+package import NIOCore
+package import ObjectStores
 internal import ReplicaCore
 internal import Synchronization
 
@@ -10,9 +10,9 @@ internal import Synchronization
 /// 1. With a key, everything but the object `repository` is encrypted, and no name tells which bytes an object has.
 /// 2. A document ends with a seal over its name and its bytes, so nobody without the key can write or move one.
 /// 3. No object is sent twice under the same stored name: a late first attempt could outlive a sweep.
-final class Vault: Sendable {
-    let store: any ObjectStore
-    let threads: BackupThreads
+package final class Vault: Sendable {
+    package let store: any ObjectStore
+    package let threads: BackupThreads
     private let key: AgeKey?
     private let nameKey: [UInt8]
     private let sealKey: [UInt8]
@@ -20,7 +20,7 @@ final class Vault: Sendable {
     private let sent = Atomic<UInt64>(0)
 
     /// Without a key nothing is encrypted, and seals only find damage.
-    init(_ store: any ObjectStore, key: AgeKey?, threads: BackupThreads) {
+    package init(_ store: any ObjectStore, key: AgeKey?, threads: BackupThreads) {
         (self.store, self.key, self.threads) = (store, key, threads)
         nameKey = key?.derived("holdfast backup names") ?? []
         sealKey = key?.derived("holdfast backup seals") ?? []
@@ -29,7 +29,7 @@ final class Vault: Sendable {
     var isEncrypted: Bool { key != nil }
 
     /// The bytes that the store has taken.
-    var sentBytes: UInt64 { sent.load(ordering: .relaxed) }
+    package var sentBytes: UInt64 { sent.load(ordering: .relaxed) }
 
     /// The name that a run gives to an object with these bytes. Keeps (1).
     func name(of hash: Digest, in run: String) -> String {
@@ -44,7 +44,7 @@ final class Vault: Sendable {
 
     // MARK: The store
 
-    func list(_ prefix: String) async throws(HoldfastError) -> [StoredObject] {
+    package func list(_ prefix: String) async throws(HoldfastError) -> [StoredObject] {
         // Callers add the sizes up, and a store may state any size.
         try await asking { () throws(Refusal) in try await store.list(prefix) }
             .map { StoredObject(name: $0.name, bytes: min($0.bytes, 1 << 40)) }
@@ -68,13 +68,13 @@ final class Vault: Sendable {
         sent.add(UInt64(bytes.readableBytes), ordering: .relaxed)
     }
 
-    func delete(_ names: [String]) async throws(HoldfastError) {
+    package func delete(_ names: [String]) async throws(HoldfastError) {
         guard !names.isEmpty else { return }
         try await asking { () throws(Refusal) in try await store.delete(names) }
     }
 
     /// Makes the directory of a store that is one.
-    func makeRoot() async throws(HoldfastError) {
+    package func makeRoot() async throws(HoldfastError) {
         try await asking { () throws(Refusal) in try await (store as? DirectoryStore)?.makeRoot() }
     }
 
@@ -130,7 +130,8 @@ final class Vault: Sendable {
     // MARK: Documents
 
     /// Writes a document once, and reads it back. Throws `outcomeUnknown` if the store does not have it then.
-    func write(_ document: some Encodable, at name: String, replacing: Bool = false) async throws(HoldfastError) {
+    package func write(_ document: some Encodable, at name: String, replacing: Bool = false) async throws(HoldfastError)
+    {
         let bytes = try await encrypted(sealed(try JSONForm.encode(document), as: name))
         try await put(name, bytes, replacing: replacing)
         guard try await get(name, bytesMax: BackupLimits.largeBytesMax) == bytes else {
@@ -140,7 +141,7 @@ final class Vault: Sendable {
     }
 
     /// Reads a document; nil if there is none. Throws `corrupted` if it is wrong every time that it is read.
-    func read<Document: Decodable>(
+    package func read<Document: Decodable>(
         _ type: Document.Type, at name: String, bytesMax: Int = BackupLimits.smallBytesMax
     ) async throws(HoldfastError) -> Document? {
         for _ in 0..<BackupLimits.triesMax {
@@ -155,7 +156,7 @@ final class Vault: Sendable {
     }
 
     /// Reads JSON that only a holder of the key can have written.
-    static func decode<Document: Decodable>(_ type: Document.Type, from body: ByteBuffer) throws(HoldfastError)
+    package static func decode<Document: Decodable>(_ type: Document.Type, from body: ByteBuffer) throws(HoldfastError)
         -> Document
     {
         do throws(JSONForm.Fault) {
@@ -185,7 +186,7 @@ final class Vault: Sendable {
         Array("\n\(HMAC.sha256(key: sealKey, Array("\(name)\n".utf8) + Array(buffer: body)).hex)\n".utf8)
     }
 
-    static func damaged(_ name: String) -> HoldfastError {
+    package static func damaged(_ name: String) -> HoldfastError {
         HoldfastError(.corrupted, "The object \(name) in the repository is damaged.")
     }
 }

@@ -22,7 +22,7 @@ struct Verification: Sendable {
     func run(_ level: BackupLevel, of id: String?) async throws(HoldfastError) -> BackupVerdict {
         let (begun, time) = (NIODeadline.now(), WallClock.milliseconds)
         // What was read before may have been damaged since.
-        repository.memory.withLock { $0.manifests = [:] }
+        repository.forgetManifests()
         let catalog = try await repository.catalog()
         var backups = owner.map(catalog.backups(of:)) ?? []
         if backups.isEmpty { backups = catalog.backups }
@@ -277,17 +277,6 @@ struct Verification: Sendable {
 }
 
 extension Repository {
-    /// Tells later backups not to rely on these copies. A verification with credentials that only read goes on without.
-    func markDamaged(_ copies: [StoredCopy]) async throws(HoldfastError) {
-        try await forEach(copies, window: BackupLimits.window) { [vault] (copy) throws(HoldfastError) in
-            do throws(HoldfastError) {
-                try await vault.put(StoredCopy.marker(of: copy.storedName), ByteBuffer(), replacing: true)
-            } catch {
-                guard error.code == .permissionDenied else { throw error }
-            }
-        }
-    }
-
     /// Takes the markers from copies that have turned out to be whole.
     fileprivate func markSound(_ copies: [StoredCopy]) async throws(HoldfastError) {
         do throws(HoldfastError) {

@@ -1,5 +1,5 @@
-internal import NIOCore
-internal import ReplicaCore
+package import NIOCore
+package import ReplicaCore
 internal import Storage
 
 /// The one way to move bytes: these chunks, from there to here. A caller says only how to read and write one chunk.
@@ -8,34 +8,54 @@ internal import Storage
 /// 1. `write` gets only bytes whose SHA-256 is the chunk's name.
 /// 2. At most `window` chunks are under way, and so in memory.
 /// 3. When `copy` returns or throws, nothing of it is still running.
-struct ChunkCopy<Item: Sendable>: Sendable {
-    var window = ModelLimits.fetchesMax
+package struct ChunkCopy<Item: Sendable>: Sendable {
+    var window: Int
     /// Limits the speed; nil for none.
     var rate: SendRate?
     /// The chunk that an item stands for.
     var id: @Sendable (Item) -> ChunkID
     /// Whether the chunk is at its place already. It is not read then.
-    var isThere: @Sendable (Item) async throws(HoldfastError) -> Bool = { _ in false }
+    package var isThere: @Sendable (Item) async throws(HoldfastError) -> Bool
     var read: @Sendable (Item) async throws(HoldfastError) -> ByteBuffer
     /// Hears that `read` gave wrong bytes, before the second and last try. If it throws, there is no second try.
-    var doubt: @Sendable (Item) async throws(HoldfastError) -> Void = { _ in }
-    var write: @Sendable (Item, ByteBuffer) async throws(HoldfastError) -> Void
+    package var doubt: @Sendable (Item) async throws(HoldfastError) -> Void
+    package var write: @Sendable (Item, ByteBuffer) async throws(HoldfastError) -> Void
     /// Hears why a chunk was not copied. If it does not throw, the copy goes on with the others.
-    var failed: @Sendable (Item, HoldfastError) async throws(HoldfastError) -> Void = {
-        (_, error) throws(HoldfastError) in throw error
-    }
+    package var failed: @Sendable (Item, HoldfastError) async throws(HoldfastError) -> Void
     /// Runs the hashing, off the threads of tasks.
-    var hash: @Sendable (ByteBuffer) async throws(HoldfastError) -> Digest = { bytes in
-        await WorkThreads.models.compute { SHA256.digest(of: bytes) }
+    var hash: @Sendable (ByteBuffer) async throws(HoldfastError) -> Digest
+
+    package init(
+        window: Int = ModelLimits.fetchesMax, rate: SendRate? = nil, id: @escaping @Sendable (Item) -> ChunkID,
+        isThere: @escaping @Sendable (Item) async throws(HoldfastError) -> Bool = { _ in false },
+        read: @escaping @Sendable (Item) async throws(HoldfastError) -> ByteBuffer,
+        doubt: @escaping @Sendable (Item) async throws(HoldfastError) -> Void = { _ in },
+        write: @escaping @Sendable (Item, ByteBuffer) async throws(HoldfastError) -> Void,
+        failed: @escaping @Sendable (Item, HoldfastError) async throws(HoldfastError) -> Void = {
+            (_, error) throws(HoldfastError) in throw error
+        },
+        hash: @escaping @Sendable (ByteBuffer) async throws(HoldfastError) -> Digest = { bytes in
+            await WorkThreads.models.compute { SHA256.digest(of: bytes) }
+        }
+    ) {
+        self.window = window
+        self.rate = rate
+        self.id = id
+        self.isThere = isThere
+        self.read = read
+        self.doubt = doubt
+        self.write = write
+        self.failed = failed
+        self.hash = hash
     }
 
     /// Copies the chunks, about in their order. Wrong bytes fail with `corrupted` and the detail `chunk`.
-    func copy(_ items: some Sequence<Item>) async throws(HoldfastError) {
+    package func copy(_ items: some Sequence<Item>) async throws(HoldfastError) {
         try await forEach(items, window: window) { (item) throws(HoldfastError) in try await copy(one: item) }
     }
 
     /// Copies one chunk, in the caller's task.
-    func copy(one item: Item) async throws(HoldfastError) {
+    package func copy(one item: Item) async throws(HoldfastError) {
         do throws(HoldfastError) {
             try await move(item)
         } catch {
@@ -59,7 +79,7 @@ struct ChunkCopy<Item: Sendable>: Sendable {
 }
 
 /// Calls `body` for every item, at most `window` at a time. The first error cancels the other calls.
-func forEach<Item: Sendable, Failure: Error>(
+package func forEach<Item: Sendable, Failure: Error>(
     _ items: some Sequence<Item>, window: Int, _ body: @escaping @Sendable (Item) async throws(Failure) -> Void
 ) async throws(Failure) {
     let failure = await withTaskGroup(of: Failure?.self) { group -> Failure? in

@@ -48,11 +48,11 @@ package struct ChunkFigures: Sendable, Hashable {
 }
 
 /// The counters behind `ChunkFigures`.
-final class ChunkCounters: Sendable {
+package final class ChunkCounters: Sendable {
     private let state = Mutex(ChunkFigures())
 
     /// The counters as they are now.
-    var figures: ChunkFigures { state.withLock { $0 } }
+    package var figures: ChunkFigures { state.withLock { $0 } }
 
-    func count(_ body: (inout ChunkFigures) -> Void) { state.withLock { body(&$0) } }
+    package func count(_ body: (inout ChunkFigures) -> Void) { state.withLock { body(&$0) } }
 }

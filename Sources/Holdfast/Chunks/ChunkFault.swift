@@ -1,10 +1,10 @@
-internal import ReplicaCore
-internal import Storage
+package import ReplicaCore
+package import Storage
 
 /// What the failures of rows, chunk files and peers mean to a caller.
-enum ChunkFault {
+package enum ChunkFault {
     /// Rows that cannot be read.
-    static func rows(_ error: any Error) -> HoldfastError {
+    package static func rows(_ error: any Error) -> HoldfastError {
         switch error {
         case let known as HoldfastError: known
         case let known as RowError: rows(known)
@@ -20,7 +20,7 @@ enum ChunkFault {
     }
 
     /// A chunk file that cannot be written or read.
-    static func store(_ error: ChunkError) -> HoldfastError {
+    package static func store(_ error: ChunkError) -> HoldfastError {
         let code: HoldfastError.Code =
             switch error.cause {
             case .nameMismatch: .invalidArgument
@@ -32,21 +32,21 @@ enum ChunkFault {
     }
 
     /// A command that was refused when it was applied.
-    static func refused(_ refusal: Refusal) -> HoldfastError {
+    package static func refused(_ refusal: Refusal) -> HoldfastError {
         HoldfastError(HoldfastError.Code(rawValue: refusal.code.rawValue) ?? .unavailable, refusal.message)
     }
 
-    static func noUpload(_ upload: UploadID) -> HoldfastError {
+    package static func noUpload(_ upload: UploadID) -> HoldfastError {
         HoldfastError(
             .notFound, "Upload \(upload) is not open: it was aborted or has expired. Push the model again.",
             details: ["upload": upload.hex])
     }
 
     /// The name under which the answer for a chunk that nothing names any more carries the revision of the node that says so.
-    static let freedAt = "freedAt"
+    package static let freedAt = "freedAt"
 
     /// A chunk that nothing names at `revision`.
-    static func deleted(_ id: ChunkID, at revision: UInt64) -> HoldfastError {
+    package static func deleted(_ id: ChunkID, at revision: UInt64) -> HoldfastError {
         HoldfastError(
             .notFound,
             "The version was deleted for good, so its bytes are gone. List the models with: holdfast model list",
@@ -54,21 +54,21 @@ enum ChunkFault {
     }
 
     /// A question that only rows that can be relied on answer.
-    static func quarantined(_ node: UInt64) -> HoldfastError {
+    package static func quarantined(_ node: UInt64) -> HoldfastError {
         HoldfastError(
             .unavailable, "Node \(node) is quarantined, because its data may be wrong. Ask another node.",
             details: ["quarantined": String(node)])
     }
 
     /// No member has this published chunk: all of them were asked, and all said so.
-    static func nowhere(_ id: ChunkID, hasOtherSite: Bool) -> HoldfastError {
+    package static func nowhere(_ id: ChunkID, hasOtherSite: Bool) -> HoldfastError {
         var details = [nowhere: "true", "chunk": id.hex]
         if hasOtherSite { details["otherSite"] = "true" }
         return HoldfastError(.notFound, "No node of this cluster has chunk \(id).", details: details)
     }
 
     /// What an error means to somebody who reads `model`: a node knows only the chunk, and people know only the model.
-    static func reading(_ model: ModelVersion, _ error: HoldfastError) -> HoldfastError {
+    package static func reading(_ model: ModelVersion, _ error: HoldfastError) -> HoldfastError {
         guard isGone(error) else { return error }
         let what = "\(model.name)@\(model.version)"
         var error = error
@@ -86,14 +86,14 @@ enum ChunkFault {
         return error
     }
 
-    static func isNowhere(_ error: HoldfastError) -> Bool { error.details[nowhere] != nil }
+    package static func isNowhere(_ error: HoldfastError) -> Bool { error.details[nowhere] != nil }
 
     /// Whether nobody can have the chunk any more: every member lacks it, or its model was deleted.
-    static func isGone(_ error: HoldfastError) -> Bool { isNowhere(error) || error.details[freedAt] != nil }
+    package static func isGone(_ error: HoldfastError) -> Bool { isNowhere(error) || error.details[freedAt] != nil }
 
     private static let nowhere = "nowhere"
 
-    static func missing(_ id: ChunkID) -> HoldfastError {
+    package static func missing(_ id: ChunkID) -> HoldfastError {
         HoldfastError(.notFound, "This node does not have chunk \(id). Ask another node.")
     }
 }

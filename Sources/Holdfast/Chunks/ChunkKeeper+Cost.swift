@@ -1,12 +1,12 @@
-internal import NIOCore
-internal import ReplicaCore
+package import NIOCore
+package import ReplicaCore
 
 extension ChunkKeeper {
     /// The bytes that would go from this disk with these versions; nil if the deadline comes first. A chunk that this
     /// node has not fetched yet counts with the average size.
     ///
     /// - Parameter isNow: whether other deleted versions still keep their chunks.
-    func ownBytes(
+    package func ownBytes(
         of name: String, _ versions: [String], isNow: Bool, for rights: ChunkRights? = nil, deadline: NIODeadline
     ) async throws(HoldfastError) -> UInt64? {
         let records = try await readers.run { () throws(HoldfastError) in

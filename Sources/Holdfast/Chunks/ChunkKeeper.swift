@@ -1,6 +1,6 @@
-internal import NIOCore
-internal import ReplicaCore
-internal import Storage
+package import NIOCore
+package import ReplicaCore
+package import Storage
 internal import Synchronization
 
 /// The one owner of a node's chunk files: it takes chunks, says what is here, and unlinks.
@@ -13,7 +13,7 @@ internal import Synchronization
 ///    the lookup either came first (then the file was gone when we looked) or finds the upload's row.
 /// 3. Chunk bytes held in memory never pass `ChunkLimits.acceptBytesMax` for clients; what waits beyond is bounded and then refused.
 /// 4. Blocking work runs on the threads of this type only.
-final class ChunkKeeper: Sendable {
+package final class ChunkKeeper: Sendable {
     /// How many writers of a stripe's chunks are under way, by chunk.
     private final class Stripe: Sendable {
         let writing = Mutex<[ChunkID: Int]>([:])
@@ -24,14 +24,14 @@ final class ChunkKeeper: Sendable {
         case notNamed
     }
 
-    let store: ChunkStore
-    let commands: any CommandPlane
-    let counters = ChunkCounters()
+    package let store: ChunkStore
+    package let commands: any CommandPlane
+    package let counters = ChunkCounters()
     let pins = ReaderPins()
     /// Hash, write and fsync.
     let writers: WorkThreads
     /// Rows, stat, open, read, unlink.
-    let readers: WorkThreads
+    package let readers: WorkThreads
     private let stripes = (0..<64).map { _ in Stripe() }
     private let budget = ByteBudget(bytes: ChunkLimits.acceptBytesMax)
     private let waiting = Atomic<Int>(0)
@@ -112,7 +112,7 @@ final class ChunkKeeper: Sendable {
     }
 
     /// Throws `invalidArgument` if the bytes are not those of the name.
-    func check(_ bytes: ByteBuffer, against id: ChunkID) async throws(HoldfastError) {
+    package func check(_ bytes: ByteBuffer, against id: ChunkID) async throws(HoldfastError) {
         let found = try await writers.run { () throws(HoldfastError) in SHA256.digest(of: bytes) }
         if found != id { throw refuseDamaged(id) }
     }
@@ -123,8 +123,9 @@ final class ChunkKeeper: Sendable {
     }
 
     /// The copy from another node to this one. Wrong bytes fail at once, with `invalidArgument`.
-    func fetching(_ read: @escaping @Sendable (ChunkID) async throws(HoldfastError) -> ByteBuffer) -> ChunkCopy<ChunkID>
-    {
+    package func fetching(_ read: @escaping @Sendable (ChunkID) async throws(HoldfastError) -> ByteBuffer) -> ChunkCopy<
+        ChunkID
+    > {
         ChunkCopy(
             window: ChunkLimits.fetchBytesPerPeerMax / ChunkLimits.chunkBytesMax, id: { $0 }, read: read,
             doubt: { (id) throws(HoldfastError) in throw self.refuseDamaged(id) },
@@ -214,7 +215,7 @@ final class ChunkKeeper: Sendable {
     // MARK: Looking
 
     /// Reads the applied rows. Blocks.
-    func rows<Value: Sendable>(
+    package func rows<Value: Sendable>(
         _ body: (borrowing any RowReader) throws -> Value
     ) throws(HoldfastError) -> Value {
         do {
@@ -225,11 +226,11 @@ final class ChunkKeeper: Sendable {
     }
 
     /// Whether this node has the chunk, durably. Blocks.
-    func holds(_ id: ChunkID) throws(HoldfastError) -> Bool { try bytes(of: id) != nil }
+    package func holds(_ id: ChunkID) throws(HoldfastError) -> Bool { try bytes(of: id) != nil }
 
     /// The length of a chunk that this node has durably; nil if it does not have it. Blocks. Keeps (1): if a sweep is
     /// removing the chunk, that ends first.
-    func bytes(of id: ChunkID) throws(HoldfastError) -> Int? {
+    package func bytes(of id: ChunkID) throws(HoldfastError) -> Int? {
         do {
             return try stripe(of: id).writing.withLock { (_) throws(ChunkError) in try store.durableSize(id) }
         } catch {

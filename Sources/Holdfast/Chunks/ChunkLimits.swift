@@ -32,9 +32,9 @@ package enum ChunkLimits {
     /// Chunk files whose lengths are read at a time. This takes one reader thread some ten milliseconds.
     package static let surveyPage = 4_096
     /// Chunks that a count remembers, so that it counts none twice: about 2 TB of models, and 32 MB of memory.
-    static let countedMax = 500_000
+    package static let countedMax = 500_000
     /// How often a write makes room on a full disk. Other writes may take that room first.
-    static let roomTriesMax = 64
+    package static let roomTriesMax = 64
     /// Chunks that one sweep removes: 65,536 × 32 bytes is 2 MiB; the rest go with the next sweep.
     package static let sweepMax = 65_536
     /// How long a request may wait for rows that this node has not applied yet.
@@ -66,20 +66,22 @@ package enum ChunkLimits {
 }
 
 /// A pause that doubles with every failure and is drawn at random from its upper half, so that nodes do not move in step.
-struct RetryPause {
+package struct RetryPause {
     private var milliseconds = ChunkLimits.pauseMilliseconds.lowerBound
 
-    mutating func reset() { milliseconds = ChunkLimits.pauseMilliseconds.lowerBound }
+    package init() {}
+
+    package mutating func reset() { milliseconds = ChunkLimits.pauseMilliseconds.lowerBound }
 
     /// The next pause.
-    mutating func next() -> TimeAmount {
+    package mutating func next() -> TimeAmount {
         let drawn = UInt64.random(in: (milliseconds / 2)...milliseconds)
         milliseconds = min(milliseconds * 2, ChunkLimits.pauseMilliseconds.upperBound)
         return .milliseconds(Int64(drawn))
     }
 
     /// Pauses, at most until `deadline`; returns early when the task is cancelled.
-    mutating func wait(until deadline: NIODeadline = .distantFuture) async {
+    package mutating func wait(until deadline: NIODeadline = .distantFuture) async {
         let now = NIODeadline.now()
         let pause = next()
         let left = deadline > now ? min(pause, deadline - now) : .zero

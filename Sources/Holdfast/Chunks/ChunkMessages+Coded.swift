@@ -13,7 +13,7 @@ extension ChunkRequest: Coded {
     }
 
     /// Who may send the request with these bytes.
-    static func access(to encoded: some Collection<UInt8>) -> Access {
+    package static func access(to encoded: some Collection<UInt8>) -> Access {
         switch encoded.dropFirst().first.flatMap(Tag.init) {
         case .receipt, .announce, .ensure: .members
         case .have, .locate, .suspect, nil: .clients

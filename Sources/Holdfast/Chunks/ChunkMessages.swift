@@ -53,7 +53,7 @@ package struct UploadReceipt: Sendable, Hashable {
     }
 
     /// What the log keeps of it.
-    var logged: Publication.Receipt { Publication.Receipt(node: node, incarnation: incarnation) }
+    package var logged: Publication.Receipt { Publication.Receipt(node: node, incarnation: incarnation) }
 
     /// It holds `count` chunks, and these are all that it knows the upload to name.
     package func covers(_ count: UInt64) -> Bool { missing == 0 && named == count && count > 0 }

@@ -26,4 +26,9 @@ package struct ChunkOptions: Sendable {
         clock_gettime(CLOCK_MONOTONIC, &time)
         return UInt64(time.tv_sec) * 1_000 + UInt64(time.tv_nsec) / 1_000_000
     }
+
+    package init(roomRefusal: @escaping @Sendable (Int) -> HoldfastError?, isFull: @escaping @Sendable () -> Bool) {
+        self.roomRefusal = roomRefusal
+        self.isFull = isFull
+    }
 }

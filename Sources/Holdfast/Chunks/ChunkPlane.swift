@@ -53,7 +53,7 @@ package enum UploadOpening: Sendable, Hashable {
     case published
 
     /// The epoch in which the upload got its number; 0 if the site never took over from another one.
-    static func epoch(of number: UInt64) -> UInt64 { number >> 48 }
+    package static func epoch(of number: UInt64) -> UInt64 { number >> 48 }
 }
 
 /// The sizes that a publish states.

@@ -1,8 +1,8 @@
 internal import NIOCore
-internal import ReplicaCore
+package import ReplicaCore
 
 /// The result of one look at the disk: which chunks of the published versions are there.
-struct ChunkSurvey: Sendable {
+package struct ChunkSurvey: Sendable {
     /// A version, identified by its upload.
     struct Version: Hashable, Sendable {
         var upload: UploadID
@@ -36,8 +36,8 @@ struct ChunkSurvey: Sendable {
     var told: UInt64?
 
     /// This node has every chunk that was published up to this revision.
-    var through: UInt64 { lacks.first.map { $0.publishedRevision - 1 } ?? revision }
-    var missingChunks: UInt64 { lacks.reduce(0) { $0 + $1.chunks } }
+    package var through: UInt64 { lacks.first.map { $0.publishedRevision - 1 } ?? revision }
+    package var missingChunks: UInt64 { lacks.reduce(0) { $0 + $1.chunks } }
     /// The rows may state any size for a version, so the sum may overflow.
     var missingBytes: UInt64 {
         lacks.reduce(0) { sum, lack in
@@ -168,7 +168,7 @@ extension ChunkKeeper {
     }
 
     /// The length of each chunk's file; nil for a chunk that is not on this node.
-    func sizes(of ids: [ChunkID]) async throws(HoldfastError) -> [Int?] {
+    package func sizes(of ids: [ChunkID]) async throws(HoldfastError) -> [Int?] {
         if Task.isCancelled { throw HoldfastError(.unavailable, "The check of the chunks was cancelled.") }
         return try await readers.run { () throws(HoldfastError) in
             var sizes: [Int?] = []

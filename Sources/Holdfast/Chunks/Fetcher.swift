@@ -1,6 +1,6 @@
 internal import NIOCore
-internal import RaftCore
-internal import ReplicaCore
+package import RaftCore
+package import ReplicaCore
 internal import Logging
 internal import Synchronization
 
@@ -11,9 +11,9 @@ internal import Synchronization
 /// 1. A chunk is fetched once at a time, however many ask for it; the others wait for that one.
 /// 2. Chunks under way never pass `ChunkLimits.fetchBytesPerPeerMax` from one peer and `ChunkLimits.fetchBytesMax` in all.
 /// 3. Every chunk is checked against its name before it is kept; a peer that sent other bytes is told to look at its copy.
-final class Fetcher: Sendable {
+package final class Fetcher: Sendable {
     /// What one look through a list came to.
-    struct Result: Sendable {
+    package struct Result: Sendable {
         var fetched = 0
         var missing = 0
         /// Why the last one that is missing could not be had.
@@ -170,7 +170,7 @@ final class Fetcher: Sendable {
     // MARK: Many chunks
 
     /// Looks for what is not here, asks who has it (the holders, or all other members) and fetches that.
-    func ensure(_ ids: [ChunkID], from holders: [NodeID]) async throws(HoldfastError) -> Result {
+    package func ensure(_ ids: [ChunkID], from holders: [NodeID]) async throws(HoldfastError) -> Result {
         let lacking = try await keeper.readers.run { () throws(HoldfastError) in
             var lacking: [ChunkID] = []
             for id in ids where try !self.keeper.holds(id) { lacking.append(id) }

@@ -10,13 +10,13 @@ internal import Synchronization
 /// Between `start()` and `stop()` it works in the background; the frames of clients and peers come in through `accept`, `chunk` and `answer`, the applied
 /// groups through `applied`. Every function may be called by any thread or task.
 package final class NodeChunks: Sendable {
-    let keeper: ChunkKeeper
-    let fetcher: Fetcher
-    let sweeper: Sweeper
+    package let keeper: ChunkKeeper
+    package let fetcher: Fetcher
+    package let sweeper: Sweeper
     private let commands: any CommandPlane
     private let announcer: Announcer
-    let publisher: Publisher
-    let inspector: Inspector
+    package let publisher: Publisher
+    package let inspector: Inspector
     private let watch: CompletenessWatch
     private let mayHaveFreed = Atomic(false)
     private let nest = TaskNest()
@@ -70,7 +70,7 @@ package final class NodeChunks: Sendable {
     }
 
     /// Sweeps now, if something that was applied since the start may have freed chunks.
-    func sweepIfDue() async throws(HoldfastError) {
+    package func sweepIfDue() async throws(HoldfastError) {
         guard mayHaveFreed.exchange(false, ordering: .relaxed) else { return }
         while try await sweeper.sweep().chunks == ChunkLimits.sweepMax {}
     }
@@ -228,17 +228,19 @@ package final class NodeChunks: Sendable {
 
     /// Checks a chunk against its name; false for one that is missing or bad. A bad one goes to the quarantine, and what is lacking is looked
     /// for anew, which this does not wait for.
-    func inspect(_ id: ChunkID) async throws(HoldfastError) -> Bool {
+    package func inspect(_ id: ChunkID) async throws(HoldfastError) -> Bool {
         let isWhole = try await keeper.readers.run { () throws(HoldfastError) in try self.keeper.verify(id) }
         if !isWhole { await watch.lost(id) }
         return isWhole
     }
 
     /// Whether the rows of this node are quarantined.
-    var isQuarantined: Bool { commands.isQuarantined }
+    package var isQuarantined: Bool { commands.isQuarantined }
 
     /// Checks that the files of all published chunks are there. An earlier check will do if it began at `since` or later.
-    func look(since: NIODeadline) async throws(HoldfastError) -> ChunkSurvey { try await watch.look(since: since) }
+    package func look(since: NIODeadline) async throws(HoldfastError) -> ChunkSurvey {
+        try await watch.look(since: since)
+    }
 
     private func check(_ id: ChunkID) async {
         do throws(HoldfastError) {

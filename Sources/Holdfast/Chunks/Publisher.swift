@@ -1,5 +1,5 @@
 internal import NIOCore
-internal import ReplicaCore
+package import ReplicaCore
 
 /// The leader's part of a publish: no version becomes visible before a quorum holds every byte of it, fsynced.
 ///
@@ -9,9 +9,9 @@ internal import ReplicaCore
 ///        └── quorum re-check failed, or no answer came
 /// ```
 /// Proposing again is harmless: the first publish that is applied closes the upload, and every later one gets its answer.
-struct Publisher: Sendable {
-    let collector: ReceiptCollector
-    let commands: any CommandPlane
+package struct Publisher: Sendable {
+    package let collector: ReceiptCollector
+    package let commands: any CommandPlane
     let keeper: ChunkKeeper
 
     /// Returns the version once it is visible.
@@ -68,7 +68,7 @@ struct Publisher: Sendable {
     }
 
     /// Throws unless the upload lists exactly so many chunks, without a gap.
-    static func check(_ info: UploadInfo, has chunks: UInt64) throws(HoldfastError) {
+    package static func check(_ info: UploadInfo, has chunks: UInt64) throws(HoldfastError) {
         guard info.count != chunks || info.prefix != chunks else { return }
         throw HoldfastError(
             .preconditionFailed,

@@ -1,12 +1,12 @@
-internal import NIOCore
+package import NIOCore
 internal import RaftCore
-internal import ReplicaCore
+package import ReplicaCore
 internal import Synchronization
 
 /// Gathers receipts for one upload until a quorum of the active configuration (of both halves of a joint one) holds every chunk.
 ///
 /// Every voter is asked at its own pace, so that a slow or lost minority delays nothing.
-struct ReceiptCollector: Sendable {
+package struct ReceiptCollector: Sendable {
     /// A receipt of this node, and how one of a peer is had and hastened.
     let commands: any CommandPlane
     let peers: any PeerPlane
@@ -31,7 +31,7 @@ struct ReceiptCollector: Sendable {
     /// Receipts for `count` chunks from a quorum; fewer only if the upload was closed meanwhile.
     ///
     /// - Throws: `notLeader`; `unavailable` at the deadline, naming the members and what they lack.
-    func collect(
+    package func collect(
         _ upload: UploadID, count: UInt64, deadline: NIODeadline
     ) async throws(HoldfastError) -> [UploadReceipt] {
         let (news, entry) = AsyncStream<News>.makeStream()
@@ -76,7 +76,7 @@ struct ReceiptCollector: Sendable {
     }
 
     /// Throws `notLeader` unless this node leads, as far as it knows.
-    func requireLeader() throws(HoldfastError) {
+    package func requireLeader() throws(HoldfastError) {
         guard commands.leader != commands.node else { return }
         throw HoldfastError(
             .notLeader, "This node is not the leader. Publish at the leader.",

@@ -7,7 +7,7 @@ internal import Synchronization
 ///
 /// Mark and sweep over this node's own applied rows, one 256th of the names at a time. Everything is marked before anything is
 /// removed, so that a failure to read anything removes nothing; and the keeper looks again immediately before it unlinks.
-struct Sweeper: Sendable {
+package struct Sweeper: Sendable {
     /// What a sweep did.
     struct Report: Sendable, Hashable {
         var chunks = 0
@@ -21,12 +21,12 @@ struct Sweeper: Sendable {
     let options: ChunkOptions
     let logger: Logger
     let idle = IdleUploads()
-    let bell = Bell()
+    package let bell = Bell()
     /// One write at a time makes room, so that no more versions go than needed.
     let roomTurn = ByteBudget(bytes: 1)
 
     /// Rings from the moment when chunks were freed until a sweep that began later has ended.
-    final class Bell: Sendable {
+    package final class Bell: Sendable {
         fileprivate let rung = Atomic(0)
         fileprivate let answered = Atomic(0)
         /// The last revision that freed a version and that a full disk has waited for.
@@ -36,7 +36,7 @@ struct Sweeper: Sendable {
         var isRinging: Bool { rung.load(ordering: .acquiring) > answered.load(ordering: .acquiring) }
 
         /// Whether the members may still report less free space than they are about to have.
-        var isRecent: Bool { isRinging || settled.withLock { .now() < $0 } }
+        package var isRecent: Bool { isRinging || settled.withLock { .now() < $0 } }
 
         func ring() {
             rung.add(1, ordering: .releasing)

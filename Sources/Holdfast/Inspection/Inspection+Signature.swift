@@ -1,18 +1,29 @@
 internal import NIOCore
-internal import ReplicaCore
+package import ReplicaCore
 internal import Storage
 
 /// What a signature is checked against.
-struct SignatureQuestion: Sendable {
+package struct SignatureQuestion: Sendable {
     var signers: [ReplicaCore.ModelPolicy.Signer]
     /// When certificates must be valid, in milliseconds since 1970.
     var time: UInt64
     /// Nil for the signature in the version itself.
     var signature: [UInt8]?
     /// Files and directories that the one who asks does not care about. What the signer has ignored counts for nothing.
-    var ignored: [String] = []
+    var ignored: [String]
     /// Whether the caller has just compared every file with its hash in the manifest.
-    var hasHashedFiles = false
+    var hasHashedFiles: Bool
+
+    package init(
+        signers: [ReplicaCore.ModelPolicy.Signer], time: UInt64, signature: [UInt8]? = nil, ignored: [String] = [],
+        hasHashedFiles: Bool = false
+    ) {
+        self.signers = signers
+        self.time = time
+        self.signature = signature
+        self.ignored = ignored
+        self.hasHashedFiles = hasHashedFiles
+    }
 }
 
 extension Inspection {
@@ -21,7 +32,7 @@ extension Inspection {
     private static let gitPaths = [".gitattributes", ".github", ".gitignore"]
 
     /// Who has signed exactly these files. It hashes them last, when all else holds, so a stranger's signature costs little.
-    func endorsement(
+    package func endorsement(
         _ asked: SignatureQuestion, marks: [FileMark]
     ) throws(HoldfastError) -> Result<Endorsement, SignatureFault> {
         do {

@@ -1,11 +1,11 @@
 internal import NIOConcurrencyHelpers
 internal import NIOCore
-internal import ReplicaCore
+package import ReplicaCore
 internal import Storage
 
 /// One look at the bytes of a version. It believes nothing that the manifest says about them. It blocks, and so it has a
 /// thread of its own.
-final class Inspection {
+package final class Inspection {
     let manifest: Manifest
     private let examiner = FileExaminer()
     private let fetch: (Manifest.Chunk, _ path: String) throws(HoldfastError) -> ByteBuffer
@@ -19,7 +19,7 @@ final class Inspection {
     }
 
     /// Runs `body` on a new thread. If the task is cancelled, the next read of a chunk fails.
-    static func run<Value: Sendable>(
+    package static func run<Value: Sendable>(
         _ manifest: Manifest, from chunks: VerifiedChunks,
         _ body: @escaping @Sendable (Inspection) throws(HoldfastError) -> Value
     ) async throws(HoldfastError) -> Value {
@@ -45,7 +45,7 @@ final class Inspection {
     }
 
     /// What each file is. Throws if the manifest describes other tensors than the files have.
-    func marks() throws(HoldfastError) -> [FileMark] {
+    package func marks() throws(HoldfastError) -> [FileMark] {
         var rest = manifest.tensors[...]
         for (index, file) in manifest.files.enumerated() {
             let claimed = rest.prefix { $0.file == index }
@@ -64,7 +64,7 @@ final class Inspection {
     }
 
     /// The error for a manifest that says something else than the bytes.
-    static func lie(_ what: String) -> HoldfastError {
+    package static func lie(_ what: String) -> HoldfastError {
         HoldfastError(.preconditionFailed, "The model's list of files is wrong about \(what). Push the model again.")
     }
 
@@ -132,7 +132,7 @@ final class Inspection {
 
 extension Result where Failure == HoldfastError {
     /// What `body` returns or throws.
-    static func of(_ body: () async throws(HoldfastError) -> Success) async -> Result {
+    package static func of(_ body: () async throws(HoldfastError) -> Success) async -> Result {
         do { return .success(try await body()) } catch { return .failure(error) }
     }
 }

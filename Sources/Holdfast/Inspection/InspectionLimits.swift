@@ -1,16 +1,16 @@
-internal import NIOCore
+package import NIOCore
 
 /// Bounds of what a node spends on looking at a version.
-enum InspectionLimits {
+package enum InspectionLimits {
     /// Inspections at once, and those of one sender. Each has a thread, and holds about 12 MiB for a usual model.
-    static let runningMax = 4
-    static let runningOfSenderMax = 2
+    package static let runningMax = 4
+    package static let runningOfSenderMax = 2
     /// Inspections that run, or whose result nobody has fetched yet.
-    static let jobsMax = 64
+    package static let jobsMax = 64
     /// How long one request waits for an inspection, before it tells the client to ask again.
-    static let wait = TimeAmount.seconds(10)
+    package static let wait = TimeAmount.seconds(10)
     /// An inspection ends if nobody has asked for it for this long.
-    static let idle = TimeAmount.seconds(60)
+    package static let idle = TimeAmount.seconds(60)
     /// Bytes that may be examined, beyond the size of the different chunks that were read: about 10 s of work.
     static let workBytes = 1 << 30
     /// Bytes of repeated chunks that the check of a signature may always hash.

@@ -1,6 +1,6 @@
 internal import Logging
-internal import NIOCore
-internal import ReplicaCore
+package import NIOCore
+package import ReplicaCore
 internal import Synchronization
 
 /// The one place where the leader reads a version before it vouches for it (decision 64).
@@ -9,22 +9,32 @@ internal import Synchronization
 ///
 /// Invariants: (1) only chunks of the version's own upload are read; (2) `InspectionLimits` bound the jobs, and one
 /// sender never has all running ones; (3) only one manifest of more than one chunk is in memory.
-final class Inspector: Sendable {
+package final class Inspector: Sendable {
     /// A version, as its sender describes it.
-    struct Subject: Sendable, Hashable {
+    package struct Subject: Sendable, Hashable {
         var uploadNumber: UInt64
         /// Nil for a version that is published.
         var openUpload: UploadID?
         var model: ModelVersion
         var signers: [ReplicaCore.ModelPolicy.Signer]
+
+        package init(
+            uploadNumber: UInt64, openUpload: UploadID? = nil, model: ModelVersion,
+            signers: [ReplicaCore.ModelPolicy.Signer]
+        ) {
+            self.uploadNumber = uploadNumber
+            self.openUpload = openUpload
+            self.model = model
+            self.signers = signers
+        }
     }
 
     /// What the bytes say.
-    struct Findings: Sendable {
-        var marks = FileMarks()
+    package struct Findings: Sendable {
+        package var marks = FileMarks()
         /// The first file with each mark.
-        var examples: [FileMark: String] = [:]
-        var signature: Result<Endorsement, SignatureFault>
+        package var examples: [FileMark: String] = [:]
+        package var signature: Result<Endorsement, SignatureFault>
     }
 
     private struct Job {
@@ -53,7 +63,8 @@ final class Inspector: Sendable {
     }
 
     /// Repeats a client's request while the leader inspects.
-    static func patiently<Answer>(_ ask: () async throws(HoldfastError) -> Answer) async throws(HoldfastError) -> Answer
+    package static func patiently<Answer>(_ ask: () async throws(HoldfastError) -> Answer) async throws(HoldfastError)
+        -> Answer
     {
         var hasWaited = false
         while true {
@@ -74,7 +85,7 @@ final class Inspector: Sendable {
     /// Starts the inspection unless it runs, and waits a while for it.
     ///
     /// - Parameter holders: other nodes that have the chunks.
-    func findings(
+    package func findings(
         of subject: Subject, atMilliseconds time: UInt64, holders: [UInt64], for sender: Sender.Who,
         deadline: NIODeadline
     ) async throws(HoldfastError) -> Findings {

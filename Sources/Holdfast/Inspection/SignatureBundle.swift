@@ -3,16 +3,18 @@ internal import ReplicaCore
 internal import Storage
 
 /// Why a signature does not count, as a part of a sentence.
-struct SignatureFault: Error, Hashable {
-    let reason: String
+package struct SignatureFault: Error, Hashable {
+    package static let missing = SignatureFault("it has no file '\(SignatureBundle.path)'")
+
+    package let reason: String
 
     init(_ reason: String) { self.reason = reason }
 }
 
 /// An OpenSSF model signature, as `model_signing` writes it: a Sigstore bundle around a DSSE envelope.
-struct SignatureBundle {
+package struct SignatureBundle {
     /// Where a version keeps its signature.
-    static let path = "model.sig"
+    package static let path = "model.sig"
     private static let payloadType = "application/vnd.in-toto+json"
 
     /// What was signed. Nobody reads it before `endorsement` has passed.

@@ -1,19 +1,23 @@
-internal import ReplicaCore
+package import ReplicaCore
 
 /// Reads the table of chunks at the beginning of a manifest, part by part. So only one part is in memory at a time. It
 /// does not read what follows the table.
-struct ManifestTable {
+package struct ManifestTable {
     /// Bytes at the end of the last part that did not make a whole entry.
     private var rest: [UInt8] = []
     /// How many entries are still to come; nil before the head was read.
     private var left: UInt64?
+
+    package init(left: UInt64? = nil) {
+        self.left = left
+    }
 
     /// The most bytes that the head or an entry takes. The rest of a manifest, behind its table, is always longer than
     /// this. So the last entry is read too.
     private static let entryBytesMax = Digest.byteCount + 5
 
     /// Returns the chunks in the next part, with their lengths.
-    mutating func take(_ part: [UInt8]) throws(DecodeError) -> [Manifest.Chunk] {
+    package mutating func take(_ part: [UInt8]) throws(DecodeError) -> [Manifest.Chunk] {
         var reader = ByteReader(rest + part)
         if left == nil {
             guard try reader.take(Manifest.magic.count).elementsEqual(Manifest.magic) else {
@@ -34,5 +38,5 @@ struct ManifestTable {
     }
 
     /// Whether the whole table has been read.
-    var isOver: Bool { left == 0 }
+    package var isOver: Bool { left == 0 }
 }

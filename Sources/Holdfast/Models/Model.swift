@@ -11,8 +11,8 @@ public struct Model: Sendable {
     public let files: [ModelFile]
     /// The tensors of its safetensors and GGUF files, in order of files and of their data.
     public let tensors: [TensorInfo]
-    let manifest: Manifest
-    let chunks: VerifiedChunks
+    package let manifest: Manifest
+    package let chunks: VerifiedChunks
     private let indexes: [String: [Int]]
 
     /// Reads what is in a published version.

@@ -9,7 +9,7 @@ extension SHA256 {
     }
 
     /// This hash after it has also taken `bytes`. The work runs on `WorkThreads.models`.
-    func adding(_ bytes: ByteBuffer) async -> SHA256 {
+    package func adding(_ bytes: ByteBuffer) async -> SHA256 {
         await WorkThreads.models.compute {
             var hash = self
             bytes.withUnsafeReadableBytes { hash.update($0) }

@@ -49,7 +49,7 @@ package struct VerifiedChunks: Sendable {
     }
 
     /// The same, with the chunks that hold the manifest.
-    func manifestAndChunks(of model: ModelVersion) async throws(HoldfastError) -> (
+    package func manifestAndChunks(of model: ModelVersion) async throws(HoldfastError) -> (
         manifest: Manifest, root: ChunkID, parts: [ChunkID]
     ) {
         let (root, description) = try await root(of: model)
@@ -70,7 +70,7 @@ package struct VerifiedChunks: Sendable {
     }
 
     /// Where the manifest of a version is.
-    func root(of model: ModelVersion) async throws(HoldfastError) -> (id: ChunkID, description: ManifestRoot) {
+    package func root(of model: ModelVersion) async throws(HoldfastError) -> (id: ChunkID, description: ManifestRoot) {
         guard let root = ChunkID(hex: model.root) else {
             throw HoldfastError(.corrupted, "The node gave a damaged description of \(model.reference).")
         }

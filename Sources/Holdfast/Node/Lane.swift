@@ -118,7 +118,7 @@ private final class LaneQueue<Item: Sendable>: @unchecked Sendable {
 }
 
 /// A detached thread with a name.
-enum LaneThread {
+package enum LaneThread {
     private final class Body: Sendable {
         let name: String
         let run: @Sendable () -> Void
@@ -130,7 +130,7 @@ enum LaneThread {
     }
 
     /// Runs `body` on a new thread. Traps where the system gives no thread: nothing of a node works without them.
-    static func start(_ name: String, _ body: @escaping @Sendable () -> Void) {
+    package static func start(_ name: String, _ body: @escaping @Sendable () -> Void) {
         let argument = Unmanaged.passRetained(Body(name: name, run: body))
         var thread = pthread_t()
         let result = pthread_create(

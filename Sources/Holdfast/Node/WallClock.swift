@@ -1,13 +1,13 @@
 internal import Glibc
-internal import ReplicaCore
+package import ReplicaCore
 
 /// The time of day, for stamps that people read and for idle times; nothing of consensus depends on it.
-enum WallClock {
+package enum WallClock {
     /// Milliseconds since 1970.
-    static var milliseconds: UInt64 { nanoseconds(of: CLOCK_REALTIME) / 1_000_000 }
+    package static var milliseconds: UInt64 { nanoseconds(of: CLOCK_REALTIME) / 1_000_000 }
 
     /// Such a time for a message, in UTC: `2026-01-31 08:15:00Z`.
-    static func text(_ milliseconds: UInt64) -> String {
+    package static func text(_ milliseconds: UInt64) -> String {
         var (seconds, parts) = (time_t(milliseconds / 1_000), tm())
         var text = [UInt8](repeating: 0, count: 32)
         gmtime_r(&seconds, &parts)
@@ -25,7 +25,7 @@ enum WallClock {
 extension ClockReading {
     /// The present readings of this machine's clocks. Use them where an answer limits what may be lost. `NIODeadline`
     /// is not enough for that, because it stands still while the machine is suspended.
-    static var now: ClockReading {
+    package static var now: ClockReading {
         ClockReading(
             uptime: WallClock.nanoseconds(of: CLOCK_BOOTTIME), timeOfDay: WallClock.nanoseconds(of: CLOCK_REALTIME))
     }

@@ -1,4 +1,4 @@
-internal import ReplicaCore
+package import ReplicaCore
 
 /// What a cluster does with a repository by itself. A time or a number of 0 means "none of these".
 public struct BackupSchedule: Codable, Sendable, Hashable {
@@ -33,7 +33,7 @@ public struct BackupSchedule: Codable, Sendable, Hashable {
     public init() {}
 
     /// Throws `invalidArgument` for a schedule that cannot work.
-    func check() throws(HoldfastError) {
+    package func check() throws(HoldfastError) {
         let times = [everySeconds, fullEverySeconds, archiveSeconds, keepMomentsSeconds, verifySeconds, drillSeconds]
         guard times.allSatisfy({ $0 <= 100 * 366 * 86_400 }), min(keepDaily, keepWeekly, keepMonthly) >= 0 else {
             throw HoldfastError(.invalidArgument, "A time can be 100 years at most, and no number can be negative.")
@@ -46,14 +46,14 @@ public struct BackupSchedule: Codable, Sendable, Hashable {
     }
 
     /// Whether a backup has all models that this schedule wants.
-    func isMet(by backup: BackupManifest) -> Bool { backup.exclude.allSatisfy(exclude.contains) }
+    package func isMet(by backup: BackupManifest) -> Bool { backup.exclude.allSatisfy(exclude.contains) }
 
     /// The kind of backup that is due; nil if none is. The repository decides, so no two leaders make the same one.
     ///
     /// - Parameters:
     ///   - published: the newest revision that has published a version.
     ///   - hasGap: whether the archive no longer leads on from the newest backup.
-    func dueBackup(in catalog: Catalog, _ timeline: Timeline, published: UInt64, hasGap: Bool, now: UInt64)
+    package func dueBackup(in catalog: Catalog, _ timeline: Timeline, published: UInt64, hasGap: Bool, now: UInt64)
         -> BackupKind?
     {
         let own = catalog.backups(of: timeline.owner).filter(isMet)
@@ -74,7 +74,7 @@ public struct BackupSchedule: Codable, Sendable, Hashable {
     }
 
     /// The verification that is due; nil if none is.
-    func dueProof(in catalog: Catalog, of owner: Lineage, now: UInt64) -> BackupLevel? {
+    package func dueProof(in catalog: Catalog, of owner: Lineage, now: UInt64) -> BackupLevel? {
         guard let newest = catalog.backups(of: owner).last else { return nil }
         let own = Set(catalog.backups(of: owner).map(\.id))
         let proofs = catalog.proofs.filter { ($0.passed + $0.failed.keys).contains(where: own.contains) }
@@ -131,6 +131,8 @@ public struct BackupRepository: Codable, Sendable {
         public var drillsFailed = 0
         /// How long the last one took that passed.
         public var drillMilliseconds: UInt64?
+
+        package init() {}
     }
 
     /// What commands call it.
@@ -147,6 +149,19 @@ public struct BackupRepository: Codable, Sendable {
     public var addedMilliseconds: UInt64
     /// What the leader last saw there.
     public var standing: Standing
+
+    package init(
+        name: String, url: String, schedule: BackupSchedule, isOwn: Bool, deletes: Bool, addedMilliseconds: UInt64,
+        standing: Standing
+    ) {
+        self.name = name
+        self.url = url
+        self.schedule = schedule
+        self.isOwn = isOwn
+        self.deletes = deletes
+        self.addedMilliseconds = addedMilliseconds
+        self.standing = standing
+    }
 }
 
 /// What came of adding a repository.
@@ -157,4 +172,10 @@ public struct BackupSetup: Codable, Sendable {
     public var hasSentKey: Bool
     /// What the store really does, and what follows from that.
     public var findings: [String]
+
+    package init(repository: BackupRepository, hasSentKey: Bool, findings: [String]) {
+        self.repository = repository
+        self.hasSentKey = hasSentKey
+        self.findings = findings
+    }
 }

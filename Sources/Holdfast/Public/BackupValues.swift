@@ -78,7 +78,7 @@ public struct BackupOptions: Codable, Sendable {
     public init() {}
 
     /// Throws `invalidArgument` for patterns that cannot be used.
-    static func check(exclude: [String]) throws(HoldfastError) {
+    package static func check(exclude: [String]) throws(HoldfastError) {
         guard exclude.count <= BackupLimits.patternsMax else {
             throw HoldfastError(
                 .invalidArgument, "A backup can leave out \(BackupLimits.patternsMax) patterns. Use a common prefix.")
@@ -106,6 +106,8 @@ public struct BackupProgress: Codable, Sendable, Hashable {
     public var bytes: UInt64 = 0
     /// Whether the work waits for other work on the same repository. The figures are then those of that work.
     public var isWaiting = false
+
+    package init() {}
 }
 
 /// One backup.
@@ -141,7 +143,7 @@ public struct BackupSummary: Codable, Sendable, Hashable {
     /// Why it has failed a verification; nil if it has not.
     public var damage: String?
 
-    init(_ backup: BackupManifest, proven: BackupLevel? = nil, damage: String? = nil) {
+    package init(_ backup: BackupManifest, proven: BackupLevel? = nil, damage: String? = nil) {
         (id, cluster, clusterID, kind) = (backup.id, backup.cluster, backup.timeline.owner.hex, backup.kind)
         (timeMilliseconds, milliseconds) = (backup.time, backup.milliseconds)
         (revision, hash, exclude, versions) = (backup.revision, backup.hash.hex, backup.exclude, backup.versions)
@@ -198,6 +200,19 @@ public struct BackupDetails: Codable, Sendable {
         public var isDeleted: Bool
         /// Whether the backup has only its name and its hashes.
         public var isLeftOut: Bool
+
+        package init(
+            name: String, version: String, aliases: [String], root: String, bytes: UInt64, isDeleted: Bool,
+            isLeftOut: Bool
+        ) {
+            self.name = name
+            self.version = version
+            self.aliases = aliases
+            self.root = root
+            self.bytes = bytes
+            self.isDeleted = isDeleted
+            self.isLeftOut = isLeftOut
+        }
     }
 
     /// Its line in the catalog.
@@ -210,6 +225,17 @@ public struct BackupDetails: Codable, Sendable {
     public var nodes: [String: [String: String]]
     /// Whether it has the program that wrote it.
     public var hasProgram: Bool
+
+    package init(
+        backup: BackupSummary, rowBytes: UInt64, versions: [Version], nodes: [String: [String: String]],
+        hasProgram: Bool
+    ) {
+        self.backup = backup
+        self.rowBytes = rowBytes
+        self.versions = versions
+        self.nodes = nodes
+        self.hasProgram = hasProgram
+    }
 }
 
 /// What a verification has found.
@@ -231,6 +257,10 @@ public struct BackupVerdict: Codable, Sendable {
     /// Why the proof could not be written into the repository; nil if it was.
     public var unrecorded: String?
 
+    package init(level: BackupLevel) {
+        self.level = level
+    }
+
     /// Whether nothing is wrong.
     public var hasPassed: Bool { failed.isEmpty && !hasDamagedArchive }
 }
@@ -246,15 +276,15 @@ public struct RestorePoint: Codable, Sendable {
     /// The last moment that the archive has.
     public var isLatest: Bool
     /// Without an ID, take the newest backup that has `model`, and nothing from the archive.
-    var isBackupAlone = false
-    var model: String?
+    package var isBackupAlone = false
+    package var model: String?
 
     /// A point from its parts.
     public init(backup: String? = nil, milliseconds: UInt64? = nil, revision: Revision? = nil, isLatest: Bool = false) {
         (self.backup, self.milliseconds, self.revision, self.isLatest) = (backup, milliseconds, revision, isLatest)
     }
 
-    var hasMoment: Bool { milliseconds != nil || revision != nil || isLatest }
+    package var hasMoment: Bool { milliseconds != nil || revision != nil || isLatest }
 }
 
 /// What the restored node is to be.
@@ -305,5 +335,19 @@ public struct RestoreResult: Codable, Sendable {
     /// Versions of which the repository has lost parts.
     public var damagedVersions: [String] = []
     /// The only versions that a drill had room for; nil for all.
-    var keptVersions: [String]?
+    package var keptVersions: [String]?
+
+    package init(
+        backup: BackupSummary, cluster: String, clusterID: String, revision: Revision, hash: String,
+        lastWriteMilliseconds: UInt64, shortfall: String? = nil, isProtected: Bool
+    ) {
+        self.backup = backup
+        self.cluster = cluster
+        self.clusterID = clusterID
+        self.revision = revision
+        self.hash = hash
+        self.lastWriteMilliseconds = lastWriteMilliseconds
+        self.shortfall = shortfall
+        self.isProtected = isProtected
+    }
 }

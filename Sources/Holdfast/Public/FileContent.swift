@@ -1,4 +1,4 @@
-internal import ReplicaCore
+package import ReplicaCore
 
 /// What a file is. The leader looked at its bytes when the version was published.
 public enum FileContent: String, Sendable, Hashable, CustomStringConvertible {
@@ -36,7 +36,7 @@ public enum FileContent: String, Sendable, Hashable, CustomStringConvertible {
         }
     }
 
-    init(_ mark: FileMark) {
+    package init(_ mark: FileMark) {
         self =
             switch mark {
             case .unknown: .unknown

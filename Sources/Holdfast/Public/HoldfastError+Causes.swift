@@ -5,13 +5,14 @@ package import Storage
 // What the errors of the lower layers mean to a caller.
 extension HoldfastError {
     /// The detail of an error that says that the directory is locked: the process ID, or empty if it is unknown.
-    static let lockHolder = "process"
+    package static let lockHolder = "process"
 
     /// The warning that stands before the reason why a write got no answer.
-    static let unansweredWrite = "The write got no answer and may have been applied, so check before you repeat it. "
+    package static let unansweredWrite =
+        "The write got no answer and may have been applied, so check before you repeat it. "
 
     /// An answer of a kind that the request cannot have.
-    static func unexpected(_ outcome: Outcome) -> HoldfastError {
+    package static func unexpected(_ outcome: Outcome) -> HoldfastError {
         HoldfastError(
             .incompatible, "The node gave an unexpected answer (\(outcome)). Use the same release as the node.")
     }
@@ -28,30 +29,30 @@ extension HoldfastError {
     }
 
     /// A refusal of the state machine in the words of the public interface.
-    init(_ refusal: ReplicaCore.Refusal) {
+    package init(_ refusal: ReplicaCore.Refusal) {
         self.init(
             Code(rawValue: refusal.code.rawValue) ?? .unavailable, refusal.message,
             details: refusal.code == .compacted ? ["earliest": String(refusal.earliestRevision)] : [:])
     }
 
     /// A refusal with facts that programs may use.
-    init(_ refusal: ReplicaCore.Refusal, details: [String: String]) {
+    package init(_ refusal: ReplicaCore.Refusal, details: [String: String]) {
         self.init(refusal)
         self.details.merge(details) { _, new in new }
     }
 
     /// What the caller is told when this node's rows cannot be read.
-    init(_ error: RowError) {
+    package init(_ error: RowError) {
         self.init(error.isCorruption ? .corrupted : .unavailable, "The stored data cannot be read: \(error.message)")
     }
 
     /// What the caller is told about bytes that are not a request.
-    init(_ error: DecodeError, _ what: String) {
+    package init(_ error: DecodeError, _ what: String) {
         self.init(.invalidArgument, "malformed \(what): \(error)")
     }
 
     /// What the failure of a state snapshot means to whoever asked for it.
-    init(_ error: SnapshotError) {
+    package init(_ error: SnapshotError) {
         let code: Code =
             switch error.cause {
             case .corrupted: .corrupted
@@ -64,7 +65,7 @@ extension HoldfastError {
     }
 
     /// A store that could not be opened, in a sentence that says what to do.
-    init(opening error: any Error, at path: String) {
+    package init(opening error: any Error, at path: String) {
         switch error {
         case let error as HoldfastError:
             self = error
@@ -88,7 +89,7 @@ extension HoldfastError {
     }
 
     /// A failure of the log.
-    init(log error: LogError, at path: String) {
+    package init(log error: LogError, at path: String) {
         switch error {
         case .corrupted(let index, let detail):
             self.init(

@@ -1,4 +1,4 @@
-internal import ReplicaCore
+package import ReplicaCore
 
 /// An error that a caller of Holdfast can act on: a code that programs test and a sentence that people read.
 ///
@@ -51,7 +51,7 @@ public struct HoldfastError: Error, Sendable, Equatable, CustomStringConvertible
     /// Facts that programs may use: `leader`, `earliest`, `upload`, …
     public var details: [String: String]
     /// What was refused. The node logs this, and does not send it to the client.
-    var attempt: AuditAction?
+    package var attempt: AuditAction?
 
     /// Makes an error of `code` that says `message`.
     public init(_ code: Code, _ message: String, details: [String: String] = [:]) {

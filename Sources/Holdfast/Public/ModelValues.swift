@@ -40,10 +40,10 @@ public struct ModelVersion: Codable, Sendable, Hashable {
     /// Bytes of its files that no other version had when it was published.
     public var newBytes: UInt64 = 0
     /// The ID of the upload that made it.
-    var upload: String?
+    package var upload: String?
     /// The encoded `FileMarks`, and whether a policy says that code needs no mark.
-    var marks: Base64?
-    var allowsCode: Bool?
+    package var marks: Base64?
+    package var allowsCode: Bool?
     /// Those signers of today's policies who have signed it. Nil in lists, and if no policy names a signer.
     public var signers: [String]?
     /// The SHA-256, in hex, of the manifest's root chunk: equal roots are equal models.

@@ -1,16 +1,16 @@
 internal import FoundationEssentials
-internal import NIOCore
+package import NIOCore
 
 /// How inputs and answers of requests travel: as JSON. A new field needs no codec.
 ///
 /// `Tests/layers` allows `FoundationEssentials` in this file alone. `Docs/Decisions/0046-requests-are-json.md` says why, and what it costs.
-enum JSONForm {
+package enum JSONForm {
     /// Why some bytes are not the value that was expected.
-    struct Fault: Error, CustomStringConvertible {
-        var description: String
+    package struct Fault: Error, CustomStringConvertible {
+        package var description: String
     }
 
-    static func encode(_ value: some Encodable) throws(HoldfastError) -> ByteBuffer {
+    package static func encode(_ value: some Encodable) throws(HoldfastError) -> ByteBuffer {
         let encoder = JSONEncoder()
         // The same value always gives the same bytes.
         encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
@@ -22,7 +22,7 @@ enum JSONForm {
     }
 
     /// Reads a value from whoever sent it. The decoder refuses documents that are nested more than 512 deep.
-    static func decode<Value: Decodable>(_ type: Value.Type, from payload: ByteBuffer) throws(Fault) -> Value {
+    package static func decode<Value: Decodable>(_ type: Value.Type, from payload: ByteBuffer) throws(Fault) -> Value {
         do {
             return try JSONDecoder().decode(type, from: Data(payload.readableBytesView))
         } catch {
@@ -31,7 +31,7 @@ enum JSONForm {
     }
 
     /// The bytes that a text in base64 stands for.
-    static func bytes(base64 text: String) -> [UInt8]? { Data(base64Encoded: text).map(Array.init) }
+    package static func bytes(base64 text: String) -> [UInt8]? { Data(base64Encoded: text).map(Array.init) }
 
     private static func reason(_ error: any Error) -> String {
         switch error {
@@ -45,16 +45,16 @@ enum JSONForm {
 }
 
 /// Bytes in a JSON document: as base64.
-struct Base64: Codable, Sendable, Hashable {
-    var bytes: [UInt8]
+package struct Base64: Codable, Sendable, Hashable {
+    package var bytes: [UInt8]
 
-    init(_ bytes: some Sequence<UInt8>) { self.bytes = Array(bytes) }
+    package init(_ bytes: some Sequence<UInt8>) { self.bytes = Array(bytes) }
 
-    init(from decoder: any Decoder) throws {
+    package init(from decoder: any Decoder) throws {
         bytes = Array(try decoder.singleValueContainer().decode(Data.self))
     }
 
-    func encode(to encoder: any Encoder) throws {
+    package func encode(to encoder: any Encoder) throws {
         var container = encoder.singleValueContainer()
         try container.encode(Data(bytes))
     }

@@ -132,7 +132,6 @@ extension ReadView {
 }
 
 extension SignatureFault {
-    static let missing = SignatureFault("it has no file '\(SignatureBundle.path)'")
     private static let advice =
         "Sign the directory with model_signing, keep the signature in it as \(SignatureBundle.path), and push it."
 

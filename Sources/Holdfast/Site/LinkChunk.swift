@@ -1,5 +1,5 @@
 internal import CHoldfast
-internal import NIOCore
+package import NIOCore
 internal import ReplicaCore
 
 /// A chunk as it crosses the link: a byte that says how, then the chunk raw, or as one zstd frame where that is shorter.
@@ -7,7 +7,7 @@ internal import ReplicaCore
 /// ```
 /// link chunk = u8 0, bytes | u8 1, zstd frame (RFC 8878) that states its content's length
 /// ```
-enum LinkChunk {
+package enum LinkChunk {
     private static let raw: UInt8 = 0
     private static let zstd: UInt8 = 1
 
@@ -21,7 +21,7 @@ enum LinkChunk {
     static func pays(_ compressed: Int, of bytes: Int) -> Bool { compressed > 0 && compressed <= bytes - bytes / 16 }
 
     /// The chunk for the wire. Computes: not for an event loop.
-    static func encode(_ chunk: ByteBuffer) -> ByteBuffer {
+    package static func encode(_ chunk: ByteBuffer) -> ByteBuffer {
         let packed = chunk.withUnsafeReadableBytes { looksCompressible($0) ? compress($0) : nil }
         if let packed { return packed }
         var buffer = ByteBufferAllocator().buffer(capacity: chunk.readableBytes + 1)
@@ -33,7 +33,7 @@ enum LinkChunk {
     /// The chunk again. Nothing about it is checked but its length: the name covers the rest.
     ///
     /// - Throws: `corrupted` for bytes that are no link chunk, or one longer than any chunk.
-    static func decode(_ buffer: ByteBuffer) throws(HoldfastError) -> ByteBuffer {
+    package static func decode(_ buffer: ByteBuffer) throws(HoldfastError) -> ByteBuffer {
         var rest = buffer
         switch rest.readInteger(as: UInt8.self) {
         case raw: return rest

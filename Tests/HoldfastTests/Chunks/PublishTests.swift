@@ -1,11 +1,11 @@
+@testable import Holdfast
+
 import NIOCore
 import ReplicaCore
 import Storage
 import Synchronization
 import TestSupport
 import Testing
-
-@testable import Holdfast
 
 @Suite(.serialized) struct PublishTests {
     @Test func nothingIsPublishedWithoutAQuorumThatHoldsEveryByte() async throws {

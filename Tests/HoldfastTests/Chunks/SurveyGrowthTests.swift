@@ -1,9 +1,9 @@
+@testable import Holdfast
+
 import NIOCore
 import ReplicaCore
 import TestSupport
 import Testing
-
-@testable import Holdfast
 
 /// After a publish, a node checks only the new version and those that lacked chunks.
 @Suite(.serialized) struct SurveyGrowthTests {

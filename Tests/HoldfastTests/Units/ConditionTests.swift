@@ -47,9 +47,12 @@ import Transport
         found += site { $0.peerRole = .fenced }.conditions
         var repository = BackupRepository(
             name: "main", url: "", schedule: BackupSchedule(), isOwn: true, deletes: true, addedMilliseconds: 0,
-            standing: .init(hasGap: true, damaged: 1, failures: ["backup": "The disk is full."]))
+            standing: .init())
+        (repository.standing.hasGap, repository.standing.damaged) = (true, 1)
+        repository.standing.failures = ["backup": "The disk is full."]
         found += repository.conditions(at: 1 << 40)
-        repository.standing = .init(newestMilliseconds: 1 << 40, restorableMilliseconds: 0)
+        repository.standing = .init()
+        (repository.standing.newestMilliseconds, repository.standing.restorableMilliseconds) = (1 << 40, 0)
         found += repository.conditions(at: 1 << 40)
         repository.isOwn = false
         found += repository.conditions(at: 0)
