@@ -53,11 +53,23 @@ let package = Package(
                 "ReplicaCore", "Storage", "CHoldfast", "CAge", .product(name: "NIOHTTP1", package: "swift-nio"),
                 .product(name: "NIOSSL", package: "swift-nio-ssl"),
             ] + nio),
+
+        // Parts of the library that need neither TLS between nodes nor a node. `Holdfast` exports what they make public.
+        .target(name: "HoldfastBase", dependencies: ["ReplicaCore", "Storage", "CHoldfast"] + nio),
+        .target(name: "ModelFiles", dependencies: ["HoldfastBase", "ReplicaCore", "Storage", "CHoldfast"] + nio),
+        .target(
+            name: "ChunkReplication",
+            dependencies: ["ModelFiles", "HoldfastBase", "RaftCore", "ReplicaCore", "Storage", "CHoldfast", logging]
+                + nio),
+        .target(
+            name: "BackupFormat",
+            dependencies: ["HoldfastBase", "ReplicaCore", "Storage", "ObjectStores", "CHoldfast"] + nio),
+
         .target(
             name: "Holdfast",
             dependencies: [
-                "RaftCore", "ReplicaCore", "Certificates", "Storage", "Transport", "ObjectStores", "CHoldfast", logging,
-                metrics,
+                "HoldfastBase", "ModelFiles", "ChunkReplication", "BackupFormat", "RaftCore", "ReplicaCore",
+                "Certificates", "Storage", "Transport", "ObjectStores", "CHoldfast", logging, metrics,
             ] + nio),
         // A product of its own, so that only those who use a service group compile that library.
         .target(
@@ -115,7 +127,7 @@ let package = Package(
             ]),
         .testTarget(name: "ObjectStoresTests", dependencies: ["ObjectStores", "TestSupport"]),
         .testTarget(name: "BackupTests", dependencies: ["Holdfast", "TestSupport"], exclude: ["Golden"]),
-        .testTarget(name: "ModelTests", dependencies: ["Holdfast", "TestSupport"]),
+        .testTarget(name: "ModelTests", dependencies: ["ModelFiles", "TestSupport"]),
         .testTarget(
             name: "HoldfastTests",
             dependencies: [
@@ -145,7 +157,10 @@ let package = Package(
 
 // The fuzzer: our targets with coverage counters, and a program of libFuzzer's that feeds their decoders. See Tests/fuzz.
 if Context.environment["HOLDFAST_FUZZ"] == "1" {
-    let counted = ["RaftCore", "ReplicaCore", "Storage", "Transport", "ObjectStores", "Holdfast"]
+    let counted = [
+        "RaftCore", "ReplicaCore", "Storage", "Transport", "ObjectStores", "HoldfastBase", "ModelFiles",
+        "ChunkReplication", "BackupFormat", "Holdfast",
+    ]
     for target in package.targets where counted.contains(target.name) {
         target.swiftSettings = (target.swiftSettings ?? []) + [.unsafeFlags(["-sanitize=fuzzer"])]
     }

@@ -2,7 +2,9 @@ import ReplicaCore
 import TestSupport
 import Testing
 
+@testable import BackupFormat
 @testable import Holdfast
+@testable import HoldfastBase
 
 @Suite struct CatalogTests {
     @Test func `a failure ends all earlier proofs, and only a check that could see the damage ends a failure`() {

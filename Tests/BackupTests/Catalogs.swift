@@ -1,6 +1,6 @@
 import ReplicaCore
 
-@testable import Holdfast
+@testable import BackupFormat
 
 /// Milliseconds.
 let hour: UInt64 = 3_600_000

@@ -1,6 +1,7 @@
 import Testing
 
-@testable import Holdfast
+@testable import BackupFormat
+@testable import HoldfastBase
 
 @Suite struct KindTests {
     private let store = MemoryStore()

@@ -3,7 +3,9 @@ import NIOCore
 import ReplicaCore
 import Testing
 
+@testable import BackupFormat
 @testable import Holdfast
+@testable import HoldfastBase
 
 /// What needs the rows of a real node: the archive, the golden repository, and snapshot files.
 @Suite(.serialized) struct NodeTests {

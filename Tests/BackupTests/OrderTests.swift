@@ -1,7 +1,8 @@
 import TestSupport
 import Testing
 
-@testable import Holdfast
+@testable import BackupFormat
+@testable import ModelFiles
 
 /// A change of the protocol, the programs that show its harm, and the rule that it breaks.
 struct Mutation: Sendable, CustomTestStringConvertible {

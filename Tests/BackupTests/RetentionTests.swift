@@ -1,7 +1,7 @@
 import TestSupport
 import Testing
 
-@testable import Holdfast
+@testable import BackupFormat
 
 @Suite struct RetentionTests {
     private func retention(

@@ -6,7 +6,8 @@ import Storage
 import Synchronization
 import TestSupport
 
-@testable import Holdfast
+@testable import BackupFormat
+@testable import HoldfastBase
 
 extension SeededRandom {
     mutating func below(_ bound: Int) -> Int { Int(next() % UInt64(bound)) }

@@ -3,7 +3,7 @@ import ObjectStores
 import ReplicaCore
 import Synchronization
 
-@testable import Holdfast
+@testable import BackupFormat
 
 /// One program's way to a store in memory. Each request waits until the test lets it through.
 final class Turnstile: ObjectStore {

@@ -3,7 +3,9 @@ import ReplicaCore
 import Synchronization
 import Testing
 
-@testable import Holdfast
+@testable import BackupFormat
+@testable import HoldfastBase
+@testable import ModelFiles
 
 /// The programs of `Model` as the real code, on one store in memory. Only one request runs at a time, and the rules are
 /// checked after each one.

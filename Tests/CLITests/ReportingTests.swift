@@ -4,6 +4,7 @@ import Testing
 
 @testable import Holdfast
 @testable import HoldfastCLI
+@testable import ModelFiles
 
 /// The object that a JSON text holds.
 func object(_ text: String) throws -> [String: any Sendable] {

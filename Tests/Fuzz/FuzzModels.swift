@@ -1,6 +1,7 @@
 import Foundation
 
 @testable import Holdfast
+@testable import ModelFiles
 
 /// Manifests and root chunks: what decodes keeps its invariants and encodes to what came.
 enum FuzzManifest {

@@ -1,6 +1,7 @@
 import TestRows
 import NIOCore
 
+@testable import ChunkReplication
 @testable import Holdfast
 @testable import ReplicaCore
 

@@ -2,6 +2,7 @@ import Foundation
 import NIOCore
 
 @testable import Holdfast
+@testable import ModelFiles
 @testable import RaftCore
 @testable import ReplicaCore
 @testable import Storage

@@ -4,7 +4,8 @@ import Storage
 import Synchronization
 import Testing
 
-@testable import Holdfast
+@testable import HoldfastBase
+@testable import ModelFiles
 
 @Suite(.timeLimit(.minutes(1))) struct ChunkCopyTests {
     private static func bytes(_ number: Int) -> ByteBuffer { ByteBuffer(string: "chunk \(number)") }

@@ -1,7 +1,8 @@
 import TestSupport
 import Testing
 
-@testable import Holdfast
+@testable import HoldfastBase
+@testable import ModelFiles
 
 @Suite struct ChunkCutsTests {
     private let limit = UInt64(ModelLimits.chunkBytesMax)

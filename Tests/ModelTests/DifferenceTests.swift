@@ -2,7 +2,7 @@ import Synchronization
 import TestSupport
 import Testing
 
-@testable import Holdfast
+@testable import ModelFiles
 
 @Suite struct DifferenceTests {
     private let plane = MemoryPlane()

@@ -3,7 +3,8 @@ import ReplicaCore
 import TestSupport
 import Testing
 
-@testable import Holdfast
+@testable import HoldfastBase
+@testable import ModelFiles
 
 /// A directory or a file that was pushed into memory. A test may make its manifest lie.
 struct Pushed {

@@ -6,7 +6,7 @@ import Synchronization
 import TestSupport
 import Testing
 
-@testable import Holdfast
+@testable import HoldfastBase
 import Storage
 
 extension SeededRandom {

@@ -2,7 +2,8 @@ import Foundation
 import TestSupport
 import Testing
 
-@testable import Holdfast
+@testable import HoldfastBase
+@testable import ModelFiles
 
 @Suite struct GGUFTests {
     /// Written by the Python package gguf, with an alignment of 64 and nested lists in its metadata.

@@ -1,7 +1,8 @@
 import ReplicaCore
 import Testing
 
-@testable import Holdfast
+@testable import HoldfastBase
+@testable import ModelFiles
 
 @Suite struct ManifestTests {
     static func sample() -> Manifest {

@@ -5,7 +5,8 @@ import Synchronization
 import TestSupport
 import Testing
 
-@testable import Holdfast
+@testable import HoldfastBase
+@testable import ModelFiles
 
 @Suite struct PullTests {
     /// Pushes `files` into `plane`.

@@ -1,7 +1,8 @@
 import TestSupport
 import Testing
 
-@testable import Holdfast
+@testable import HoldfastBase
+@testable import ModelFiles
 
 @Suite struct SafetensorsTests {
     private func parse(_ json: String, dataBytes: Int = 0) throws(HoldfastError) -> SafetensorsHeader {

@@ -3,7 +3,7 @@ import ReplicaCore
 import TestSupport
 import Testing
 
-@testable import Holdfast
+@testable import ModelFiles
 
 /// The signatures in `scripts/tests` of github.com/sigstore/model-transparency. `Tests/run` says where they are.
 private let folder = ProcessInfo.processInfo.environment["HOLDFAST_SIGNATURES"]

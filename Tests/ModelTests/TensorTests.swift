@@ -4,7 +4,8 @@ import ReplicaCore
 import TestSupport
 import Testing
 
-@testable import Holdfast
+@testable import HoldfastBase
+@testable import ModelFiles
 
 @Suite struct TensorTests {
     private func model(

@@ -1,3 +1,4 @@
+internal import ChunkReplication
 internal import CoreMetrics
 internal import Logging
 internal import NIOCore

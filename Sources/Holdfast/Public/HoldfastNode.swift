@@ -1,4 +1,5 @@
 internal import Certificates
+internal import ChunkReplication
 public import CoreMetrics
 public import Logging
 internal import NIOCore

@@ -1,3 +1,4 @@
+internal import ChunkReplication
 internal import ReplicaCore
 
 /// Requests about the policies of models.

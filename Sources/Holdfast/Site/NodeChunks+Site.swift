@@ -1,3 +1,4 @@
+internal import ChunkReplication
 internal import NIOCore
 internal import ReplicaCore
 internal import Synchronization

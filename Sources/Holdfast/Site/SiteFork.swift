@@ -1,3 +1,4 @@
+internal import ChunkReplication
 internal import Logging
 internal import NIOCore
 internal import ReplicaCore

@@ -8,7 +8,9 @@ import Synchronization
 import TestSupport
 import Testing
 
-@testable import Holdfast
+@testable import ChunkReplication
+@testable import HoldfastBase
+@testable import ModelFiles
 
 /// Chunks as a client would push them.
 struct Material: Sendable {

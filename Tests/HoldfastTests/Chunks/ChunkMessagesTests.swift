@@ -2,7 +2,7 @@ import ReplicaCore
 import TestSupport
 import Testing
 
-@testable import Holdfast
+@testable import ChunkReplication
 
 @Suite struct ChunkMessagesTests {
     private static let upload = UploadID(7, 9)

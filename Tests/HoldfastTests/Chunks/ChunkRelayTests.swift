@@ -4,7 +4,8 @@ import Storage
 import TestSupport
 import Testing
 
-@testable import Holdfast
+@testable import ChunkReplication
+@testable import HoldfastBase
 
 @Suite(.serialized) struct ChunkRelayTests {
     @Test func theOtherMembersGetTheChunksWhileThePushGoesOn() async throws {

@@ -7,7 +7,8 @@ import Synchronization
 import TestRows
 import Testing
 
-@testable import Holdfast
+@testable import ChunkReplication
+@testable import HoldfastBase
 
 /// One node: real rows, real apply, real chunk files; its log and network come from the cluster.
 final class ChunkReplica: CommandPlane, Sendable {

@@ -5,7 +5,9 @@ import Storage
 import TestSupport
 import Testing
 
-@testable import Holdfast
+@testable import ChunkReplication
+@testable import HoldfastBase
+@testable import ModelFiles
 
 extension Material {
     /// A version as the program pushes it: one file, one part with the manifest, and the root.

@@ -1,4 +1,4 @@
-@testable import Holdfast
+@testable import ChunkReplication
 
 import NIOCore
 import ReplicaCore

@@ -6,7 +6,8 @@ import Synchronization
 import TestSupport
 import Testing
 
-@testable import Holdfast
+@testable import ChunkReplication
+@testable import HoldfastBase
 
 /// Flips a byte of a chunk file, as a disk may.
 func spoil(_ path: String) throws {

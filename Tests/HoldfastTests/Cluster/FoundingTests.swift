@@ -7,6 +7,7 @@ import Storage
 import Testing
 
 @testable import Holdfast
+@testable import HoldfastBase
 
 /// Nodes that start as `holdfast serve` does, each place on a port of its own.
 private final class Places: Sendable {

@@ -10,6 +10,7 @@ import TestSupport
 import Testing
 import Transport
 
+@testable import ChunkReplication
 @testable import Holdfast
 
 /// A socket that sends whatever a test likes; it blocks, with a limit of thirty seconds.

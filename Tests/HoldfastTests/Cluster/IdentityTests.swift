@@ -8,6 +8,7 @@ import Testing
 import Transport
 
 @testable import Holdfast
+@testable import HoldfastBase
 
 extension ClusterTests {
     @Suite struct Identities {

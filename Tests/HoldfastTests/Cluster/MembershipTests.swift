@@ -7,6 +7,7 @@ import TestSupport
 import Testing
 
 @testable import Holdfast
+@testable import HoldfastBase
 
 /// A cluster that begins with one or more members, and whose nodes come and go.
 final class ElasticCluster: Sendable {

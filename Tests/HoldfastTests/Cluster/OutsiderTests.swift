@@ -7,7 +7,9 @@ import TestSupport
 import Testing
 import Transport
 
+@testable import ChunkReplication
 @testable import Holdfast
+@testable import HoldfastBase
 @testable import Storage
 
 extension ClusterTests {

@@ -6,6 +6,7 @@ import TestSupport
 import Testing
 import Transport
 
+@testable import BackupFormat
 @testable import Holdfast
 
 extension TestCluster {

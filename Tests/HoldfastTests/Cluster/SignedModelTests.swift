@@ -5,7 +5,10 @@ import ReplicaCore
 import Storage
 import Testing
 
+@testable import ChunkReplication
 @testable import Holdfast
+@testable import HoldfastBase
+@testable import ModelFiles
 
 /// Signs files as `model_signing` does.
 private struct Author {

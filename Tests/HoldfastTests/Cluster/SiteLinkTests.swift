@@ -4,6 +4,7 @@ import ReplicaCore
 import TestSupport
 import Testing
 
+@testable import ChunkReplication
 @testable import Holdfast
 
 extension TestCluster {

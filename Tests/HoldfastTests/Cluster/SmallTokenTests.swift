@@ -4,7 +4,10 @@ import ReplicaCore
 import TestSupport
 import Testing
 
+@testable import ChunkReplication
 @testable import Holdfast
+@testable import HoldfastBase
+@testable import ModelFiles
 
 extension Store {
     /// Every chunk of a version, the root last.

@@ -6,6 +6,7 @@ import TestSupport
 import Testing
 
 @testable import Holdfast
+@testable import HoldfastBase
 
 /// Everything that runs several nodes: one test at a time, since elections are timed and the machine is small.
 @Suite(.serialized) struct ClusterTests {}

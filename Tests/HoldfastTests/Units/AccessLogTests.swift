@@ -7,6 +7,7 @@ import TestSupport
 import Testing
 
 @testable import Holdfast
+@testable import HoldfastBase
 
 @Suite struct AccessLogTests {
     private func log(in scratch: ScratchDirectory, isFull: Shared<Bool> = Shared(false)) -> AccessLog {

@@ -1,7 +1,9 @@
 import ReplicaCore
 import Testing
 
+@testable import ChunkReplication
 @testable import Holdfast
+@testable import HoldfastBase
 
 @Suite struct IdleUploadsTests {
     private static let day: UInt64 = 24 * 3_600_000

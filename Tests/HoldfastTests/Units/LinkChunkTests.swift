@@ -1,7 +1,9 @@
 import NIOCore
 import Testing
 
+@testable import ChunkReplication
 @testable import Holdfast
+@testable import HoldfastBase
 
 @Suite struct LinkChunkTests {
     private func noise(_ count: Int, seed: UInt64 = 1) -> [UInt8] {

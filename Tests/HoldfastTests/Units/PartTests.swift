@@ -7,6 +7,7 @@ import TestSupport
 import Testing
 
 @testable import Holdfast
+@testable import HoldfastBase
 
 @Suite struct LaneTests {
     @Test func itemsAreHandledInOrderAndAllBeforeTheEnd() {

@@ -4,6 +4,7 @@ import ReplicaCore
 import Testing
 
 @testable import Holdfast
+@testable import HoldfastBase
 
 @Suite struct RequestTableTests {
     @Test func `every request has one entry, and every entry a name of its own`() {

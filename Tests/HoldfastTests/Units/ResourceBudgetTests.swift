@@ -2,6 +2,7 @@ import Foundation
 import Testing
 
 @testable import Holdfast
+@testable import ModelFiles
 
 @Suite struct ResourceBudgetTests {
     private static let mappings = 65_530

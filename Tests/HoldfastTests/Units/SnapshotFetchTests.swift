@@ -7,6 +7,7 @@ import TestSupport
 import Testing
 
 @testable import Holdfast
+@testable import HoldfastBase
 
 /// Fetching a state snapshot from sources that fail in every way they can.
 @Suite struct SnapshotFetchTests {

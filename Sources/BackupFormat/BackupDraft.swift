@@ -1,0 +1,153 @@
+package import HoldfastBase
+internal import NIOCore
+package import ReplicaCore
+package import Storage
+internal import Synchronization
+
+/// What one backup is to hold: a state of the rows, and every chunk that this state names. It is computed from the
+/// state alone, and never from what has changed since another backup.
+package struct BackupDraft: Sendable {
+    /// Collects the chunks that no member has.
+    private final class Losses: Sendable {
+        let chunks = Mutex<Set<ChunkID>>([])
+    }
+
+    /// The detail of an error that says that versions lack chunks.
+    static let lostDetail = "lost"
+
+    package var manifest: BackupManifest
+    var state: SnapshotManifest
+    /// The pieces of each file of the rows, and of the program.
+    var rows: [String: [ChunkID]] = [:]
+    var program: [ChunkID] = []
+    package var nodes: [String: [String: String]] = [:]
+    /// The chunks of a version are nil if it is left out.
+    package var versions: [(version: BackupContents.Version, chunks: [ChunkID]?)] = []
+    var source: any ChunkSource
+    private var pieces: [ChunkID: FilePiece] = [:]
+    private var threads: BackupThreads
+    private var losses = Losses()
+
+    /// Reads a state whose files do not change. Blocks.
+    ///
+    /// - Parameter time: the state has every write that was acknowledged before.
+    package init(
+        _ state: SnapshotManifest, rows: RowStore, path: (SnapshotManifest.File) -> String, time: UInt64,
+        options: BackupOptions, source: any ChunkSource, threads: BackupThreads
+    ) throws {
+        let applied = state.head.state
+        guard let timeline = try Timeline(rows: rows) else {
+            throw HoldfastError(.unavailable, "The cluster is still starting. Try again.")
+        }
+        (self.state, self.source, self.threads) = (state, source, threads)
+        manifest = BackupManifest(
+            cluster: state.cluster, timeline: timeline, time: time,
+            lastWrite: try FeedReader.time(of: applied.revision, rows: rows) ?? 0, revision: applied.revision,
+            hash: applied.feedHash, exclude: Set(options.exclude).sorted())
+        for file in state.files { self.rows[file.name] = try add(path(file)) }
+        program = try options.program.map { try add($0) } ?? []
+        let excluded = try options.exclude.map { try NamePattern($0) }
+        for (version, record) in try Self.versions(at: applied, rows: rows) {
+            let isLeftOut = excluded.contains { $0.covers(NamePattern(exactly: version.name)) }
+            versions.append((version, isLeftOut ? nil : try ModelReader.chunks(of: record, rows: rows)))
+        }
+        countVersions()
+    }
+
+    /// The versions whose chunks a cluster needs: those that are not freed, and those of orphans.
+    package static func versions(at state: AppliedState, rows: RowStore) throws -> [(
+        BackupContents.Version, ModelRecord
+    )] {
+        let all = try ModelReader.list(at: ReadPoint(state), rows: rows)
+        let named = Set(all.map(\.record.uploadNumber))
+        let orphans = try ModelReader.kept(at: state, rows: rows).map(\.record).filter {
+            !named.contains($0.uploadNumber)
+        }
+        var aliases: [String: AliasTable] = [:]
+        for name in Set(all.map(\.name)) {
+            aliases[name] = try ModelReader.aliases(of: name, at: state.revision, rows: rows)
+        }
+        let kept = all.filter { $0.record.state != .freed }.map { ($0.name, $0.version, $0.record) }
+        return (kept + orphans.map { ("", "", $0) }).map { name, version, record in
+            let described = BackupContents.Version(
+                name: name, version: version, aliases: aliases[name]?.naming(version) ?? [], notes: record.notes,
+                deleted: record.isDeleted || name.isEmpty, root: record.root, upload: record.uploadNumber,
+                bytes: record.bytes, files: record.files, chunks: record.chunks)
+            return (described, record)
+        }
+    }
+
+    private mutating func add(_ file: String) throws(SnapshotError) -> [ChunkID] {
+        let all = try FilePiece.all(of: file)
+        for piece in all { pieces[piece.id] = piece }
+        return all.map(\.id)
+    }
+
+    private mutating func countVersions() {
+        manifest.versions = versions.count { !$0.version.deleted && $0.chunks != nil }
+    }
+
+    /// The bytes of a chunk or a piece, not checked.
+    func read(_ id: ChunkID) async throws(HoldfastError) -> ByteBuffer {
+        guard let piece = pieces[id] else { return try await source.readChunk(id) }
+        return try await threads.run { ByteBuffer(bytes: try piece.read()) }
+    }
+
+    // MARK: Chunks that are gone
+
+    /// Notes a chunk that no member has, so that all others are still sent. Throws every other error.
+    func failed(_ id: ChunkID, _ error: HoldfastError) throws(HoldfastError) {
+        guard ChunkFault.isGone(error) || (error.details["chunk"] != nil && pieces[id] == nil) else { throw error }
+        losses.chunks.withLock { _ = $0.insert(id) }
+    }
+
+    private var lacking: [Int] {
+        let lost = losses.chunks.withLock { $0 }
+        return lost.isEmpty
+            ? [] : versions.indices.filter { versions[$0].chunks?.contains(where: lost.contains) == true }
+    }
+
+    /// Throws if a version lacks a chunk. A backup is whole, or it is not listed.
+    func requireWhole() throws(HoldfastError) {
+        let names = lacking.map { versions[$0].version.label }
+        guard !names.isEmpty else { return }
+        throw HoldfastError(
+            .corrupted,
+            "No backup was made, because the cluster lacks parts of \(names.inWords). Push that again, delete it, or "
+                + "leave it out with --exclude.", details: [Self.lostDetail: "\(names.count)"])
+    }
+
+    /// Leaves out versions that lack chunks. Returns false if nothing has changed.
+    ///
+    /// - Parameter onlyDeleted: leaves out only versions that are deleted, and may have been freed meanwhile.
+    mutating func leaveOutLost(onlyDeleted: Bool) -> Bool {
+        let places = lacking
+        guard !places.isEmpty, !onlyDeleted || places.allSatisfy({ versions[$0].version.deleted }) else { return false }
+        for place in places { versions[place].chunks = nil }
+        countVersions()
+        return true
+    }
+}
+
+extension Repository {
+    /// Writes a backup. A deleted version that has lost its chunks is left out; with `toleratesLoss`, every such version is.
+    package func backUp(
+        _ draft: BackupDraft, _ options: BackupOptions, toleratesLoss: Bool = false, progress: BackupMeter
+    ) async throws(HoldfastError) -> BackupManifest {
+        var draft = draft
+        let rate = options.bytesPerSecond > 0 ? SendRate(bytesPerSecond: options.bytesPerSecond) : nil
+        while true {
+            do throws(HoldfastError) {
+                return try await backUp(draft, kind: options.kind, rate: rate, progress: progress)
+            } catch {
+                guard error.details[BackupDraft.lostDetail] != nil, draft.leaveOutLost(onlyDeleted: !toleratesLoss)
+                else { throw error }
+            }
+        }
+    }
+}
+
+extension [String] {
+    /// The first of these names, for a sentence.
+    package var inWords: String { prefix(5).joined(separator: ", ") + (count > 5 ? " and \(count - 5) more" : "") }
+}

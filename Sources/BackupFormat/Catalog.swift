@@ -1,0 +1,165 @@
+package import HoldfastBase
+package import ReplicaCore
+
+/// What a repository holds, as of one reading. Everything here is arithmetic on values.
+package struct Catalog: Sendable {
+    /// The backups of each owner stand oldest first.
+    package var backups: [BackupManifest] = []
+    /// The IDs of backups whose manifests are damaged.
+    package var unreadable: [String] = []
+    /// Oldest first.
+    package var proofs: [BackupProof] = []
+    /// By their names.
+    package var marks: [String: ArchiveMark] = [:]
+    package var pieces: [ArchivePiece] = []
+
+    package func backups(of owner: Lineage) -> [BackupManifest] { backups.filter { $0.timeline.owner == owner } }
+
+    /// The backup whose ID is or begins with this word.
+    package func backup(_ word: String) throws(HoldfastError) -> BackupManifest {
+        let found = backups.filter { $0.id == word || (word.count >= 4 && $0.id.hasPrefix(word)) }
+        if found.count == 1 { return found[0] }
+        if unreadable.contains(word) {
+            throw HoldfastError(.corrupted, "Backup \(word) is damaged. Choose another one from: holdfast backup list")
+        }
+        throw HoldfastError(
+            .notFound,
+            "\(found.isEmpty ? "No backup has" : "Several backups have") this ID. Copy one from: holdfast backup list")
+    }
+
+    // MARK: Proofs
+
+    /// The highest level that a backup has passed since it last failed; nil for none.
+    func proven(_ id: String) -> BackupLevel? { verdicts[id]?.level }
+
+    /// What the proofs say about each backup: its highest level, or why it has failed the last one.
+    package var verdicts: [String: (level: BackupLevel?, damage: String?)] {
+        var verdicts: [String: (level: BackupLevel?, damage: String?)] = [:]
+        var failedAt: [String: BackupLevel] = [:]
+        for proof in proofs {
+            for (id, reason) in proof.failed { (verdicts[id], failedAt[id]) = ((nil, reason), proof.level) }
+            for id in proof.passed {
+                // Objects with wrong bytes have markers, so a look at the names tells whether they are mended.
+                if let failed = failedAt[id], proof.level < (failed == .drill ? .drill : min(failed, .existence)) {
+                    continue
+                }
+                (verdicts[id], failedAt[id]) = ((max(verdicts[id]?.level ?? proof.level, proof.level), nil), nil)
+            }
+        }
+        return verdicts
+    }
+
+    /// For each level, the newest of these backups that has passed this level or a higher one.
+    func newestProven(among backups: [BackupManifest]) -> [BackupLevel: BackupManifest] {
+        let verdicts = verdicts
+        var newest: [BackupLevel: BackupManifest] = [:]
+        for level in BackupLevel.allCases {
+            newest[level] = backups.last { verdicts[$0.id]?.level.map { $0 >= level } ?? false }
+        }
+        return newest
+    }
+
+    /// For each set of patterns that a backup of the owner leaves out, all backups that leave out no more. Only these can
+    /// stand in for it.
+    func groups(of owner: Lineage) -> [[BackupManifest]] {
+        let own = backups(of: owner)
+        return Set(own.map(\.exclude)).map { exclude in own.filter { $0.exclude.allSatisfy(exclude.contains) } }
+    }
+
+    /// The backups that nobody may forget: the newest proven one of each level and group.
+    func indispensable(of owner: Lineage) -> Set<String> {
+        Set(groups(of: owner).flatMap { newestProven(among: $0).values.map(\.id) })
+    }
+
+    /// Guesses whether an unfinished run is dead: its cluster has finished a later one, or it is a week old.
+    package func isDead(at now: UInt64) -> (BackupClaim) -> Bool {
+        { claim in
+            now - min(now, claim.time) > BackupLimits.claimMilliseconds
+                || backups.contains { $0.timeline.owner == claim.owner && $0.time >= claim.time }
+        }
+    }
+
+    // MARK: Moments
+
+    /// The pieces that lead on from a revision without a gap, in their order.
+    package func chain(in timeline: Timeline, from revision: UInt64) -> [ArchivePiece] {
+        let name = timeline.name
+        let sorted = pieces.filter { $0.copy.isSound && $0.timeline == name && $0.through > revision }
+            .sorted { ($0.after, $1.through, $0.copy.storedName) < ($1.after, $0.through, $1.copy.storedName) }
+        var chain: [ArchivePiece] = []
+        for piece in sorted {
+            let end = chain.last?.through ?? revision
+            guard piece.after <= end else { break }
+            guard piece.through > end else { continue }
+            // A piece that a longer one covers is left to the sweep.
+            while !chain.isEmpty, piece.after <= (chain.dropLast().last?.through ?? revision) { chain.removeLast() }
+            chain.append(piece)
+        }
+        return chain
+    }
+
+    /// The stretches of time in which every moment can be restored, for each timeline the oldest first.
+    package var ranges: [MomentRange] {
+        var ranges: [MomentRange] = []
+        var last: [Timeline: Int] = [:]
+        let verdicts = verdicts
+        for backup in backups.filter({ verdicts[$0.id]?.damage == nil }).sorted(by: {
+            $0.revision < $1.revision || ($0.revision == $1.revision && $0.precedes($1))
+        }) {
+            if last[backup.timeline].map({ backup.revision > ranges[$0].throughRevision }) ?? true {
+                last[backup.timeline] = ranges.count
+                ranges.append(range(from: backup))
+            }
+            guard let place = last[backup.timeline] else { continue }
+            let marked = lastMarks(in: backup.timeline, through: ranges[place].throughRevision).filter {
+                $0.published <= backup.revision
+            }
+            let until = marked.map(\.time).reduce(backup.time, max)
+            ranges[place].keysUntilMilliseconds = max(ranges[place].keysUntilMilliseconds, until)
+            ranges[place].modelsUntilMilliseconds = max(ranges[place].modelsUntilMilliseconds, until)
+        }
+        return ranges.sorted { $0.fromMilliseconds < $1.fromMilliseconds }
+    }
+
+    /// How far the archive leads on from a backup.
+    package func range(from backup: BackupManifest) -> MomentRange {
+        let end = chain(in: backup.timeline, from: backup.revision).last
+        let revision = end?.through ?? backup.revision
+        let marked = lastMarks(in: backup.timeline, through: revision)
+        return MomentRange(
+            clusterID: backup.timeline.owner.hex, timeline: backup.timeline.name, fromMilliseconds: backup.time,
+            keysUntilMilliseconds: marked.map(\.time).reduce(max(backup.time, end?.time ?? 0), max),
+            modelsUntilMilliseconds: backup.time, fromRevision: backup.revision, throughRevision: revision)
+    }
+
+    /// The marks with the highest revision up to this one. An earlier leader's mark may have a later time, by a wrong clock.
+    private func lastMarks(in timeline: Timeline, through revision: UInt64) -> [ArchiveMark] {
+        let reached = marks.values.filter { $0.timeline == timeline && $0.revision <= revision }
+        let highest = reached.map(\.revision).max()
+        return reached.filter { $0.revision == highest }
+    }
+
+    /// Whether the archive of a timeline should have, or has, revisions above this one.
+    package func goesBeyond(_ revision: UInt64, in timeline: Timeline) -> Bool {
+        let name = timeline.name
+        return marks.values.contains { $0.timeline == timeline && $0.revision > revision }
+            || pieces.contains { $0.timeline == name && $0.through > revision }
+    }
+
+    // MARK: For callers
+
+    /// The public form. Ages count only the backups of `owner` that leave out no more than `exclude`.
+    package func summary(for owner: Lineage? = nil, exclude: [String]? = nil) -> BackupCatalog {
+        let verdicts = verdicts
+        let newest = backups.max { $0.time < $1.time }
+        let own = backups(of: owner ?? newest?.timeline.owner ?? .zero)
+        let allowed = exclude ?? own.map(\.exclude).min { $0.count < $1.count } ?? []
+        let proven = newestProven(among: own.filter { $0.exclude.allSatisfy(allowed.contains) })
+        return BackupCatalog(
+            backups: backups.sorted { $0.time < $1.time }.map {
+                BackupSummary($0, proven: verdicts[$0.id]?.level, damage: verdicts[$0.id]?.damage)
+            },
+            unreadable: unreadable, ranges: ranges,
+            provenMilliseconds: Dictionary(uniqueKeysWithValues: proven.map { ($0.key.rawValue, $0.value.time) }))
+    }
+}

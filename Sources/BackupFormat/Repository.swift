@@ -1,0 +1,264 @@
+package import HoldfastBase
+package import NIOCore
+internal import ObjectStores
+package import ReplicaCore
+internal import Synchronization
+
+/// A repository of backups. It has no locks, and no decision about data depends on a clock.
+///
+/// A backup or a restore writes its claim, and *then* reads the records of deletions. A sweep writes its record, and
+/// *then* reads the claims. So at least one of the two sees the other (decision 67).
+///
+/// Invariants:
+/// 1. A backup exists while both its manifest and its claim exist. Then all that it needs exists too.
+/// 2. A backup that was reported as done stays until somebody forgets it.
+/// 3. A restore that has its claim finds everything.
+///
+/// Any task may call any function, and any number of processes may use the repository at once.
+package final class Repository: Sendable {
+    /// What was read before. Manifests and proofs never change, and a reader lists the objects again if it misses one.
+    struct Memory {
+        var manifests: [String: BackupManifest] = [:]
+        var proofs: [String: BackupProof] = [:]
+        var inventory = Inventory()
+        var listedAt = NIODeadline.distantPast
+        /// The claims of this process's backups that have failed. They keep the objects for the next one.
+        var unfinished: [String] = []
+    }
+
+    package let vault: Vault
+    package let id: Identifier
+    let memory = Mutex(Memory())
+    private let listing = ByteBudget(bytes: 1)
+
+    package init(_ vault: Vault, id: Identifier) { (self.vault, self.id) = (vault, id) }
+
+    /// Makes the next catalog read every manifest from the store again.
+    package func forgetManifests() { memory.withLock { $0.manifests = [:] } }
+
+    /// A name that nobody has used: 16 random hex digits.
+    package static func newRun() -> String { Hex.encode((0..<8).map { _ in UInt8.random(in: 0...255) }) }
+
+    // MARK: Opening
+
+    /// Opens the repository in a store; nil if there is none.
+    package static func open(_ vault: Vault, at place: String) async throws(HoldfastError) -> Repository? {
+        guard let bytes = try await vault.get(RepositoryHead.name, bytesMax: 4_096) else { return nil }
+        let line = ByteBuffer(bytes: bytes.readableBytesView.prefix { $0 != UInt8(ascii: "\n") })
+        guard let head = try? Vault.decode(RepositoryHead.self, from: line) else {
+            throw HoldfastError(.corrupted, "The file 'repository' in \(place) is damaged, or is not one of Holdfast.")
+        }
+        guard head.format == RepositoryHead.knownFormat else {
+            throw HoldfastError(.incompatible, "A newer release made \(place). Use that release, or a later one.")
+        }
+        // Whoever can write to the store must not be able to turn the encryption off.
+        guard head.encrypted == vault.isEncrypted else {
+            throw HoldfastError(
+                .invalidArgument,
+                head.encrypted
+                    ? "The backups in \(place) are encrypted. Name the file with their key: --key FILE"
+                    : "The backups in \(place) are not encrypted, so no key fits. Use --no-encryption with init, and "
+                        + "leave out --key.")
+        }
+        guard (try? vault.unsealed(bytes, as: RepositoryHead.name)) != nil else {
+            guard head.encrypted else { throw Vault.damaged(RepositoryHead.name) }
+            throw HoldfastError(
+                .unauthenticated,
+                "This key does not open \(place). Name the key that was printed when the repository was made: "
+                    + "--key FILE")
+        }
+        return Repository(vault, id: head.id)
+    }
+
+    /// Makes a repository in a store that has none.
+    package static func create(_ vault: Vault, at place: String) async throws(HoldfastError) -> Repository {
+        guard try await vault.list("backups/").isEmpty else {
+            throw HoldfastError(
+                .alreadyExists, "\(place) has backups, but its file 'repository' is missing. Choose another place.")
+        }
+        let head = RepositoryHead(
+            id: Identifier(.random(in: 1 ... .max), .random(in: 0 ... .max)), encrypted: vault.isEncrypted)
+        try await vault.put(RepositoryHead.name, vault.sealed(try JSONForm.encode(head), as: RepositoryHead.name))
+        guard let made = try await open(vault, at: place) else {
+            throw HoldfastError(.unavailable, "\(place) confirmed a write, but did not keep it. Choose another place.")
+        }
+        return made
+    }
+
+    // MARK: Reading
+
+    /// The backups that exist, in the order of their IDs. Keeps (1): the claims are listed last.
+    package func listed() async throws(HoldfastError) -> [String] {
+        let manifests = try await vault.names(in: "backups/")
+        let claims = Set(try await vault.names(in: "needs/"))
+        return manifests.filter(claims.contains)
+    }
+
+    /// Everything that says what can be restored.
+    package func catalog() async throws(HoldfastError) -> Catalog {
+        let ids = try await listed()
+        let manifests = try await documents(ids, in: "backups/", known: memory.withLock { $0.manifests })
+        let proofs = try await documents(
+            try await vault.names(in: "proofs/"), in: "proofs/", known: memory.withLock { $0.proofs })
+        memory.withLock { ($0.manifests, $0.proofs) = (manifests.found, proofs.found) }
+        // The marks come first, so that the pieces reach at least as far.
+        let marks = try await documents(
+            try await vault.names(in: "marks/"), in: "marks/", known: [String: ArchiveMark]())
+        // A mark from the future was written with a wrong clock. Numbers are added to, so they must leave room.
+        let soon = WallClock.milliseconds + 60_000
+        let absurd = manifests.found.filter { max($1.number, $1.time, $1.revision) >= 1 << 62 }.keys
+        return Catalog(
+            backups: manifests.found.filter { !absurd.contains($0.key) }.values.sorted { $0.precedes($1) },
+            unreadable: (manifests.damaged + absurd).sorted(),
+            proofs: proofs.found.values.filter { $0.number < 1 << 62 }.sorted {
+                ($0.number, $0.time) < ($1.number, $1.time)
+            },
+            marks: marks.found.filter { $0.value.time < soon },
+            pieces: try await inventory(of: "feed/").all.filter { vault.isSealed(name: $0.name) }.compactMap(
+                ArchivePiece.init))
+    }
+
+    private func documents<Document: Decodable & Sendable>(
+        _ names: [String], in folder: String, known: [String: Document]
+    ) async throws(HoldfastError) -> (found: [String: Document], damaged: [String]) {
+        guard names.count <= BackupLimits.documentsMax else {
+            throw HoldfastError(.resourceExhausted, "The repository has too many objects in \(folder). Look at them.")
+        }
+        let result = Mutex<(found: [String: Document], damaged: [String])>(([:], []))
+        result.withLock { for name in names { $0.found[name] = known[name] } }
+        try await forEach(names.filter { known[$0] == nil }, window: BackupLimits.window) {
+            [vault] (name) throws(HoldfastError) in
+            do throws(HoldfastError) {
+                let document = try await vault.read(Document.self, at: folder + name)
+                result.withLock { $0.found[name] = document }
+            } catch {
+                guard error.code == .corrupted else { throw error }
+                result.withLock { $0.damaged.append(name) }
+            }
+        }
+        return result.withLock { $0 }
+    }
+
+    /// Lists the objects, or the pieces of the archive.
+    func inventory(of folder: String = "objects/") async throws(HoldfastError) -> Inventory {
+        let damaged = Set(try await vault.list("damaged/").map(\.name))
+        let listed = try await vault.list(folder)
+        return await vault.threads.compute {
+            // What lies deeper is not ours, so no sweep may see it: it can be another repository.
+            let depth = folder == "feed/" ? 2 : 1
+            let own = listed.filter { $0.name.utf8.count { $0 == UInt8(ascii: "/") } == depth }
+            return Inventory(own.compactMap { StoredCopy($0.name, bytes: $0.bytes, damaged: damaged) })
+        }
+    }
+
+    /// The records of all sweeps, by their names. A sweep acts only on a record that it has read back, so a damaged
+    /// record counts as empty.
+    func records() async throws(HoldfastError) -> [String: DeletionRecord] {
+        var records: [String: DeletionRecord] = [:]
+        for name in try await vault.names(in: "deleting/") {
+            do throws(HoldfastError) {
+                records[name] = try await vault.read(
+                    DeletionRecord.self, at: "deleting/" + name, bytesMax: BackupLimits.largeBytesMax)
+            } catch {
+                guard error.code == .corrupted else { throw error }
+                records[name] = DeletionRecord()
+            }
+        }
+        return records
+    }
+
+    /// The objects of which some sweep is deleting an attempt.
+    func doomed() async throws(HoldfastError) -> Set<String> {
+        Set(try await records().values.flatMap(\.objects).compactMap { StoredCopy($0, bytes: 0)?.name })
+    }
+
+    package func claim(of run: String) async throws(HoldfastError) -> BackupClaim? {
+        try await vault.read(BackupClaim.self, at: "needs/" + run, bytesMax: BackupLimits.largeBytesMax)
+    }
+
+    /// Removes claims that are no longer needed. If the store refuses deletions, no sweep runs there either.
+    package func release(_ runs: [String]) async throws(HoldfastError) {
+        do throws(HoldfastError) {
+            try await vault.delete(runs.map { "needs/" + $0 })
+        } catch {
+            guard error.code == .permissionDenied else { throw error }
+        }
+    }
+}
+
+/// Where a restore gets its bytes: from a repository, or from a node that has its key.
+package protocol BackupReader: Sendable {
+    /// The bytes of an object, or the body of a piece of the archive. The caller checks the hash of an object.
+    /// Throws `notFound` or `corrupted` if the repository has no good copy.
+    func read(_ name: String, bytesMax: Int) async throws(HoldfastError) -> ByteBuffer
+}
+
+extension Repository: BackupReader {
+    package func read(_ name: String, bytesMax: Int) async throws(HoldfastError) -> ByteBuffer {
+        var failure = HoldfastError(.notFound, "The object \(name) is missing from the repository.")
+        for isSecondLook in [false, true] {
+            let copies = try await copies(like: name, listsAgain: isSecondLook)
+            // Any copy of the same bytes will do. So a newer backup mends an older one.
+            for copy in copies.filter(\.isSound) + copies.filter({ !$0.isSound }) {
+                do throws(HoldfastError) {
+                    if let bytes = try await read(copy, bytesMax: bytesMax) { return bytes }
+                } catch {
+                    guard error.code == .corrupted else { throw error }
+                    failure = Vault.damaged(copy.storedName)
+                }
+            }
+        }
+        throw failure
+    }
+
+    /// The bytes of exactly this copy; nil if it is gone.
+    package func read(_ copy: StoredCopy, bytesMax: Int) async throws(HoldfastError) -> ByteBuffer? {
+        guard let bytes = try await vault.download(copy.storedName, bytesMax: bytesMax) else { return nil }
+        if copy.name.hasPrefix("feed/") { return try vault.unsealed(bytes, as: copy.name) }
+        // Encryption finds changed bytes. Without it, only the name can tell a good copy from a bad one.
+        if !vault.isEncrypted, await !copy.name.hasPrefix(vault.name(of: vault.threads.hash(bytes), in: "")) {
+            throw Vault.damaged(copy.storedName)
+        }
+        return bytes
+    }
+
+    private func copies(like name: String, listsAgain: Bool) async throws(HoldfastError) -> [StoredCopy] {
+        if name.hasPrefix("feed/") {
+            return try await vault.list(name + ".").compactMap { StoredCopy($0.name, bytes: $0.bytes) }
+        }
+        if listsAgain {
+            let asked = NIODeadline.now()
+            try await listing.take(1)
+            defer { listing.give(1) }
+            // All readers that have missed an object meanwhile share one listing.
+            if memory.withLock({ $0.listedAt < asked }) { try await remember() }
+        }
+        return memory.withLock { $0.inventory.copies(like: name) }
+    }
+
+    /// Lists the objects for the reads that follow.
+    @discardableResult
+    package func remember() async throws(HoldfastError) -> Inventory {
+        let begun = NIODeadline.now()
+        let inventory = try await inventory()
+        memory.withLock { ($0.inventory, $0.listedAt) = (inventory, begun) }
+        return inventory
+    }
+}
+
+extension BackupReader {
+    /// An object that describes others, checked against its hash.
+    func object(_ reference: ObjectReference) async throws(HoldfastError) -> ByteBuffer {
+        let bytes = try await read(reference.name, bytesMax: BackupLimits.largeBytesMax)
+        guard await BackupThreads.normal.hash(bytes) == reference.hash else { throw Vault.damaged(reference.name) }
+        return bytes
+    }
+
+    package func contents(of backup: BackupManifest) async throws(HoldfastError) -> BackupContents {
+        try Vault.decode(BackupContents.self, from: try await object(backup.contents))
+    }
+
+    package func chunks(in list: ObjectReference) async throws(HoldfastError) -> [ObjectReference] {
+        try ObjectReference.references(in: try await object(list))
+    }
+}

@@ -1,0 +1,203 @@
+package import HoldfastBase
+package import ReplicaCore
+
+/// What a restore reads.
+package struct RestorePlan: Codable, Sendable {
+    package var base: BackupManifest
+    /// Backups that may have the versions that the base lacks.
+    package var donors: [BackupManifest] = []
+    /// The pieces of the archive to apply, in their order, up to a time or a revision.
+    package var pieces: [String] = []
+    package var untilMilliseconds: UInt64?
+    package var untilRevision: UInt64?
+    /// Why the result will be older than what was asked for; nil if it will not.
+    package var shortfall: String?
+    /// The claim that protects all of this; nil if the repository took none.
+    package var claim: String?
+
+    /// Exactly one backup.
+    package init(_ base: BackupManifest) { self.base = base }
+
+    /// Chooses from a catalog.
+    ///
+    /// - Parameter owner: whose backups are meant if there are several clusters; nil if the caller has no cluster.
+    package init(_ point: RestorePoint, in catalog: Catalog, owner: Lineage?) throws(HoldfastError) {
+        let verdicts = catalog.verdicts
+        (untilMilliseconds, untilRevision) = (point.milliseconds, point.revision)
+        func isEarlyEnough(_ backup: BackupManifest) -> Bool {
+            backup.lastWrite <= point.milliseconds ?? .max && backup.revision <= point.revision ?? .max
+        }
+        if let id = point.backup {
+            base = try catalog.backup(id)
+            guard isEarlyEnough(base) else {
+                throw HoldfastError(
+                    .invalidArgument,
+                    "Backup \(base.id) is newer than that moment. Leave the ID out, or name an older one.")
+            }
+        } else {
+            let own = try catalog.candidates(owner: owner, where: isEarlyEnough)
+            // An older backup that is sound may reach the same moment through the archive.
+            let sound = own.last { verdicts[$0.id]?.damage == nil }
+            let newest = own[own.count - 1]
+            let reaches = sound.map {
+                $0.timeline == newest.timeline && catalog.range(from: $0).throughRevision >= newest.revision
+            }
+            base = reaches == true ? sound ?? newest : newest
+        }
+        guard point.backup == nil || point.hasMoment else { return }
+        try followArchive(in: catalog)
+        let own = catalog.backups(of: base.timeline.owner)
+        let end = catalog.pieces.first { $0.copy.name == pieces.last }?.through ?? base.revision
+        // Backups that leave models out must not push aside those that have them.
+        let patterns = Set(own.map(\.exclude)).sorted { ($0.count, $0.joined()) < ($1.count, $1.joined()) }
+        for exclude in patterns.prefix(4) {
+            let alike = own.filter { $0.exclude == exclude }
+            let later = alike.filter { $0.timeline == base.timeline && $0.revision > base.revision }
+            donors += later.filter { $0.revision < end }.suffix(2) + later.filter { $0.revision >= end }.prefix(2)
+            if !base.exclude.allSatisfy(exclude.contains) { donors += alike.filter { !later.contains($0) }.suffix(1) }
+        }
+        // After a failover, the new primary's first backup has what the old one could no longer save.
+        donors += own.filter { $0.timeline != base.timeline && base.precedes($0) }.prefix(1)
+    }
+
+    private mutating func followArchive(in catalog: Catalog) throws(HoldfastError) {
+        let range = catalog.range(from: base)
+        // A later backup with the same revision shows that nothing was written until then.
+        let until = catalog.backups.filter { $0.timeline == base.timeline && $0.revision <= range.throughRevision }
+            .map(\.time).reduce(range.keysUntilMilliseconds, max)
+        let reach = "revision \(range.throughRevision), as of \(WallClock.text(until))"
+        guard untilMilliseconds ?? 0 <= until, untilRevision ?? 0 <= range.throughRevision else {
+            throw HoldfastError(
+                .notFound,
+                "The repository does not have that moment. The nearest one before it is \(reach). Restore it with "
+                    + "--revision \(range.throughRevision), or see all ranges with: holdfast backup list")
+        }
+        var (time, revision) = (base.time, base.revision)
+        for piece in catalog.chain(in: base.timeline, from: base.revision) {
+            guard time < untilMilliseconds ?? .max, revision < untilRevision ?? .max else { break }
+            pieces.append(piece.copy.name)
+            (time, revision) = (piece.time, piece.through)
+        }
+        guard untilMilliseconds == nil, untilRevision == nil else { return }
+        let successors = catalog.marks.values.map(\.timeline).filter {
+            $0.owner == base.timeline.owner && $0.epoch > base.timeline.epoch
+        }
+        if catalog.goesBeyond(range.throughRevision, in: base.timeline) {
+            shortfall = "The archive has a gap, so it leads only to \(reach)."
+        } else if successors.contains(where: { catalog.goesBeyond(range.throughRevision, in: $0) }) {
+            shortfall = "The sites have changed their roles since this backup, so the archive leads only to \(reach)."
+        }
+    }
+}
+
+extension Catalog {
+    /// The fitting backups of the cluster that a caller can only mean, oldest first; one at least.
+    package func candidates(
+        owner: Lineage?, where fits: (BackupManifest) -> Bool = { _ in true }
+    ) throws(HoldfastError) -> [BackupManifest] {
+        if let id = unreadable.first {
+            throw HoldfastError(
+                .corrupted,
+                "Backup \(id) is damaged, and it may be the one that you mean. Name the ID of another one from: "
+                    + "holdfast backup list")
+        }
+        let fitting = backups.filter(fits)
+        guard let newest = fitting.max(by: { $0.time < $1.time }) else {
+            throw HoldfastError(
+                .notFound,
+                backups.isEmpty
+                    ? "The repository has no backup yet. Make one with: holdfast backup run"
+                    : "All backups are newer than that moment, and times are in UTC. See them with: holdfast backup list"
+            )
+        }
+        if let owner, fitting.contains(where: { $0.timeline.owner == owner }) {
+            return fitting.filter { $0.timeline.owner == owner }
+        }
+        // A restored cluster takes the place of those that had ended before. Any other two clusters may be anything.
+        let owners = Set(fitting.map(\.timeline.owner)).subtracting([newest.timeline.owner])
+        let succession = backups(of: newest.timeline.owner).compactMap(\.succeeds).first
+        let times =
+            backups.filter { owners.contains($0.timeline.owner) }.map(\.time)
+            + marks.values.filter { owners.contains($0.timeline.owner) }.map(\.time)
+        guard owners.isSubset(of: succession?.owners ?? []), times.allSatisfy({ $0 < succession?.since ?? 0 }) else {
+            throw HoldfastError(
+                .invalidArgument,
+                "Several clusters have backups in this repository. Name the ID of a backup from: holdfast backup list")
+        }
+        return fitting.filter { $0.timeline.owner == newest.timeline.owner }
+    }
+}
+
+extension Repository {
+    /// Chooses what a restore reads, and claims it. The caller releases the claim. Keeps (3).
+    package func plan(_ point: RestorePoint, owner: Lineage?) async throws(HoldfastError) -> RestorePlan {
+        for _ in 0..<BackupLimits.startsMax {
+            let doomedBefore = try await doomed()
+            var catalog = try await catalog()
+            catalog.pieces.removeAll { doomedBefore.contains($0.copy.name) }
+            var plan = try RestorePlan(try await withModel(point, in: catalog, owner: owner), in: catalog, owner: owner)
+            let ids = ([plan.base] + plan.donors).map(\.id)
+            var own = BackupClaim(time: WallClock.milliseconds, objects: plan.pieces)
+            for id in ids {
+                do throws(HoldfastError) {
+                    guard let claim = try await claim(of: id) else { continue }
+                    own.objects += claim.objects
+                    own.lists += claim.lists
+                } catch {
+                    // No sweep deletes anything while a backup has a damaged claim.
+                    guard error.code == .corrupted else { throw error }
+                }
+            }
+            let run = "restore-" + Self.newRun()
+            do throws(HoldfastError) {
+                try await vault.write(own, at: "needs/" + run)
+                plan.claim = run
+            } catch {
+                // Credentials that can only read, or a full store, must not stand in the way of a restore.
+                if Task.isCancelled { throw error }
+            }
+            // If the backups still exist, their own claims have protected their objects until now.
+            let doomed = try await doomed()
+            let (listed, pieces) = (try await listed(), try await inventory(of: "feed/"))
+            if ids.allSatisfy(listed.contains),
+                plan.pieces.allSatisfy({ !doomed.contains($0) && pieces.sound($0) != nil })
+            {
+                return plan
+            }
+            if let claim = plan.claim { try await release([claim]) }
+        }
+        throw HoldfastError(.unavailable, "Somebody keeps removing what this restore needs. Try again.")
+    }
+
+    /// If the caller wants a model and names no backup, this names the newest backup that has the model.
+    private func withModel(
+        _ point: RestorePoint, in catalog: Catalog, owner: Lineage?
+    ) async throws(HoldfastError) -> RestorePoint {
+        guard point.backup == nil, point.isBackupAlone else { return point }
+        let own = try catalog.candidates(owner: owner)
+        guard let name = point.model else { return RestorePoint(backup: own[own.count - 1].id) }
+        let reference = try ModelReference(parsing: name)
+        let ancestors = own.compactMap(\.succeeds).first?.owners ?? []
+        for backup in (ancestors.flatMap(catalog.backups(of:)) + own).reversed() {
+            do throws(HoldfastError) {
+                if try await contents(of: backup).version(reference) != nil { return RestorePoint(backup: backup.id) }
+            } catch {
+                guard error.isDamage else { throw error }
+            }
+        }
+        throw HoldfastError(
+            .notFound,
+            "No backup has \(reference). See what a backup has with: holdfast backup show \(own[own.count - 1].id)")
+    }
+}
+
+extension BackupContents {
+    /// The version that a reference means, if its bytes are in the backup. Deleted versions count last.
+    package func version(_ reference: ModelReference) -> Version? {
+        let own = versions.filter { $0.name == reference.name && $0.list != nil }
+        guard let word = reference.version, word != AliasTable.latest else {
+            return own.last { !$0.deleted } ?? own.last
+        }
+        return own.first { $0.version == word || $0.aliases.contains(word) }
+    }
+}

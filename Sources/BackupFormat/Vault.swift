@@ -1,0 +1,193 @@
+internal import CHoldfast
+package import HoldfastBase
+package import NIOCore
+package import ObjectStores
+internal import ReplicaCore
+internal import Synchronization
+
+/// A store with the key of its repository. Everything that is written or read goes through here.
+///
+/// Invariants:
+/// 1. With a key, everything but the object `repository` is encrypted, and no name tells which bytes an object has.
+/// 2. A document ends with a seal over its name and its bytes, so nobody without the key can write or move one.
+/// 3. No object is sent twice under the same stored name: a late first attempt could outlive a sweep.
+package final class Vault: Sendable {
+    package let store: any ObjectStore
+    package let threads: BackupThreads
+    private let key: AgeKey?
+    private let nameKey: [UInt8]
+    private let sealKey: [UInt8]
+    private let attempts = Atomic<UInt64>(0)
+    private let sent = Atomic<UInt64>(0)
+
+    /// Without a key nothing is encrypted, and seals only find damage.
+    package init(_ store: any ObjectStore, key: AgeKey?, threads: BackupThreads) {
+        (self.store, self.key, self.threads) = (store, key, threads)
+        nameKey = key?.derived("holdfast backup names") ?? []
+        sealKey = key?.derived("holdfast backup seals") ?? []
+    }
+
+    var isEncrypted: Bool { key != nil }
+
+    /// The bytes that the store has taken.
+    package var sentBytes: UInt64 { sent.load(ordering: .relaxed) }
+
+    /// The name that a run gives to an object with these bytes. Keeps (1).
+    func name(of hash: Digest, in run: String) -> String {
+        "objects/" + Hex.encode((isEncrypted ? HMAC.sha256(key: nameKey, hash.bytes) : hash).bytes.prefix(16)) + "-"
+            + run
+    }
+
+    /// The name with a short seal at its end. What the name of a piece says is believed before anybody reads the piece.
+    func sealed(name: String) -> String { name + HMAC.sha256(key: sealKey, Array(name.utf8)).hex.prefix(16) }
+
+    func isSealed(name: String) -> Bool { sealed(name: String(name.dropLast(16))) == name }
+
+    // MARK: The store
+
+    package func list(_ prefix: String) async throws(HoldfastError) -> [StoredObject] {
+        // Callers add the sizes up, and a store may state any size.
+        try await asking { () throws(Refusal) in try await store.list(prefix) }
+            .map { StoredObject(name: $0.name, bytes: min($0.bytes, 1 << 40)) }
+    }
+
+    /// The names in a folder, without the folder.
+    func names(in folder: String) async throws(HoldfastError) -> [String] {
+        try await list(folder).map { String($0.name.dropFirst(folder.count)) }
+    }
+
+    func get(_ name: String, bytesMax: Int) async throws(HoldfastError) -> ByteBuffer? {
+        try await asking { () throws(Refusal) in try await store.get(name, bytesMax: bytesMax) }
+    }
+
+    func put(_ name: String, _ bytes: ByteBuffer, replacing: Bool = false) async throws(HoldfastError) {
+        func write() async throws(HoldfastError) {
+            try await asking { () throws(Refusal) in try await store.put(name, bytes, replacing: replacing) }
+        }
+        // A directory may be on the node's own disk.
+        if store is DirectoryStore { try await threads.givingWay(write) } else { try await write() }
+        sent.add(UInt64(bytes.readableBytes), ordering: .relaxed)
+    }
+
+    package func delete(_ names: [String]) async throws(HoldfastError) {
+        guard !names.isEmpty else { return }
+        try await asking { () throws(Refusal) in try await store.delete(names) }
+    }
+
+    /// Makes the directory of a store that is one.
+    package func makeRoot() async throws(HoldfastError) {
+        try await asking { () throws(Refusal) in try await (store as? DirectoryStore)?.makeRoot() }
+    }
+
+    /// Removes the temporary files that crashed writers have left in a directory.
+    func removeLeftovers() async throws(HoldfastError) {
+        try await asking { () throws(Refusal) in
+            try await (store as? DirectoryStore)?.removeLeftovers(olderThanSeconds: 86_400)
+        }
+    }
+
+    private func asking<Value>(_ body: () async throws(Refusal) -> Value) async throws(HoldfastError) -> Value {
+        if Task.isCancelled { throw HoldfastError(wrapping: CancellationError()) }
+        do throws(Refusal) {
+            return try await body()
+        } catch {
+            throw HoldfastError(error)
+        }
+    }
+
+    // MARK: Objects
+
+    /// Stores an object, and tries again under another stored name if no answer comes. Keeps (3).
+    @discardableResult
+    func upload(_ plain: ByteBuffer, as name: String) async throws(HoldfastError) -> StoredCopy? {
+        let bytes = try await encrypted(plain)
+        var (tries, pause) = (0, RetryPause())
+        while true {
+            let stored = "\(name).\(attempts.add(1, ordering: .relaxed).oldValue).\(bytes.readableBytes)"
+            do throws(HoldfastError) {
+                try await put(stored, bytes)
+                return StoredCopy(stored, bytes: UInt64(bytes.readableBytes))
+            } catch {
+                tries += 1
+                guard error.code == .outcomeUnknown else { throw error }
+                guard tries < BackupLimits.triesMax else { throw HoldfastError(.unavailable, error.message) }
+                await pause.wait()
+            }
+        }
+    }
+
+    /// The bytes of an object, decrypted; nil if there is none. Throws `corrupted` if the key does not open it.
+    func download(_ storedName: String, bytesMax: Int) async throws(HoldfastError) -> ByteBuffer? {
+        guard let bytes = try await get(storedName, bytesMax: bytesMax) else { return nil }
+        guard let key else { return bytes }
+        return try await threads.run { try key.decrypt(bytes) }
+    }
+
+    private func encrypted(_ plain: ByteBuffer) async throws(HoldfastError) -> ByteBuffer {
+        guard let key else { return plain }
+        return try await threads.run { try key.encrypt(plain) }
+    }
+
+    // MARK: Documents
+
+    /// Writes a document once, and reads it back. Throws `outcomeUnknown` if the store does not have it then.
+    package func write(_ document: some Encodable, at name: String, replacing: Bool = false) async throws(HoldfastError)
+    {
+        let bytes = try await encrypted(sealed(try JSONForm.encode(document), as: name))
+        try await put(name, bytes, replacing: replacing)
+        guard try await get(name, bytesMax: BackupLimits.largeBytesMax) == bytes else {
+            throw HoldfastError(
+                .outcomeUnknown, "The repository confirmed \(name), but did not keep it. Check its server or disk.")
+        }
+    }
+
+    /// Reads a document; nil if there is none. Throws `corrupted` if it is wrong every time that it is read.
+    package func read<Document: Decodable>(
+        _ type: Document.Type, at name: String, bytesMax: Int = BackupLimits.smallBytesMax
+    ) async throws(HoldfastError) -> Document? {
+        for _ in 0..<BackupLimits.triesMax {
+            do throws(HoldfastError) {
+                guard let bytes = try await download(name, bytesMax: bytesMax) else { return nil }
+                return try Self.decode(type, from: try unsealed(bytes, as: name))
+            } catch {
+                guard error.code == .corrupted else { throw error }
+            }
+        }
+        throw Self.damaged(name)
+    }
+
+    /// Reads JSON that only a holder of the key can have written.
+    package static func decode<Document: Decodable>(_ type: Document.Type, from body: ByteBuffer) throws(HoldfastError)
+        -> Document
+    {
+        do throws(JSONForm.Fault) {
+            return try JSONForm.decode(type, from: body)
+        } catch {
+            throw HoldfastError(.corrupted, "A document in the repository cannot be read: \(error).")
+        }
+    }
+
+    /// The body, and a line with its seal. Keeps (2).
+    func sealed(_ body: ByteBuffer, as name: String) -> ByteBuffer {
+        var bytes = body
+        bytes.writeBytes(seal(of: body, as: name))
+        return bytes
+    }
+
+    /// The body of sealed bytes; throws `corrupted` if the seal does not fit.
+    func unsealed(_ bytes: ByteBuffer, as name: String) throws(HoldfastError) -> ByteBuffer {
+        var rest = bytes
+        guard rest.readableBytes >= 66, let body = rest.readSlice(length: rest.readableBytes - 66),
+            chf_same_secret(Array(buffer: rest), seal(of: body, as: name), 66) == 1
+        else { throw Self.damaged(name) }
+        return body
+    }
+
+    private func seal(of body: ByteBuffer, as name: String) -> [UInt8] {
+        Array("\n\(HMAC.sha256(key: sealKey, Array("\(name)\n".utf8) + Array(buffer: body)).hex)\n".utf8)
+    }
+
+    package static func damaged(_ name: String) -> HoldfastError {
+        HoldfastError(.corrupted, "The object \(name) in the repository is damaged.")
+    }
+}

@@ -1,0 +1,48 @@
+internal import HoldfastBase
+internal import ReplicaCore
+
+// This node's reports on the chunks of open uploads. The node looks at every file each time, because a file that was
+// there a moment ago may be gone.
+extension ChunkKeeper {
+    /// Which chunks of the open upload from `first` on are here, fsynced; ordinals that are not named count as absent. Blocks.
+    func have(_ upload: UploadID, first: UInt64, count: Int) throws(HoldfastError) -> ChunkBitmap {
+        guard count >= 0, count <= ChunkLimits.haveMax else {
+            throw HoldfastError(.invalidArgument, "Ask for at most \(ChunkLimits.haveMax) chunks at a time.")
+        }
+        guard !commands.isQuarantined else { throw ChunkFault.quarantined(commands.node) }
+        let number = try number(ofOpen: upload)
+        var answer = ChunkBitmap(count: count)
+        for chunk in try chunks(of: upload, number: number, from: first, limit: count) {
+            guard chunk.ordinal - first < UInt64(count) else { break }
+            if try holds(chunk.id) { answer[Int(chunk.ordinal - first)] = true }
+        }
+        return answer
+    }
+
+    /// This node's receipt for the open upload: how many chunks the upload names, and how many of these are not on this
+    /// disk now.
+    func receipt(of upload: UploadID) async throws(HoldfastError) -> UploadReceipt {
+        guard !commands.isQuarantined else { throw ChunkFault.quarantined(commands.node) }
+        let number = try await readers.run { () throws(HoldfastError) in try self.number(ofOpen: upload) }
+        let (named, missing, bytes) = try await count(ChunkSurvey.Version(upload: upload, number: number))
+        return UploadReceipt(
+            node: commands.node, incarnation: commands.incarnation, named: named, missing: missing, bytes: bytes)
+    }
+
+    /// A page of the chunk list of an upload, open or published. Blocks.
+    func chunks(
+        of upload: UploadID, number: UInt64, from first: UInt64, limit: Int
+    ) throws(HoldfastError) -> [(ordinal: UInt64, id: ChunkID)] {
+        try rows { rows in
+            try ModelReader.chunks(of: upload, number: number, from: first, limit: limit, rows: rows)
+        }
+    }
+
+    /// The number of an open upload; throws `notFound` for any other. Blocks.
+    func number(ofOpen upload: UploadID) throws(HoldfastError) -> UInt64 {
+        guard let info = try rows({ rows in try ModelReader.upload(upload, rows: rows) }) else {
+            throw ChunkFault.noUpload(upload)
+        }
+        return info.number
+    }
+}

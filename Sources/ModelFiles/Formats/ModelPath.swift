@@ -1,0 +1,96 @@
+package import HoldfastBase
+
+/// The rules of paths inside a model, the same when a directory is read and when a manifest is decoded.
+///
+/// A path that passes can be created below any directory without leaving it.
+package enum ModelPath {
+    /// The directory of a pull's temporary files. No part of a model's path may have this name.
+    package static let stagingName = ".holdfast-partial"
+    /// The file in which pulls list what they wrote. No part of a model's path may have this name.
+    package static let recordName = ".holdfast-pull"
+
+    /// The parts between the slashes. It splits bytes, because a slash and a combining mark are one `Character`.
+    package static func parts(of path: String) -> [String] {
+        path.utf8.split(separator: UInt8(ascii: "/"), omittingEmptySubsequences: false)
+            .map { String(decoding: $0, as: UTF8.self) }
+    }
+
+    /// Why `path` may not stand in a model, or nil if it may.
+    package static func fault(in path: String) -> String? {
+        let bytes = path.utf8
+        if bytes.isEmpty { return "is empty" }
+        if bytes.count > ModelLimits.pathBytesMax {
+            return "is longer than \(ModelLimits.pathBytesMax) bytes"
+        }
+        if bytes.contains(0) { return "contains a zero byte" }
+        if bytes.first == UInt8(ascii: "/") { return "is absolute" }
+        for part in bytes.split(separator: UInt8(ascii: "/"), omittingEmptySubsequences: false) {
+            if part.isEmpty { return "has an empty part" }
+            if part.elementsEqual(".".utf8) { return "has a part '.'" }
+            if part.elementsEqual("..".utf8) { return "has a part '..'" }
+            if part.count > ModelLimits.pathPartBytesMax {
+                return "has a part longer than \(ModelLimits.pathPartBytesMax) bytes"
+            }
+            // Some file systems ignore the case of letters.
+            if part.first == UInt8(ascii: "."),
+                [stagingName, recordName].contains(String(decoding: part, as: UTF8.self).lowercased())
+            {
+                return "uses a name that Holdfast keeps for itself"
+            }
+        }
+        return nil
+    }
+
+    /// The order of files in a manifest: by the bytes of their paths.
+    package static func precedes(_ left: String, _ right: String) -> Bool {
+        left.utf8.lexicographicallyPrecedes(right.utf8)
+    }
+
+    /// The first path that is also a directory of another one; `paths` are distinct.
+    package static func conflict(in paths: [String]) -> String? {
+        // With a slash behind each, a directory sorts just before what is in it. No path is hashed once for each part.
+        let sorted = paths.map { $0 + "/" }.sorted(by: precedes)
+        return zip(sorted, sorted.dropFirst()).first { $1.utf8.starts(with: $0.utf8) }
+            .map { String(decoding: $0.0.utf8.dropLast(), as: UTF8.self) }
+    }
+}
+
+/// The rules of model names and versions.
+package enum NameRules {
+    /// Throws `invalidArgument` unless `name` is `[A-Za-z0-9][A-Za-z0-9._-]*`, with at most one `org/` before it, in 96 bytes.
+    package static func check(_ name: String) throws(HoldfastError) {
+        let parts = name.utf8.split(separator: UInt8(ascii: "/"), omittingEmptySubsequences: false)
+        guard name.utf8.count <= 96, parts.count <= 2, parts.allSatisfy({ isWord($0) }) else {
+            throw HoldfastError(
+                .invalidArgument,
+                "'\(name)' is not a model name. Write NAME or ORG/NAME with up to 96 letters, digits, '.', '_' "
+                    + "and '-', and begin with a letter or digit.")
+        }
+    }
+
+    /// Throws `invalidArgument` unless `version` is `[A-Za-z0-9][A-Za-z0-9._-]*` in 64 bytes.
+    package static func check(version: String) throws(HoldfastError) {
+        guard version.utf8.count <= 64, isWord(version.utf8) else {
+            throw HoldfastError(
+                .invalidArgument,
+                "'\(version)' is not a version. Use up to 64 letters, digits, '.', '_' and '-', "
+                    + "and begin with a letter or digit.")
+        }
+    }
+
+    private static func isWord(_ bytes: some Collection<UInt8>) -> Bool {
+        guard let first = bytes.first, isLetterOrDigit(first) else { return false }
+        return bytes.allSatisfy {
+            isLetterOrDigit($0) || $0 == UInt8(ascii: ".") || $0 == UInt8(ascii: "_") || $0 == UInt8(ascii: "-")
+        }
+    }
+
+    private static func isLetterOrDigit(_ byte: UInt8) -> Bool {
+        switch byte {
+        case UInt8(ascii: "0")...UInt8(ascii: "9"), UInt8(ascii: "A")...UInt8(ascii: "Z"),
+            UInt8(ascii: "a")...UInt8(ascii: "z"):
+            true
+        default: false
+        }
+    }
+}

@@ -1,0 +1,69 @@
+internal import Glibc
+package import HoldfastBase
+package import NIOCore
+internal import ReplicaCore
+internal import Storage
+internal import Synchronization
+
+/// One file while it is pulled: a temporary file that is filled in any order.
+///
+/// What an interrupted pull left in it is believed only after its hash was taken.
+///
+/// Invariants: (1) the temporary file has no other name; (2) every byte in it that counts has matched its chunk's name in
+/// this process.
+package final class PullFile: Sendable {
+    private let file: OpenModelFile
+    private let writing = Mutex<Void>(())
+    /// Whether an earlier pull left bytes that may be right.
+    package let isResumed: Bool
+
+    /// Opens the temporary file of `file`. Blocks on the disk.
+    package init(_ file: Manifest.File, in staging: DirectoryHandle) throws(HoldfastError) {
+        let name = Self.name(of: file.path)
+        // Keeps (1): with a second name, writing here would change another file.
+        if let status = try staging.status(name), !DirectoryHandle.isFile(status) || status.st_nlink != 1 {
+            try staging.unlink(name)
+        }
+        self.file = try staging.file(name, flags: O_RDWR | O_CREAT)
+        let status = try self.file.status()
+        guard DirectoryHandle.isFile(status), status.st_nlink == 1 else { throw StandingFile.inTheWay(self.file.path) }
+        isResumed = status.st_size > 0
+        guard ftruncate(self.file.descriptor, off_t(file.bytes)) == 0 else {
+            throw fileError("write", self.file.path, errno)
+        }
+    }
+
+    /// Whether an earlier pull left this chunk whole. Blocks on the disk.
+    package func holds(_ chunk: Manifest.Chunk, at offset: UInt64) throws(HoldfastError) -> Bool {
+        guard isResumed else { return false }
+        // SEEK_DATA (3) skips what was never written; where the file system cannot tell, everything is data.
+        let data = lseek(file.descriptor, off_t(offset), 3)
+        if data < 0, errno == ENXIO { return false }
+        if data >= 0, UInt64(data) >= offset + UInt64(chunk.bytes) { return false }
+        let bytes = try file.read(count: Int(chunk.bytes), at: offset)
+        return bytes.count == Int(chunk.bytes) && bytes.withUnsafeBytes { SHA256.digest(of: $0) } == chunk.id
+    }
+
+    /// Writes a chunk that matched its name: keeps (2). Blocks on the disk.
+    package func write(_ chunk: ByteBuffer, at offset: UInt64) throws(HoldfastError) {
+        var failure: HoldfastError?
+        // One write at a time: the kernel's lock on a file makes its other writers spin, which costs the hashing its cores.
+        writing.withLock { _ in
+            chunk.withUnsafeReadableBytes { bytes in
+                do throws(HoldfastError) { try file.write(bytes, at: offset) } catch { failure = error }
+            }
+        }
+        if let failure { throw failure }
+    }
+
+    /// The name of the temporary file of a path.
+    package static func name(of path: String) -> String { SHA256.digest(of: ByteBuffer(string: path)).hex }
+
+    /// Removes the temporary files that are not those of `files`. Blocks on the disk.
+    static func removeAll(in staging: DirectoryHandle, except files: [Manifest.File]) throws(HoldfastError) {
+        let kept = Set(files.map { name(of: $0.path) })
+        for name in try staging.names() where Digest(hex: name) != nil && !kept.contains(name) {
+            try staging.unlink(name)
+        }
+    }
+}

@@ -1,0 +1,183 @@
+internal import Glibc
+internal import HoldfastBase
+internal import ReplicaCore
+internal import Storage
+
+/// What a pull will change in a directory. Making the plan changes nothing.
+///
+/// Invariants:
+/// 1. Without force, a file is replaced or removed only if it has exactly the content that an earlier pull gave it.
+/// 2. A file whose path is neither in the record nor in the version is never touched. No link is followed.
+/// 3. A file is in the record before it gets its name, and until it is gone. So the next pull, of any version, can go on
+///    wherever this one stops.
+struct PullPlan: Sendable {
+    /// The files to fetch.
+    private(set) var wanted: [Manifest.File] = []
+    /// The paths of the files to remove.
+    private(set) var removed: [String] = []
+    private let root: DirectoryHandle
+    private let force: Bool
+    private let before: PullRecord
+    private var after: PullRecord
+    /// What stood at each path that will change.
+    private var seen: [[UInt8]: StandingFile] = [:]
+    /// Directories that only earlier versions needed. They go if they become empty.
+    private var oldDirectories: Set<[UInt8]> = []
+    /// Files with content that no pull gave them.
+    private var conflicts: [(path: String, wasPulled: Bool)] = []
+
+    /// Compares the directory with `files`. If they are a whole version, the other files of earlier pulls will go.
+    init(
+        _ files: [Manifest.File], isWhole: Bool, in root: DirectoryHandle, force: Bool, meter: TransferMeter
+    ) async throws(HoldfastError) {
+        self.root = root
+        self.force = force
+        let record = try await WorkThreads.models.run { () throws(HoldfastError) in try PullRecord.read(in: root) }
+        guard record != nil || force else {
+            let path = "\(root.path)/\(ModelPath.recordName)"
+            throw HoldfastError(
+                .preconditionFailed,
+                "The list of pulled files, '\(path)', is damaged. Pull into an empty directory, or add --force, which "
+                    + "leaves files of other versions behind.", details: ["file": path])
+        }
+        before = record ?? PullRecord()
+        let keys = Set(files.map { Array($0.path.utf8) })
+        after = PullRecord(entries: isWhole ? [] : before.entries.filter { !keys.contains($0.key) })
+        let known = Dictionary(grouping: before.entries, by: \.key)
+        for (key, entries) in known where isWhole && !keys.contains(key) { try await planRemoval(entries) }
+        removed.sort(by: ModelPath.precedes)
+        oldDirectories.subtract(keys.flatMap(Self.directories))
+        for file in files { try await plan(file, known: known[Array(file.path.utf8)] ?? [], meter) }
+        if let refusal { throw refusal }  // Keeps (1).
+    }
+
+    /// Whether the directory is as it should be.
+    var isEmpty: Bool { wanted.isEmpty && before == after }
+
+    /// Removes the old files and moves the new ones out of `staging`, where they are whole. Blocks on the disk.
+    func carryOut(from staging: DirectoryHandle) throws(HoldfastError) {
+        // Keeps (1): the download may have taken hours.
+        for (key, standing) in seen {
+            let path = String(decoding: key, as: UTF8.self)
+            guard try StandingFile(path, below: root) == standing else {
+                throw HoldfastError(
+                    .preconditionFailed,
+                    "'\(root.path)/\(path)' changed during the pull, so no file was replaced. Pull again.",
+                    details: ["file": "\(root.path)/\(path)"])
+            }
+        }
+        let both = PullRecord(entries: before.entries.union(after.entries))
+        try both.write(in: root, through: staging)  // Keeps (3).
+        for path in removed {
+            let (directory, name) = try root.parent(of: path)
+            try directory.unlink(name)
+        }
+        for key in oldDirectories.sorted(by: { $0.count > $1.count }) {
+            let path = String(decoding: key, as: UTF8.self)
+            guard try StandingFile(path, below: root) == .directory else { continue }
+            let (directory, name) = try root.parent(of: path)
+            try directory.removeIfEmpty(name)
+        }
+        for file in wanted {
+            let (directory, name) = try root.parent(of: file.path, creating: true)
+            let replacing = if case .file = seen[Array(file.path.utf8)] { true } else { false }
+            try staging.move(PullFile.name(of: file.path), to: name, in: directory, replacing: replacing)
+        }
+        if after != both { try after.write(in: root, through: staging) }
+    }
+
+    // MARK: Planning
+
+    private mutating func planRemoval(_ known: [PullRecord.Entry]) async throws(HoldfastError) {
+        let (key, path) = (known[0].key, known[0].path)
+        oldDirectories.formUnion(Self.directories(of: key))
+        let standing = try await look(at: path)
+        // A link or a directory in its place did not come from a pull.
+        guard case .file(let identity) = standing else { return }
+        if !force, try await match(identity, among: known) == nil { conflicts.append((path, true)) }
+        removed.append(path)
+        seen[key] = standing
+    }
+
+    private mutating func plan(
+        _ file: Manifest.File, known: [PullRecord.Entry], _ meter: TransferMeter
+    ) async throws(HoldfastError) {
+        let entry = PullRecord.Entry(file)
+        let standing = try await look(at: file.path)
+        switch standing {
+        case .absent: break
+        case .file(let identity):
+            let found = try await match(identity, among: force ? [entry] : [entry] + known, meter)
+            if found == entry {
+                // The user's own copy of a file stays the user's.
+                if force || !known.isEmpty { after.entries.insert(entry) }
+                return
+            }
+            if found == nil, !force { conflicts.append((file.path, !known.isEmpty)) }
+        case .link(let place): throw DirectoryHandle.linkRefused("\(root.path)/\(place)")
+        case .other(let place): try await requireGoing(place)
+        case .directory: try await requireGoing(file.path)
+        }
+        wanted.append(file)
+        seen[entry.key] = standing
+        after.entries.insert(entry)
+    }
+
+    /// Throws unless this pull removes `path` and everything in it: a file becomes a directory, or the other way round.
+    private func requireGoing(_ path: String) async throws(HoldfastError) {
+        if seen[Array(path.utf8)] != nil { return }
+        guard oldDirectories.contains(Array(path.utf8)), try await look(at: path) == .directory else {
+            throw StandingFile.inTheWay("\(root.path)/\(path)")
+        }
+        let names = try await WorkThreads.models.run { [root] () throws(HoldfastError) in
+            let (directory, name) = try root.parent(of: path)
+            return try directory.directory(name).names()
+        }
+        for name in names { try await requireGoing("\(path)/\(name)") }
+    }
+
+    private func look(at path: String) async throws(HoldfastError) -> StandingFile {
+        try await WorkThreads.models.run { [root] () throws(HoldfastError) in try StandingFile(path, below: root) }
+    }
+
+    /// Which of the entries of one path the file has. It is read in steps, so that a cancelled pull ends.
+    private func match(
+        _ identity: FileIdentity, among entries: [PullRecord.Entry], _ meter: TransferMeter? = nil
+    ) async throws(HoldfastError) -> PullRecord.Entry? {
+        let candidates = entries.filter { $0.bytes == identity.bytes }
+        guard let path = candidates.first?.path else { return nil }
+        let file = try await WorkThreads.models.run { [root] () throws(HoldfastError) in
+            let (directory, name) = try root.parent(of: path)
+            return try directory.file(name, flags: O_RDONLY)
+        }
+        var hash = SHA256()
+        for offset in stride(from: 0, to: identity.bytes, by: ModelLimits.chunkBytesMax) {
+            let count = min(ModelLimits.chunkBytesMax, Int(identity.bytes - offset))
+            hash = try await WorkThreads.models.run { [hash] () throws(HoldfastError) in
+                var hash = hash
+                try file.read(count: count, at: offset).withUnsafeBytes { hash.update($0) }
+                return hash
+            }
+            meter?.add(UInt64(count))
+        }
+        let digest = hash.finish()
+        return candidates.first { $0.sha256 == digest }
+    }
+
+    private var refusal: HoldfastError? {
+        let paths = conflicts.map { "\(root.path)/\($0.path)" }.sorted()
+        guard let first = paths.first else { return nil }
+        var names = paths.prefix(10).map { "'\($0)'" }.joined(separator: ", ")
+        if paths.count > 10 { names += " and \(paths.count - 10) more" }
+        let loss = conflicts.allSatisfy(\.wasPulled) ? "your edits of" : "your own content in"
+        let them = paths.count == 1 ? "it" : "them"
+        return HoldfastError(
+            .alreadyExists,
+            "Nothing was changed, because the pull would destroy \(loss) \(names). Move \(them) away, or add --force.",
+            details: ["file": first])
+    }
+
+    private static func directories(of key: [UInt8]) -> [[UInt8]] {
+        key.indices.filter { key[$0] == UInt8(ascii: "/") }.map { Array(key[..<$0]) }
+    }
+}

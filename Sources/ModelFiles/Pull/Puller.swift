@@ -1,0 +1,172 @@
+internal import Glibc
+package import HoldfastBase
+internal import NIOCore
+internal import ReplicaCore
+internal import Storage
+internal import Synchronization
+
+/// Pulls a model version into a directory, or verifies that it can be read whole.
+///
+/// Invariants: (1) no byte counts before it has matched its chunk's name; (2) no file of the directory changes before all
+/// new files are whole; (3) nothing outside the directory is written, whatever the manifest says; (4) at most
+/// `ModelLimits.fetchesMax` chunks are held; (5) only one pull works in a directory.
+package struct Puller: Sendable {
+    private let chunks: VerifiedChunks
+    private let manifest: Manifest
+    private let meter: TransferMeter
+
+    /// Updates `directory` to `model`, by the rules of `PullPlan`. If `files` names some, only those are updated.
+    /// A pull that was interrupted goes on where it stopped.
+    package static func pull(
+        _ model: ModelVersion, from source: any ChunkSource, into directory: String, files paths: [String] = [],
+        force: Bool = false, progress: (@Sendable (TransferProgress) -> Void)? = nil
+    ) async throws(HoldfastError) -> PullResult {
+        let chunks = VerifiedChunks(source.source(for: model))
+        do {
+            let manifest = try await chunks.manifest(of: model)
+            let files = paths.isEmpty ? manifest.files : manifest.files.filter { paths.contains($0.path) }
+            if let unknown = paths.first(where: { path in !files.contains { $0.path == path } }) {
+                throw model.lacks(file: unknown)
+            }
+            let described = try model.described(manifest).filter { paths.isEmpty || paths.contains($0.path) }
+            let root = try await WorkThreads.models.run { () throws(HoldfastError) in
+                try DirectoryHandle.create(path: directory)
+            }
+            try root.lock()  // Keeps (5).
+            defer { root.unlock() }
+            let bytes = files.reduce(0) { $0 + $1.bytes }
+            let plan = try await PullPlan(
+                files, isWhole: paths.isEmpty, in: root, force: force,
+                meter: TransferMeter(totalBytes: bytes, phase: .comparing, progress: progress))
+            let meter = TransferMeter(totalBytes: bytes, progress: progress)
+            meter.add(plan.wanted.reduce(bytes) { $0 - $1.bytes }, wasPresent: true)
+            try await Puller(chunks: chunks, manifest: manifest, meter: meter)
+                .update(root, by: plan, isWhole: paths.isEmpty)
+            return PullResult(
+                model: model, files: described, written: plan.wanted.map(\.path), removed: plan.removed)
+        } catch {
+            throw ChunkFault.reading(model, HoldfastError(wrapping: error))
+        }
+    }
+
+    /// Reads every chunk of `model` and checks it and every file's SHA-256.
+    package static func verify(
+        _ model: ModelVersion, from source: any ChunkSource,
+        progress: (@Sendable (TransferProgress) -> Void)? = nil
+    ) async throws(HoldfastError) -> PullResult {
+        let chunks = VerifiedChunks(source.source(for: model))
+        do {
+            let manifest = try await chunks.manifest(of: model)
+            let meter = TransferMeter(totalBytes: manifest.totalBytes, progress: progress)
+            try await Puller(chunks: chunks, manifest: manifest, meter: meter).readAll()
+            return PullResult(model: model, files: try model.described(manifest))
+        } catch {
+            throw ChunkFault.reading(model, HoldfastError(wrapping: error))
+        }
+    }
+
+    private func update(_ root: DirectoryHandle, by plan: PullPlan, isWhole: Bool) async throws {
+        let staging = try await WorkThreads.models.run { () throws(HoldfastError) -> DirectoryHandle? in
+            // A directory that is up to date may be read-only.
+            if plan.isEmpty, try root.status(ModelPath.stagingName) == nil { return nil }
+            let staging = try root.directory(ModelPath.stagingName, creating: true)
+            if isWhole { try PullFile.removeAll(in: staging, except: plan.wanted) }
+            return staging
+        }
+        guard let staging else { return }
+        try await fetch(plan.wanted, into: staging)  // Keeps (2).
+        meter.finish(next: .placing)
+        try await WorkThreads.models.run { () throws(HoldfastError) in
+            try plan.carryOut(from: staging)
+            try root.removeIfEmpty(ModelPath.stagingName)
+        }
+    }
+
+    /// The chunks of `files` in order, to be walked once. `place` hears of each chunk when its turn comes.
+    private func wanted<Place>(
+        of files: [Manifest.File], place: @escaping (Manifest.File, Manifest.Chunk, _ offset: UInt64) -> Place
+    ) -> some Sequence<VerifiedChunks.Wanted<Place>> {
+        files.lazy.flatMap { file in
+            var offset: UInt64 = 0
+            return manifest.chunks(of: file).lazy.map { chunk -> VerifiedChunks.Wanted<Place> in
+                defer { offset += UInt64(chunk.bytes) }
+                return (chunk.id, Int(chunk.bytes), file.path, place(file, chunk, offset))
+            }
+        }
+    }
+
+    private func fetch(_ files: [Manifest.File], into staging: DirectoryHandle) async throws(HoldfastError) {
+        typealias Open = @Sendable () throws(HoldfastError) -> PullFile
+        // A file is open only while its chunks are under way: a model may have a million files.
+        func opener(_ file: Manifest.File) -> Open {
+            let opened = Mutex<PullFile?>(nil)
+            return { () throws(HoldfastError) in
+                try opened.withLock { (opened) throws(HoldfastError) in
+                    let target = if let opened { opened } else { try PullFile(file, in: staging) }
+                    opened = target
+                    return target
+                }
+            }
+        }
+        for file in files where file.chunkCount == 0 { _ = try await WorkThreads.models.run(opener(file)) }
+        var copy = chunks.copying {
+            (place: (open: Open, chunk: Manifest.Chunk, offset: UInt64), bytes) throws(HoldfastError) in
+            try await WorkThreads.models.run { () throws(HoldfastError) in
+                try place.open().write(bytes, at: place.offset)
+            }
+            meter.add(UInt64(bytes.readableBytes))
+        }
+        copy.isThere = { (wanted) throws(HoldfastError) in
+            let (open, chunk, offset) = wanted.place
+            let isThere = try await WorkThreads.models.run { () throws(HoldfastError) in
+                try open().holds(chunk, at: offset)
+            }
+            if isThere { meter.add(UInt64(chunk.bytes), wasPresent: true) }
+            return isThere
+        }
+        var open: Open?
+        try await copy.copy(
+            wanted(of: files) { file, chunk, offset in
+                let current = (offset == 0 ? nil : open) ?? opener(file)
+                open = current
+                return (current, chunk, offset)
+            })
+    }
+
+    /// Reads in any order. Each chunk waits for the hash of its file so far, and hands it on to the next chunk.
+    private func readAll() async throws(HoldfastError) {
+        typealias Link = (file: Manifest.File, before: ChunkQueue<SHA256>?, after: ChunkQueue<SHA256>?)
+        for file in manifest.files where file.chunkCount == 0 { try Self.check(file, SHA256()) }
+        var last: ChunkQueue<SHA256>?
+        let links = wanted(of: manifest.files) { file, chunk, offset -> Link in
+            let before = last
+            last = offset + UInt64(chunk.bytes) < file.bytes ? ChunkQueue() : nil
+            return (file, before, last)
+        }
+        try await chunks.copying { (link: Link, bytes) throws(HoldfastError) in
+            // A file of one chunk has the chunk's ID as its SHA-256: the manifest was checked for that.
+            if link.file.chunkCount > 1 {
+                let hash = try await (link.before?.next() ?? SHA256()).adding(bytes)
+                if let after = link.after { after.push(hash) } else { try Self.check(link.file, hash) }
+            }
+            meter.add(UInt64(bytes.readableBytes))
+        }.copy(links)
+    }
+
+    private static func check(_ file: Manifest.File, _ hash: SHA256) throws(HoldfastError) {
+        var hash = hash
+        guard hash.finish() != file.sha256 else { return }
+        throw HoldfastError(
+            .corrupted, "'\(file.path)' does not have the SHA-256 that was published. Push the model again.",
+            details: ["file": file.path])
+    }
+}
+
+extension ModelVersion {
+    /// The error for a file that this version does not have.
+    func lacks(file path: String) -> HoldfastError {
+        HoldfastError(
+            .notFound,
+            "\(name)@\(version) has no file '\(path)'. List its files with: holdfast model show \(name)@\(version)")
+    }
+}
