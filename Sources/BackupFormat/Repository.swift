@@ -7,7 +7,7 @@ internal import Synchronization
 /// A repository of backups. It has no locks, and no decision about data depends on a clock.
 ///
 /// A backup or a restore writes its claim, and *then* reads the records of deletions. A sweep writes its record, and
-/// *then* reads the claims. So at least one of the two sees the other (decision 67).
+/// *then* reads the claims. So at least one of the two sees the other (`Docs/Design/Backups.md`).
 ///
 /// Invariants:
 /// 1. A backup exists while both its manifest and its claim exist. Then all that it needs exists too.

@@ -5,7 +5,7 @@ package import NIOCore
 package import ReplicaCore
 internal import Synchronization
 
-/// The one place where the leader reads a version before it vouches for it (decision 64).
+/// The one place where the leader reads a version before it vouches for it (`Docs/Design/Models.md`).
 ///
 /// Hashing a large model takes longer than a request may. So an inspection runs by itself, and the client asks again.
 ///

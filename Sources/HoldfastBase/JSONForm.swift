@@ -3,7 +3,7 @@ package import NIOCore
 
 /// How inputs and answers of requests travel: as JSON. A new field needs no codec.
 ///
-/// `Tests/layers` allows `FoundationEssentials` in this file alone. `Docs/Decisions/0046-requests-are-json.md` says why, and what it costs.
+/// `Tests/layers` allows `FoundationEssentials` in this file alone. `Docs/Design/Network.md` says why, and what it costs.
 package enum JSONForm {
     /// Why some bytes are not the value that was expected.
     package struct Fault: Error, CustomStringConvertible {

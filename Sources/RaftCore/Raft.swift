@@ -1,7 +1,7 @@
 /// One replica's consensus: a value that takes events and returns effects, and never calls out.
 ///
 /// Behaviour, message by message, is that of etcd/raft in its asynchronous-storage mode
-/// (`Docs/Decisions/0004-twin-of-etcd-raft.md`).
+/// (`Docs/Design/Consensus.md`).
 ///
 /// ```
 ///              timeout (pre-vote)        pre-vote won            vote won

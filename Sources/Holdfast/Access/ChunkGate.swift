@@ -3,7 +3,7 @@ internal import NIOCore
 internal import ReplicaCore
 internal import Storage
 
-/// Stands between clients and the chunks of a node, and applies `ChunkRights` to every question (decision 62).
+/// Stands between clients and the chunks of a node, and applies `ChunkRights` to every question (`Docs/Design/Models.md`).
 ///
 /// Invariants:
 /// 1. No answer about a chunk depends on whether it is stored, unless the sender may know the chunk.

@@ -2,7 +2,7 @@ internal import NIOCore
 internal import Synchronization
 internal import Transport
 
-// Finds out why requests wait, and ends them early if the caller wants that. See decision 56.
+// Finds out why requests wait, and ends them early if the caller wants that. See `Docs/Design/CommandLine.md`.
 extension Router {
     /// Counts the requests of one kind.
     struct Tally: ~Copyable, Sendable {

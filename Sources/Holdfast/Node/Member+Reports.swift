@@ -132,7 +132,7 @@ extension Member {
 
     // MARK: On the control loop
 
-    /// Role, leader or term changed. The first leader of a new cluster names its lineage (design: bootstrap).
+    /// Role, leader or term changed. The first leader of a new cluster names its lineage.
     func leadershipChanged(_ leadership: Leadership) {
         state.update { $0.leadership = leadership }
         raiser.check()

@@ -5,7 +5,7 @@ internal import Synchronization
 
 /// A node's part in a pair of sites: it answers operators and the other site, and polls that one while it leads.
 ///
-/// The work of several steps is in the procedures of `ReplicaCore/Sites`. Here are the verbs, which the handlers of
+/// The work of several steps is in the procedures of `ReplicaCore/Procedures/Sites`. Here are the verbs, which the handlers of
 /// `SiteRequests` and `LinkRequests` call.
 final class SiteService: Sendable {
     let node: NodeServices

@@ -2,7 +2,7 @@ internal import CHoldfast
 internal import HoldfastBase
 internal import ReplicaCore
 
-/// Finds out what a file is, by its bytes (decision 64).
+/// Finds out what a file is, by its bytes (`Docs/Design/Models.md`).
 ///
 /// Invariants: (1) a file that is two things at once gets the more dangerous mark; (2) a name never makes a file look
 /// safer; (3) a file that would cost too much is `unchecked`, which counts as code.

@@ -1,5 +1,5 @@
 /// Which chunks one sender may know of. A hash gives no right: the sender must have sent the chunk, or must be allowed
-/// to pull a version that has it (decision 62).
+/// to pull a version that has it (`Docs/Design/Models.md`).
 ///
 /// A value remembers what it has read from the rows, so make a new one for each question.
 package struct ChunkRights: Sendable {

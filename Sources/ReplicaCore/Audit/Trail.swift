@@ -1,4 +1,4 @@
-/// Reads the audit trail: the rows of the feed, which outlive the values that they name (decision 63).
+/// Reads the audit trail: the rows of the feed, which outlive the values that they name (`Docs/Design/Access.md`).
 ///
 /// ```
 ///  expired │ records only              │ records and values

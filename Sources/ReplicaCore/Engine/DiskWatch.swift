@@ -1,5 +1,5 @@
 /// Tells when a leader must hand over because its disk stands still: one wait for the disk has lasted longer than any
-/// election timeout (design: storage faults).
+/// election timeout.
 ///
 /// Heartbeats need no disk, so followers would keep such a leader for ever, and it would apply nothing. Only the
 /// leader itself can notice this.

@@ -95,7 +95,7 @@ extension Engine {
         isTurnDue = true
     }
 
-    /// A leader whose disk has failed, or stalls for longer than any election timeout, hands over (design: storage faults).
+    /// A leader whose disk has failed, or stalls for longer than any election timeout, hands over.
     mutating func watchDisk(_ wait: UInt64) {
         let isStalled = leadership.diskWatch.tick(waitingSince: wait)
         if condition.hasFailed || condition.isQuarantined || isStalled { yieldLeadership() }
@@ -118,7 +118,7 @@ extension Engine {
         return (near.isEmpty ? able : near).max { $0.match < $1.match }?.id
     }
 
-    /// A new leader that is not complete looks for one that is (design: completeness).
+    /// A new leader that is not complete looks for one that is.
     mutating func preferComplete(_ lacksChunks: Bool?) {
         let leads = raft.role == .leader && raft.term(at: raft.commitIndex) == raft.term && raft.transferee == noNode
         guard leadership.preference.wantsAnother(term: leads ? raft.term : nil, lacks: lacksChunks, now: now) else {

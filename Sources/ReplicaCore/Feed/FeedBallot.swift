@@ -1,4 +1,4 @@
-/// Decides whose history is right, by what the members say about the feed at one revision (design: divergence).
+/// Decides whose history is right, by what the members say about the feed at one revision.
 ///
 /// The chain hash after a revision covers everything before it, so members that agree at one revision have the same
 /// history. A quorum is right, because a quorum acknowledged the history. One against one decides nothing.

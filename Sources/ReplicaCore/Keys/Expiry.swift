@@ -1,4 +1,4 @@
-/// Decides which revisions are older than some span of time, although clocks jump (decision 54). Times are milliseconds.
+/// Decides which revisions are older than some span of time, although clocks jump (`Docs/Design/Rows.md`). Times are milliseconds.
 ///
 /// Invariants:
 /// 1. The age of a revision that came after this value was made is measured by the uptime alone.

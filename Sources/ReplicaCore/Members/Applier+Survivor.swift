@@ -1,4 +1,4 @@
-// The log of the only survivor of a cluster, applied to its end (decision 49).
+// The log of the only survivor of a cluster, applied to its end (`Docs/Design/Members.md`).
 //
 // The survivor does not know whether its last entries were committed. If they were, they may be acknowledged, and must
 // do exactly what they did. If they were not, the lost members may have given their revisions to other writes. So these

@@ -1,4 +1,4 @@
-// Deleting versions (decision 53). Only the log decides whether chunks may go, and no clock does. So an undelete comes
+// Deleting versions (`Docs/Design/Models.md`). Only the log decides whether chunks may go, and no clock does. So an undelete comes
 // either before the command that frees the version, and finds every chunk, or after it, and is refused.
 extension Applier {
     mutating func perform(_ deletion: Deletion, _ group: inout ApplyGroup) throws(RowError) -> Outcome {

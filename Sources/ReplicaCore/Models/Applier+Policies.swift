@@ -20,7 +20,7 @@ extension Access {
     }
 }
 
-// Policies (decision 64). The leader says what it found in the bytes, and every node decides by the policies of now.
+// Policies (`Docs/Design/Models.md`). The leader says what it found in the bytes, and every node decides by the policies of now.
 extension Applier {
     mutating func perform(_ command: PolicyCommand, _ group: inout ApplyGroup) throws(RowError) -> Outcome {
         let (key, value): (Bytes, [UInt8])
