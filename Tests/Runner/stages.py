@@ -85,8 +85,6 @@ SHORT = [
     tests("formats", "model files and backup repositories", Phase.COMPUTE, packages=("openssl", "age")),
     tests("library", "network, chunks, clusters in one process", Phase.WAIT, packages=("openssl", "age")),
     tests("cli", "the command line", Phase.WAIT),
-    Stage("released", "the stores, verbs and metrics of each release", Phase.WAIT,
-          script("Tests/Released/run", programs=DEBUG), ("build",)),
 ]
 
 # In each phase the slowest begin first.
@@ -96,6 +94,7 @@ LONG = [
     Stage("campaign", "clients and faults on real processes", Phase.WAIT, campaign, ("build",),
           ("iproute2", "nftables")),
     tests("processes", "real processes, with failing disks and links", Phase.WAIT, OPTIMISED, packages=("openssl",)),
+    outside("released", "the stores, verbs and metrics of each release", "Tests/Released/run"),
     outside("sites", "a failover between two sites", "Cluster/two-sites", "--seconds", "2", "--model-bytes",
             str(8 << 20), packages=("iproute2", "nftables")),
     outside("rates", "the quickstart with the fast program", "Cluster/quickstart", "--optimised"),
