@@ -5,10 +5,39 @@
 ///
 /// Sites and messages are kept in tables and named by their places there; what a site does with a message is worked out once.
 struct SmallModel {
+    /// Four places of messages. `SIMD4` would do, but it is very slow in an unoptimised build.
+    struct Lanes: Equatable {
+        var (first, second, third, fourth) = (SmallModel.none, SmallModel.none, SmallModel.none, SmallModel.none)
+
+        subscript(lane: Int) -> Int32 {
+            get { lane == 0 ? first : lane == 1 ? second : lane == 2 ? third : fourth }
+            set {
+                if lane == 0 { first = newValue }
+                if lane == 1 { second = newValue }
+                if lane == 2 { third = newValue }
+                if lane == 3 { fourth = newValue }
+            }
+        }
+
+        func contains(_ message: Int32) -> Bool {
+            first == message || second == message || third == message || fourth == message
+        }
+
+        var sorted: Lanes {
+            var set = self
+            if set.first > set.second { (set.first, set.second) = (set.second, set.first) }
+            if set.third > set.fourth { (set.third, set.fourth) = (set.fourth, set.third) }
+            if set.first > set.third { (set.first, set.third) = (set.third, set.first) }
+            if set.second > set.fourth { (set.second, set.fourth) = (set.fourth, set.second) }
+            if set.second > set.third { (set.second, set.third) = (set.third, set.second) }
+            return set
+        }
+    }
+
     /// Places of the sites, and of the messages on their way, ascending.
     struct World: Hashable {
         var sites: (Int32, Int32)
-        var messages: SIMD4<Int32>
+        var messages: Lanes
 
         static func == (left: World, right: World) -> Bool {
             left.sites == right.sites && left.messages == right.messages
@@ -17,7 +46,10 @@ struct SmallModel {
         func hash(into hasher: inout Hasher) {
             hasher.combine(sites.0)
             hasher.combine(sites.1)
-            hasher.combine(messages)
+            hasher.combine(messages.first)
+            hasher.combine(messages.second)
+            hasher.combine(messages.third)
+            hasher.combine(messages.fourth)
         }
     }
 
@@ -45,6 +77,7 @@ struct SmallModel {
     private var messages: [SmallMessage] = []
     private var messagePlaces: [SmallMessage: Int32] = [:]
     private var aloneSteps: [Int32: [Int32]] = [:]
+    private var polls: [Int32: Int32] = [:]
     private var deliveries: [Int64: [Step]] = [:]
 
     init(
@@ -58,7 +91,7 @@ struct SmallModel {
     /// Looks at everything that can come of two sites.
     mutating func run(_ first: SmallSite, _ second: SmallSite) -> Report {
         var report = Report()
-        let start = World(sites: (intern(first), intern(second)), messages: SIMD4(repeating: SmallModel.none))
+        let start = World(sites: (intern(first), intern(second)), messages: Lanes())
         var parents: [World: World] = [start: start]
         var order = [start]
         var pairs: Set<Int64> = []
@@ -89,17 +122,17 @@ struct SmallModel {
 
     private mutating func successors(of world: World) -> [World] {
         var all: [World] = []
+        let underWay = (0..<messagesMax).map { world.messages[$0] }.filter { $0 != SmallModel.none }
         for place in 0..<2 {
             let site = place == 0 ? world.sites.0 : world.sites.1
             let other = place == 0 ? world.sites.1 : world.sites.0
-            func with(_ next: Int32, _ messages: SIMD4<Int32>) -> World {
+            func with(_ next: Int32, _ messages: Lanes) -> World {
                 World(sites: place == 0 ? (next, other) : (other, next), messages: messages)
             }
             for next in alone(site) { all.append(with(next, world.messages)) }
-            let poll = intern(SmallMessage(to: 1 - place, content: .poll(sites[Int(site)].report)))
+            let poll = poll(of: site)
             if let more = inserting(poll, into: world.messages) { all.append(with(site, more)) }
-            for lane in 0..<messagesMax where world.messages[lane] != SmallModel.none {
-                let message = world.messages[lane]
+            for message in underWay {
                 guard messages[Int(message)].to == place else { continue }
                 for (next, sent) in deliver(message, to: site) {
                     if next != site { all.append(with(next, world.messages)) }
@@ -112,32 +145,18 @@ struct SmallModel {
         for lane in 0..<messagesMax where world.messages[lane] != SmallModel.none {
             var fewer = world
             fewer.messages[lane] = SmallModel.none
-            fewer.messages = SmallModel.sorted(fewer.messages)
+            fewer.messages = fewer.messages.sorted
             all.append(fewer)
         }
         return all
     }
 
-    private func inserting(_ message: Int32, into set: SIMD4<Int32>) -> SIMD4<Int32>? {
+    private func inserting(_ message: Int32, into set: Lanes) -> Lanes? {
         var set = set
-        for lane in 0..<4 where set[lane] == message { return nil }
+        if set.contains(message) { return nil }
         guard set[messagesMax - 1] == SmallModel.none else { return nil }
         set[messagesMax - 1] = message
-        return SmallModel.sorted(set)
-    }
-
-    private static func sorted(_ set: SIMD4<Int32>) -> SIMD4<Int32> {
-        var set = set
-        for end in 1..<4 {
-            var lane = end
-            while lane > 0, set[lane] < set[lane - 1] {
-                let larger = set[lane - 1]
-                set[lane - 1] = set[lane]
-                set[lane] = larger
-                lane -= 1
-            }
-        }
-        return set
+        return set.sorted
     }
 
     // MARK: Tables
@@ -154,6 +173,14 @@ struct SmallModel {
         messages.append(message)
         messagePlaces[message] = Int32(messages.count - 1)
         return Int32(messages.count - 1)
+    }
+
+    private mutating func poll(of site: Int32) -> Int32 {
+        if let known = polls[site] { return known }
+        let asking = sites[Int(site)]
+        let poll = intern(SmallMessage(to: 1 - asking.place, content: .poll(asking.report)))
+        polls[site] = poll
+        return poll
     }
 
     private mutating func alone(_ site: Int32) -> [Int32] {

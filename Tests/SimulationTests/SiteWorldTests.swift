@@ -6,22 +6,31 @@ struct SiteWorldTests {
     @Test("the storms of a few seeds reach all that two sites are about, and break nothing")
     func reach() {
         var sum = SiteTally()
-        for seed in UInt64(1)...30 {
+        // `Tests/run long` runs these seeds and more, also those that are not needed here.
+        for seed in UInt64(1)...30 where !unreached(sum).isEmpty {
             let sites = TwoSites(seed: seed)
             let violation = sites.run()
             #expect(violation == nil, "seed \(seed)")
             sum += sites.tally
         }
-        #expect(sum.acknowledgements > 100)
-        #expect(sum.plannedTakeovers > 0)
-        #expect(sum.forcedTakeovers > 0)
-        #expect(sum.undone > 0)
-        #expect(sum.shippedVersions > 0)
-        #expect(sum.setBacks > 0)
-        #expect(sum.recoveryPoints > 100)
-        #expect(sum.seeds > 3)
-        #expect(sum.seedsGivenUp > 0)
-        #expect(sum.promotedSeeding > 0)
+        #expect(unreached(sum) == [])
+    }
+
+    /// What the storms have not done often enough.
+    private func unreached(_ sum: SiteTally) -> [String] {
+        let isReached: [String: Bool] = [
+            "acknowledgements": sum.acknowledgements > 100,
+            "plannedTakeovers": sum.plannedTakeovers > 0,
+            "forcedTakeovers": sum.forcedTakeovers > 0,
+            "undone": sum.undone > 0,
+            "shippedVersions": sum.shippedVersions > 0,
+            "setBacks": sum.setBacks > 0,
+            "recoveryPoints": sum.recoveryPoints > 100,
+            "seeds": sum.seeds > 3,
+            "seedsGivenUp": sum.seedsGivenUp > 0,
+            "promotedSeeding": sum.promotedSeeding > 0,
+        ]
+        return isReached.filter { !$0.value }.keys.sorted()
     }
 
     @Test(

@@ -198,16 +198,21 @@ extension ClusterTests {
                                 )
                             }
                             bodies.append([0xE8, 3, 0, 0] + [UInt8](repeating: 255, count: 64))
-                            for body in bodies {
-                                let answer = try await channel.call(kind, deadline: .now() + .seconds(10)) {
-                                    $0.writeBytes(body)
+                            try await withThrowingTaskGroup(of: Void.self) { group in
+                                for body in bodies {
+                                    group.addTask {
+                                        let answer = try await channel.call(kind, deadline: .now() + .seconds(10)) {
+                                            $0.writeBytes(body)
+                                        }
+                                        let isAnswer = [FrameKind.failure, .success, .event].map(\.rawValue).contains(
+                                            answer.header.kind)
+                                        #expect(isAnswer, "kind \(kind) got a frame of kind \(answer.header.kind)")
+                                        if answer.header.kind == FrameKind.failure.rawValue {
+                                            #expect(!ErrorCodec.decode(answer.payload).message.isEmpty)
+                                        }
+                                    }
                                 }
-                                let isAnswer = [FrameKind.failure, .success, .event].map(\.rawValue).contains(
-                                    answer.header.kind)
-                                #expect(isAnswer, "kind \(kind) got a frame of kind \(answer.header.kind)")
-                                if answer.header.kind == FrameKind.failure.rawValue {
-                                    #expect(!ErrorCodec.decode(answer.payload).message.isEmpty)
-                                }
+                                try await group.waitForAll()
                             }
                         }
                         channel.close()

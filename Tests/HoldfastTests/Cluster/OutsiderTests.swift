@@ -229,15 +229,20 @@ extension ClusterTests {
                 let peers = try #require(try cluster.node(speaker).replica?.peers as? Peers)
                 // Sites have their own tests, and watches have more than one answer.
                 let others = FrameKind.allCases.filter { (70...89).contains($0.rawValue) } + [.watch]
+                let bodies = Set(boundaries)
                 for purpose in [Purpose.request, .bulk] {
                     let channel = try await RequestChannel.dial(
                         endpoint, hello: peers.introduction.hello(purpose, to: leader), on: loops.next(),
                         settings: try cluster.keys(speaker).settings, deadline: .seconds(5))
                     for kind in FrameKind.allCases where kind.purpose == purpose && !others.contains(kind) {
-                        for body in boundaries {
-                            _ = try await channel.call(kind.rawValue, deadline: .now() + .seconds(10)) {
-                                $0.writeInteger(UInt32(1), endianness: .little)
-                                $0.writeBytes(body)
+                        try await forEach(bodies, window: 16) { (body) throws(HoldfastError) in
+                            do {
+                                _ = try await channel.call(kind.rawValue, deadline: .now() + .seconds(10)) {
+                                    $0.writeInteger(UInt32(1), endianness: .little)
+                                    $0.writeBytes(body)
+                                }
+                            } catch {
+                                throw HoldfastError(wrapping: error)
                             }
                         }
                     }

@@ -61,8 +61,10 @@ extension ClusterTests {
         private func expect(_ numbers: Range<Int>, _ cluster: TestCluster) async throws {
             for id in cluster.running {
                 let store = try await cluster.client([id])
+                let listed = try await store.list(.prefix("k")).keys
+                let values = Dictionary(uniqueKeysWithValues: listed.map { ($0.key, $0.value) })
                 for number in numbers {
-                    #expect(try await store.text(Key("k\(number)")) == "v\(number)", "at node \(id)")
+                    #expect(values[Key("k\(number)")] == Array("v\(number)".utf8), "at node \(id)")
                 }
             }
         }

@@ -155,12 +155,10 @@ extension ClusterTests.SiteTests {
             let directory = scratch("model")
             try FileManager.default.createDirectory(atPath: directory, withIntermediateDirectories: true)
             // Of every two bytes one is always the same, as in weights of 16 bits.
-            var numbers = SystemRandomNumberGenerator()
-            var bytes = [UInt8](repeating: 0x3F, count: 12 << 20)
-            for place in stride(from: 0, to: bytes.count, by: 2) {
-                bytes[place] = UInt8.random(in: 0...255, using: &numbers)
-            }
-            try Data(bytes).write(to: URL(fileURLWithPath: directory + "/weights.bin"))
+            var numbers = SeededRandom(seed: 1)
+            let words = (0..<(12 << 20) / 8).map { _ in numbers.next() & 0x00FF_00FF_00FF_00FF | 0x3F00_3F00_3F00_3F00 }
+            let bytes = words.withUnsafeBytes { Data($0) }
+            try bytes.write(to: URL(fileURLWithPath: directory + "/weights.bin"))
             try await there.paceSite(LinkPace(bytesPerSecond: 1))
             _ = try await here.push(directory, as: "m")
             try await here.put("behind", "1")
