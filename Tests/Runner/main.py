@@ -27,7 +27,7 @@ def say(text):
 def run_part(stage, part, shows_output):
     if parts.is_interrupted.is_set():
         return parts.Outcome(time.time(), time.time(), 0, "", [f"{part} did not run: the run was interrupted"], [])
-    log = LOGS / (re.sub(r"[^\w.]+", "-", f"{stage.name}-{part}")[:100] + ".log")
+    log = LOGS / (re.sub(r"[^\w.+]+", "-", f"{stage.name}-{part}")[:100] + ".log")
     outcome = part.run(log, shows_output)
     text = f"{'FAILED' if outcome.failures else 'passed'} {outcome.ended - outcome.began:4.0f} s  {stage.name}: {part}"
     if outcome.failures and not shows_output:

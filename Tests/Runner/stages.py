@@ -93,6 +93,7 @@ LONG = [
     Stage("seeds", "200 simulated clusters, 100 pairs of sites", Phase.COMPUTE, seeds, ("optimised",)),
     Stage("campaign", "clients and faults on real processes", Phase.WAIT, campaign, ("build",),
           ("iproute2", "nftables")),
+    tests("disasters", "two sites, damage and liars, in one process", Phase.WAIT),
     tests("processes", "real processes, with failing disks and links", Phase.WAIT, OPTIMISED, packages=("openssl",)),
     outside("released", "the stores, verbs and metrics of each release", "Tests/Released/run"),
     outside("sites", "a failover between two sites", "Cluster/two-sites", "--seconds", "2", "--model-bytes",

@@ -14,17 +14,24 @@ from parts import DEBUG, REPOSITORY, Part
 # The built tests run without SwiftPM, which would let only one process run at a time.
 BUNDLE = [str(DEBUG / "HoldfastPackageTests.xctest"), "--testing-library", "swift-testing"]
 
-# The stage of each test target. A target that is not named here runs in the stage "library".
+CLUSTERS = "HoldfastTests.ClusterTests/"
+
+# The tests of each stage, by the beginning of their IDs. The first match counts. All other tests run in "library".
 HOMES = {
-    "SimulationTests": "cores", "ReplicaCoreTests": "cores", "RaftCoreTests": "cores", "LinearizabilityTests": "cores",
-    "StorageTests": "storage", "StorageLogTests": "storage", "CertificatesTests": "storage",
-    "BackupTests": "formats", "ModelTests": "formats",
-    "CLITests": "cli",
-    "EndToEndTests": "processes", "FaultTests": "processes", "RepairTests": "processes",
+    "cores": ("SimulationTests.", "ReplicaCoreTests.", "RaftCoreTests.", "LinearizabilityTests."),
+    "storage": ("StorageTests.", "StorageLogTests.", "CertificatesTests."),
+    "formats": ("BackupTests.", "ModelTests."),
+    "disasters": tuple(f"{CLUSTERS}{suite}/" for suite in (
+        "SiteTests", "SeedTests", "Outsiders", "HostileFrames", "SetBackTests", "QuarantineTests", "NodeOrphanTests",
+        "FoundingTests")),
+    "processes": ("EndToEndTests.", "FaultTests.", "RepairTests.", "CLITests.SuggestedCommandTests/"),
+    "cli": ("CLITests.",),
 }
 
 # These run their tests one at a time. So each suite inside them gets a process of its own.
-SERIAL = ("HoldfastTests.ClusterTests/", "EndToEndTests.EndToEndTests/", "FaultTests.FaultTests/")
+SERIAL = (CLUSTERS, "EndToEndTests.EndToEndTests/", "FaultTests.FaultTests/")
+# The tests of clusters share nothing. So a large suite of them is cut into processes with this many tests.
+CLUSTER_TESTS_MAX = 10
 
 # Suites that read test data from outside: the variable that names the data, and its folder in ../shared/peers.
 PEERS = {
@@ -78,29 +85,37 @@ def listed():
     return subprocess.run([*BUNDLE, "--list-tests"], capture_output=True, text=True, check=True).stdout.splitlines()
 
 
+def home(test):
+    return next((stage for stage, beginnings in HOMES.items() if test.startswith(beginnings)), "library")
+
+
 def share(tests, stage):
-    """The tests of a stage, by the process that runs them. Every test is in one process of one stage."""
+    """The tests of a stage, by the name of the process that runs them. Every test is in one process of one stage."""
     groups = collections.defaultdict(list)
     for test in tests:
-        target = test.split(".")[0]
-        if HOMES.get(target, "library") == stage:
-            inner = test.startswith(SERIAL) and re.match(r"[\w.]+/\w+/", test)
-            groups[inner[0] if inner else f"{target}."].append(test)
+        if home(test) == stage:
+            inner = test.startswith(SERIAL) and re.match(r"[\w.]+/\w+(?=/)", test)
+            name = inner[0] if inner else test.split(".")[0]
+            while test.startswith(CLUSTERS) and len(groups[name]) == CLUSTER_TESTS_MAX:
+                name += "+"
+            groups[name].append(test)
     return groups
+
+
+def pattern(own, everything):
+    """A filter for these tests and no others. It names whole suites where it can, because a long filter is slow."""
+    others = set(everything) - set(own)
+    suites = {test.split("/")[0] + "/" for test in own if "/" in test} - {test.split("/")[0] + "/" for test in others}
+    names = suites | {test for test in own if not test.startswith(tuple(suites))}
+    return "^(?:" + "|".join(re.escape(name) for name in sorted(names)) + ")"
 
 
 def parts(stage, program):
     groups = share(listed(), stage)
     if not groups:
         raise LookupError(f"the stage {stage} has no tests")
-    made = []
-    for prefix, tests in sorted(groups.items(), key=lambda group: -len(group[1])):
-        command = [*BUNDLE, "--filter", "^" + re.escape(prefix)]
-        for other in groups:
-            if other != prefix and other.startswith(prefix):
-                command += ["--skip", "^" + re.escape(other)]
-        made.append(part(command, prefix.rstrip("./"), str(program), tests))
-    return made
+    return [part([*BUNDLE, "--filter", pattern(tests, listed())], name, str(program), tests)
+            for name, tests in sorted(groups.items(), key=lambda group: -len(group[1]))]
 
 
 def part(command, name, program, tests=None):
@@ -124,8 +139,8 @@ def judge(output, tests, left_out):
     if tests is not None:
         wanted = [test for test in tests if not any(has([test], suite) for suite in left_out)]
         ran = re.search(r"Test run with (\d+) test", output)
-        if not ran or int(ran[1]) < len(wanted):
-            failures.append(f"only {ran[1] if ran else 0} of {len(wanted)} tests ran")
+        if not ran or int(ran[1]) != len(wanted):
+            failures.append(f"{ran[1] if ran else 0} tests ran instead of {len(wanted)}")
         for suite in COUNTING:
             if has(wanted, suite) and not re.search(rf"{suite}: \d+ of [1-9]\d* agree", output):
                 failures.append(f"{suite} did not replay anything")

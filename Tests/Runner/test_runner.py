@@ -38,7 +38,7 @@ class RunnerTests(unittest.TestCase):
         tests = ["NewTests.A/a()", "CLITests.B/b()", "FaultTests.FaultTests/C/c()", "FaultTests.FaultTests/d()"]
         shares = [group for stage in stages.ALL for group in swift_tests.share(tests, stage).values()]
         self.assertCountEqual(shares, [[test] for test in tests])
-        self.assertLessEqual(set(swift_tests.HOMES.values()), set(stages.ALL))
+        self.assertLessEqual(set(swift_tests.HOMES), set(stages.ALL))
 
     def test_tests_that_did_not_run_are_failures(self):
         def failures(output, tests, **left_out):
@@ -46,7 +46,7 @@ class RunnerTests(unittest.TestCase):
 
         ran = "✔ Test run with 1 test passed\n"
         self.assertEqual(failures(ran, ["T.A/a()"]), [])
-        self.assertEqual(failures(ran, ["T.A/a()", "T.A/b()"]), ["only 1 of 2 tests ran"])
+        self.assertEqual(failures(ran, ["T.A/a()", "T.A/b()"]), ["1 tests ran instead of 2"])
         self.assertTrue(failures(ran + '➜ Test a() skipped: "no wish"\n', ["T.A/a()"]))
         self.assertTrue(failures(ran + "KnownHistories: 0 of 0 agree", ["T.KnownHistories/a()"]))
         for every_suite, count in (("", 0), ("1", 1)):
