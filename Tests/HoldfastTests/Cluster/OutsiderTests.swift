@@ -229,7 +229,7 @@ extension ClusterTests {
                 let peers = try #require(try cluster.node(speaker).replica?.peers as? Peers)
                 // Sites have their own tests, and watches have more than one answer.
                 let others = FrameKind.allCases.filter { (70...89).contains($0.rawValue) } + [.watch]
-                let bodies = Set(boundaries)
+                let bodies = boundaries
                 for purpose in [Purpose.request, .bulk] {
                     let channel = try await RequestChannel.dial(
                         endpoint, hello: peers.introduction.hello(purpose, to: leader), on: loops.next(),

@@ -66,6 +66,10 @@ extension ClusterTests {
                 for number in numbers {
                     #expect(values[Key("k\(number)")] == Array("v\(number)".utf8), "at node \(id)")
                 }
+                // A get may be answered from memory, so it is asked too.
+                for number in stride(from: numbers.upperBound - 1, through: numbers.lowerBound, by: -10) {
+                    #expect(try await store.text(Key("k\(number)")) == "v\(number)", "at node \(id)")
+                }
             }
         }
 
