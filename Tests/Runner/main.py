@@ -1,6 +1,8 @@
 """Runs the stages that Tests/run was asked for. A stage that fails does not stop the others."""
 
 import concurrent.futures
+import dataclasses
+import math
 import os
 import re
 import signal
@@ -72,16 +74,18 @@ def filtered(options):
     def made():
         flags = subprocess.run(["Cluster/build", "--flags"], capture_output=True, text=True, check=True).stdout.split()
         program = os.environ.get("HOLDFAST_PROGRAM", str(parts.DEBUG / "holdfast"))
-        return [swift_tests.part(["swift", "test", "--skip-build", *flags, *options], "swift test", program)]
+        command = ["swift", "test", "--skip-build", *flags, *options]
+        part = swift_tests.part(command, "swift test", program, swift_tests.matching(options), is_exact=False)
+        return [dataclasses.replace(part, seconds_max=math.inf)]
 
-    return Stage("tests", "", Phase.ALONE, made, ("build",), ("patch", "openssl", "age"))
+    return Stage("tests", "", Phase.ALONE, made, ("build",), ("openssl", "age"))
 
 
 def choose(arguments):
     if not arguments:
         return stages.SHORT
     if arguments[0].startswith("-"):
-        return [stages.ALL["build"], filtered(arguments)]
+        return [stages.ALL["build"], stages.ALL["style"], filtered(arguments)]
     if unknown := [name for name in arguments if name not in stages.ALL and name != "long"]:
         print(f"There is no stage '{unknown[0]}'. See: Tests/run --list", file=sys.stderr)
         sys.exit(64)

@@ -15,8 +15,6 @@ REPOSITORY = pathlib.Path(__file__).resolve().parents[2]
 DEBUG = REPOSITORY / ".build/debug"
 # Copies, so that no later build changes a program while it is tested.
 OPTIMISED = REPOSITORY / ".build/optimised"
-# A command that runs longer hangs. The run ends it, so that it can report the other stages.
-SECONDS_MAX = 3600
 
 # How the test programs and the scripts name what went wrong.
 FAILURE = re.compile(r"^(?:✘ Test .* recorded an issue.*|(?:\S+ +)?FAILED\b.*|.*Fatal error.*|.*: error: .*)$", re.M)
@@ -40,6 +38,8 @@ class Part:
     command: list[str]
     name: str = ""
     environment: dict[str, str] = dataclasses.field(default_factory=dict)
+    # A command that runs longer hangs. The run ends it, so that it can report the other stages.
+    seconds_max: float = 1200
     # Reads the output, and answers what failed although the command did not, and what was skipped.
     judge: Callable[[str], tuple[list[str], list[str]]] = lambda output: ([], re.findall(r"SKIPPED:? +(.*)", output))
 
@@ -57,7 +57,9 @@ class Part:
         failures, skipped = self.judge(output)
         if status:
             named = list(dict.fromkeys(line[:300] for line in FAILURE.findall(output)))
-            failures = [*named, f"{self} ended with status {status}"]
+            is_late = time.time() - began > self.seconds_max
+            how = f"was ended after {self.seconds_max:.0f} s" if is_late else f"ended with status {status}"
+            failures = [*named, *failures, f"{self} {how}"]
         return Outcome(began, time.time(), seconds, output, failures, skipped)
 
     def _wait(self, log, shows_output):
@@ -67,7 +69,7 @@ class Part:
                 self.command, cwd=REPOSITORY, env=os.environ | self.environment, stdin=subprocess.DEVNULL,
                 stdout=file, stderr=subprocess.STDOUT, process_group=0)
         running.add(process.pid)
-        deadline = time.monotonic() + SECONDS_MAX
+        deadline = time.monotonic() + self.seconds_max
         with log.open("rb") as reader:
             while True:
                 ended, status, usage = os.wait4(process.pid, os.WNOHANG)

@@ -8,6 +8,8 @@ from collections.abc import Callable
 import swift_tests
 from parts import DEBUG, OPTIMISED, Part
 
+BUILD_SECONDS_MAX = 3600
+
 
 class Phase(enum.IntEnum):
     """The phases run one after the other. The parts of one phase run side by side, in lanes."""
@@ -35,7 +37,7 @@ class Stage:
     parts: Callable[[], list[Part]]
     # The builds that must have passed.
     needs: tuple[str, ...] = ()
-    # Debian's packages. They are installed before any stage begins.
+    # Debian's packages. They are installed before any stage begins, because sudo cannot ask for a password later.
     packages: tuple[str, ...] = ()
 
 
@@ -62,7 +64,9 @@ def seeds():
 
 def campaign():
     minutes = os.environ.get("HOLDFAST_CAMPAIGN_MINUTES", "2")
-    return [] if minutes == "0" else script("Tests/campaign", "--minutes", minutes, programs=DEBUG)()
+    if minutes == "0":
+        return []
+    return script("Tests/campaign", "--minutes", minutes, programs=DEBUG, seconds_max=1200 + 60 * float(minutes))()
 
 
 def tests(name, what, phase, program=DEBUG, **options):
@@ -77,9 +81,10 @@ def outside(name, what, *command, phase=Phase.WAIT, packages=(), **options):
 
 
 SHORT = [
-    Stage("build", "the unoptimised program and the tests", Phase.BUILD, script("Cluster/build", "--tests")),
+    Stage("build", "the unoptimised program and the tests", Phase.BUILD,
+          script("Cluster/build", "--tests", seconds_max=BUILD_SECONDS_MAX)),
     Stage("style", "format, linters, layers, links, mutation patches", Phase.COMPUTE, style,
-          packages=("patch", "shellcheck")),
+          packages=("patch", "shellcheck", "python3-venv")),
     tests("cores", "Raft, the state machine, the simulator", Phase.COMPUTE),
     tests("storage", "log, rows, chunks, certificates", Phase.COMPUTE, packages=("openssl",)),
     tests("formats", "model files and backup repositories", Phase.COMPUTE, packages=("openssl", "age")),
@@ -89,7 +94,9 @@ SHORT = [
 
 # In each phase the slowest begin first.
 LONG = [
-    Stage("optimised", "the fast program, as a release", Phase.BUILD_OPTIMISED, script("Tests/Runner/optimise")),
+    Stage("optimised", "the fast program, and a release of it", Phase.BUILD_OPTIMISED,
+          script("Tests/Runner/optimise", seconds_max=BUILD_SECONDS_MAX),
+          packages=("binutils", "libsnappy-dev", "liblz4-dev", "libbz2-dev", "libgflags-dev")),
     Stage("seeds", "200 simulated clusters, 100 pairs of sites", Phase.COMPUTE, seeds, ("optimised",)),
     Stage("campaign", "clients and faults on real processes", Phase.WAIT, campaign, ("build",),
           ("iproute2", "nftables")),
@@ -100,14 +107,15 @@ LONG = [
             str(8 << 20), packages=("iproute2", "nftables")),
     outside("rates", "the quickstart with the fast program", "Cluster/quickstart", "--optimised"),
     outside("release", "the tarball in a bare Debian and Ubuntu", "sh", "-c",
-            'exec Tests/release "$HOLDFAST_BIN"/*.tar.gz', packages=("mmdebstrap", "curl")),
+            'exec Tests/release "$HOLDFAST_BIN"/*.tar.gz', packages=("mmdebstrap", "curl", "systemd")),
     outside("backups", "backups and restores from outside", "Tests/Backups/run", phase=Phase.ALONE, packages=("age",)),
     outside("attacks", "a hostile client against real nodes", "Tests/Hostile/run", phase=Phase.ALONE,
             packages=("openssl",)),
 ]
 
 # Only by its name. CI runs it first, as a newcomer does.
-QUICKSTART = Stage("quickstart", "a newcomer's first command", Phase.BUILD, script("Cluster/quickstart"))
+QUICKSTART = Stage("quickstart", "a newcomer's first command", Phase.BUILD,
+                   script("Cluster/quickstart", seconds_max=BUILD_SECONDS_MAX), packages=("curl",))
 
 ALL = {stage.name: stage for stage in [QUICKSTART, *SHORT, *LONG]}
 

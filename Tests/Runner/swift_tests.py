@@ -2,6 +2,7 @@
 
 import collections
 import functools
+import itertools
 import os
 import pathlib
 import re
@@ -57,7 +58,7 @@ def find_peers():
 
 
 def has(tests, suite):
-    return tests is None or any(f".{suite}/" in test for test in tests)
+    return any(f".{suite}/" in test for test in tests)
 
 
 def lacking(tests):
@@ -114,15 +115,26 @@ def parts(stage, program):
     groups = share(listed(), stage)
     if not groups:
         raise LookupError(f"the stage {stage} has no tests")
-    return [part([*BUNDLE, "--filter", pattern(tests, listed())], name, str(program), tests)
+    return [part([*BUNDLE, "--filter", pattern(tests, listed())], name, str(program), tests, is_exact=True)
             for name, tests in sorted(groups.items(), key=lambda group: -len(group[1]))]
 
 
-def part(command, name, program, tests=None):
-    """A run of Swift tests. `tests` are those that it must run, if they are known."""
+def matching(options):
+    """The tests that `swift test` may run with these options."""
+    words = [word for option in options for word in (option.split("=", 1) if option.startswith("--") else [option])]
+    filters = [value for option, value in itertools.pairwise(words) if option == "--filter"]
+    try:
+        return [test for test in listed() if not filters or any(re.search(each, test) for each in filters)]
+    except re.error:
+        return listed()  # Swift may understand the pattern all the same.
+
+
+def part(command, name, program, tests, is_exact):
+    """A run of Swift tests. With `is_exact`, it must run all of `tests` and no others."""
     left_out = lacking(tests)
     skips = [word for suite in left_out for word in ("--skip", suite)]
-    return Part(command + skips, name, environment(program), lambda output: judge(output, tests, left_out))
+    expected = tests if is_exact else None
+    return Part(command + skips, name, environment(program), judge=lambda output: judge(output, expected, left_out))
 
 
 def judge(output, tests, left_out):
