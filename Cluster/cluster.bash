@@ -160,14 +160,19 @@ end_within() {
     wait "$2" 2>/dev/null || true
 }
 
-# free_ports N: N ports that nobody has, chosen by the system.
+# free_ports N: N ports that nobody has. They lie below those that the system gives away and those of the tests, so
+# that a node finds its port free again after a restart.
 free_ports() {
     python3 - "$1" <<'PYTHON'
-import socket, sys
-sockets = [socket.socket() for _ in range(int(sys.argv[1]))]
-for each in sockets:
-    each.bind(("127.0.0.1", 0))
-print(*(each.getsockname()[1] for each in sockets))
+import itertools, random, socket, sys
+def is_free(port):
+    with socket.socket() as probe:
+        try:
+            probe.bind(("127.0.0.1", port))
+        except OSError:
+            return False
+        return True
+print(*itertools.islice(filter(is_free, random.sample(range(10_000, 12_000), 2_000)), int(sys.argv[1])))
 PYTHON
 }
 
