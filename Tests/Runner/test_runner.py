@@ -51,4 +51,5 @@ class RunnerTests(unittest.TestCase):
         self.assertTrue(failures(ran + "KnownHistories: 0 of 0 agree", ["T.KnownHistories/a()"]))
         for every_suite, count in (("", 0), ("1", 1)):
             with mock.patch.dict(os.environ, HOLDFAST_EVERY_SUITE=every_suite):
-                self.assertEqual(len(failures(ran, ["T.SignatureVectors/a()"], SignatureVectors="no data")), count)
+                found = failures(ran, ["T.A/a()", "T.SignatureVectors/a()"], SignatureVectors="no data")
+                self.assertEqual(len(found), count)
