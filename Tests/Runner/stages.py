@@ -80,6 +80,7 @@ def outside(name, what, *command, phase=Phase.WAIT, packages=(), **options):
     return Stage(name, what, phase, script(*command, programs=OPTIMISED, **options), ("optimised",), packages)
 
 
+# In each phase, the stages with the longest parts begin first.
 SHORT = [
     Stage("build", "the unoptimised program and the tests", Phase.BUILD,
           script("Cluster/build", "--tests", seconds_max=BUILD_SECONDS_MAX)),
@@ -88,11 +89,10 @@ SHORT = [
     tests("cores", "Raft, the state machine, the simulator", Phase.COMPUTE),
     tests("storage", "log, rows, chunks, certificates", Phase.COMPUTE, packages=("openssl",)),
     tests("formats", "model files and backup repositories", Phase.COMPUTE, packages=("openssl", "age")),
-    tests("library", "network, chunks, clusters in one process", Phase.WAIT, packages=("openssl", "age")),
     tests("cli", "the command line", Phase.WAIT),
+    tests("library", "network, chunks, clusters in one process", Phase.WAIT, packages=("openssl", "age")),
 ]
 
-# In each phase the slowest begin first.
 LONG = [
     Stage("optimised", "the fast program, and a release of it", Phase.BUILD_OPTIMISED,
           script("Tests/Runner/optimise", seconds_max=BUILD_SECONDS_MAX),
