@@ -98,17 +98,6 @@ extension Router {
             history.add(site)
         }
         let names = error.details["primary"]?.split(separator: ",").compactMap { Endpoint(String($0)) } ?? []
-        guard let first = names.first, learns else { return false }
-        know(names)
-        return state.withLock { state in
-            guard let place = state.targets.firstIndex(where: { $0.name == "\(first)" }) else { return false }
-            state.preferred = place
-            state.uploads = place
-            state.leader = nil
-            state.detour = (name, names.map { "\($0)" }, state.detour?.isAnswered ?? false)
-            // Sessions do not cross sites.
-            state.session = nil
-            return true
-        }
+        return learns && know(names, asPrimaryOf: name)
     }
 }

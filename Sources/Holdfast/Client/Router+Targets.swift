@@ -91,10 +91,15 @@ extension Router {
     // MARK: Members
 
     /// These are the members now: others are asked no more, but for those that the caller gave.
-    func know(_ endpoints: [Endpoint]) {
+    ///
+    /// - Parameter standby: the node that has named these addresses as its primary. Requests then go to the first one.
+    ///   That is one step with taking them, because a list of the standby's members may arrive at any moment.
+    /// - Returns: whether the addresses were taken.
+    @discardableResult
+    func know(_ endpoints: [Endpoint], asPrimaryOf standby: String? = nil) -> Bool {
         let names = endpoints.map { "\($0)" }
-        let dropped = state.withLock { state -> [any RequestTarget] in
-            guard !endpoints.isEmpty, let makeTarget = state.makeTarget else { return [] }
+        let dropped = state.withLock { state -> [any RequestTarget]? in
+            guard !endpoints.isEmpty, let makeTarget = state.makeTarget else { return nil }
             let old = state.targets
             var targets = old.filter { names.contains($0.name) || state.given.contains($0.name) }
             for (name, endpoint) in zip(names, endpoints) where !targets.contains(where: { $0.name == name }) {
@@ -106,9 +111,16 @@ extension Router {
             state.preferred = preferred ?? 0
             state.uploads = uploads ?? 0
             state.targets = targets
+            if let standby, let first = targets.firstIndex(where: { $0.name == names[0] }) {
+                (state.preferred, state.uploads, state.leader) = (first, first, nil)
+                state.detour = (standby, names, state.detour?.isAnswered ?? false)
+                // Sessions do not cross sites.
+                state.session = nil
+            }
             return old.filter { place(of: $0) == nil }
         }
-        for target in dropped { (target as? RemoteNode)?.close() }
+        for target in dropped ?? [] { (target as? RemoteNode)?.close() }
+        return dropped != nil
     }
 
     /// Looks at the node of a watch now and then. Returns when the node does not answer, or is cut off from the other members: then it hears of
