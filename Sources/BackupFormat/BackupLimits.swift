@@ -7,7 +7,7 @@ package enum BackupLimits {
     package static let repositoriesMax = 8
     /// Patterns of `exclude`. With 128 bytes each, they fit a request.
     static let patternsMax = 64
-    /// Backups or proofs in one repository: a publish every 30 seconds, kept for two weeks, makes 40,000.
+    /// The most backups or proofs in one repository. One backup every 30 seconds makes 40,000 in two weeks.
     static let documentsMax = 100_000
     /// A manifest, a proof or a mark. A proof names every backup in 20 bytes.
     static let smallBytesMax = 4 << 20
@@ -24,7 +24,7 @@ package enum BackupLimits {
     package static let joinedMilliseconds: UInt64 = 3_600_000
     /// Requests to a store that are under way at once.
     package static let window = 8
-    /// How long after a write a node's backups go on giving way.
+    /// After each write of the node, its backups use only one thread for this long.
     static let quietWait = TimeAmount.milliseconds(100)
     /// How often an object is sent, or read, before the store counts as failed.
     static let triesMax = 3

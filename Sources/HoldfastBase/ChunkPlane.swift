@@ -23,7 +23,7 @@ extension ChunkSource {
     package func source(for model: ModelVersion) -> any ChunkSource { self }
 }
 
-/// What a push needs of a cluster, in the order in which it calls it.
+/// The calls that a push makes to a cluster. They are listed in the order of their use.
 package protocol UploadPlane: Sendable {
     /// Opens the upload, and reserves `bytes` of its quotas; opening it again with the same name is no error.
     @discardableResult

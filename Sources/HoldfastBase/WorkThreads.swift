@@ -3,11 +3,11 @@ package import NIOPosix
 
 /// Threads for blocking work, so that neither the cooperative pool nor an event loop waits for a disk.
 ///
-/// Work that has begun runs to its end and is waited for, also when the task is cancelled. So nothing that it writes
-/// comes after the caller has gone on.
+/// Once work has begun, the caller waits for its end, even if the task is cancelled. So the work never writes
+/// anything after the call has returned.
 package final class WorkThreads: Sendable {
     /// The threads on which the whole process reads, hashes and writes models. They live as long as the process.
-    /// There are two more than cores: hashing keeps the cores busy while a read or a write waits for a disk.
+    /// Each core has one thread for hashing. Two more threads can wait for a disk meanwhile.
     package static let models = WorkThreads(count: System.coreCount + 2, refusesCancelledTasks: true)
 
     /// For a library that takes a pool.
@@ -23,7 +23,7 @@ package final class WorkThreads: Sendable {
         pool.start()
     }
 
-    /// Runs blocking work on one of the threads. Throws `unavailable` after `stop()`.
+    /// Runs `body` on one of the threads. If the threads were stopped, this throws `unavailable`.
     package func run<Value: Sendable>(
         _ body: @escaping @Sendable () throws(HoldfastError) -> Value
     ) async throws(HoldfastError) -> Value {

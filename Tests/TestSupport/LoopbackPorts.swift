@@ -3,7 +3,7 @@ internal import Synchronization
 
 /// Ports of 127.0.0.1 that are free, and stay free until a node takes them or while it is down.
 ///
-/// 1. They lie below the ports that the system gives to outgoing connections.
+/// 1. Outgoing connections never get these ports, because the system gives them higher ones.
 /// 2. They come from a block that no other test process uses: this process keeps the block's first port bound.
 /// 3. This process hands out no port twice.
 package func freePorts(_ count: Int) throws -> [UInt16] {
@@ -48,7 +48,7 @@ private func reserveBlock() throws -> Range<UInt16> {
     }
     throw Unexpected(
         "No block of ports is free from \(lowest) up to \(firstEphemeral), where \(setting) begins. "
-            + "Check that the loopback interface is up, or let that range begin higher.")
+            + "Check that the loopback interface is up, or raise the first number in that file.")
 }
 
 /// A socket that has the port to itself; nil if the port is taken.

@@ -74,7 +74,7 @@ final class ElasticCluster: Sendable {
         ClusterReports.add(self) { [weak self] say in await self?.report(to: say) }
     }
 
-    /// `base` reports the log lines of all nodes, and the status of the founders.
+    /// This need not report the logs or the founders' status, because the cluster `base` does.
     private func report(to say: @Sendable (String) -> Void) async {
         let stores: [UInt64: Store] = nodes.withLock { nodes in nodes.mapValues { $0.store } }
         for (id, store) in stores {
