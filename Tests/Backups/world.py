@@ -109,11 +109,14 @@ class Caller:
 
 class World(Caller):
     def __init__(self, program, work, seed=None, seaweed=None, keeps_data=False):
-        self.program, self.work, self.seed, self.seaweed, self.keeps_data = program, work, seed, seaweed, keeps_data
+        self.program, self.work, self.find_seed, self.seaweed, self.keeps_data = program, work, seed, seaweed, keeps_data
         self.random, self.numbers = random.Random(), itertools.count(1)
         self.commands, self.sites, self.liars = [], [], []
         work.mkdir(parents=True)
         self.environment = os.environ | {"XDG_CONFIG_HOME": str(work / "config"), "TMPDIR": str(work)}
+
+    @property
+    def seed(self): return self.find_seed()
 
     def path(self, name): return self.work / f"{name}-{next(self.numbers)}"
 
