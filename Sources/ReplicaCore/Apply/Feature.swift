@@ -6,8 +6,10 @@
 package enum FeatureVersion {
     /// What a cluster has until it is raised.
     package static let first: UInt32 = 1
+    /// The one after `first`. Directories from before TLS have the numbers 2 and 3, so no release may use those.
+    package static let fourth: UInt32 = 4
     /// The newest that this build knows.
-    package static let known: UInt32 = 1
+    package static let known = fourth
 }
 
 /// When the replicated feature version may rise: a pure decision of the leader.
