@@ -6,6 +6,8 @@ struct TensorTable {
     /// Their index of the file is 0.
     var tensors: [Manifest.Tensor] = []
     var notes: [SafetensorsHeader.Note] = []
+    /// Sentences for whoever pushes the file, if Holdfast cannot list its tensors. They name the file and the reason.
+    var warning: String?
     /// The lengths of the chunks that a push cuts the file into.
     let cuts: () -> [UInt32]
 
