@@ -1,0 +1,58 @@
+/// Something that the author of a version should know, although the push has succeeded.
+///
+///     let result = try await store.push("./llama", as: "llama")
+///     if result.warnings.contains(where: { $0.kind == .missingFiles }) { … }
+public struct PushWarning: Encodable, Sendable, Hashable {
+    /// What a warning is about. Later releases may add kinds.
+    public struct Kind: RawRepresentable, Encodable, Sendable, Hashable {
+        /// The name in JSON.
+        public let rawValue: String
+
+        /// The kind with this name.
+        public init(rawValue: String) { self.rawValue = rawValue }
+
+        /// Files of other programs, or of Holdfast itself, are not in the version.
+        public static let leftOut = Kind(rawValue: "left-out")
+        /// A directory without files is not in the version.
+        public static let emptyDirectory = Kind(rawValue: "empty-directory")
+        /// A pattern of `include` or `exclude` matches nothing.
+        public static let unusedPattern = Kind(rawValue: "unused-pattern")
+        /// The files themselves, or the notes of their download, name files that the version lacks.
+        public static let missingFiles = Kind(rawValue: "missing-files")
+        /// A download into the directory has not ended, or a file has another size than was downloaded.
+        public static let unfinishedDownload = Kind(rawValue: "unfinished-download")
+        /// A file only stands in for the real one.
+        public static let placeholder = Kind(rawValue: "placeholder")
+        /// The signature covers files that a push usually leaves out.
+        public static let signedFiles = Kind(rawValue: "signed-files")
+        /// A file is stored, but its tensors cannot be listed or read one by one.
+        public static let noTensorTable = Kind(rawValue: "no-tensor-table")
+        /// Whoever names no version still gets another one.
+        public static let notLatest = Kind(rawValue: "not-latest")
+        /// The push could not make one of its checks.
+        public static let notChecked = Kind(rawValue: "not-checked")
+    }
+
+    /// What it is about.
+    public var kind: Kind
+    /// The whole warning, for people. It names only the first few of `paths`.
+    public var message: String
+    /// The files and directories that it is about, below the directory that was pushed.
+    public var paths: [String]
+
+    /// A warning by its parts.
+    public init(_ kind: Kind, _ message: String, paths: [String] = []) {
+        self.kind = kind
+        self.message = message
+        self.paths = paths
+    }
+
+    /// A warning that lists `paths` behind `subject`, and ends with `advice`. Nil if there are no paths.
+    package init?(_ kind: Kind, _ subject: String, _ paths: [String], advice: String = "") {
+        guard !paths.isEmpty else { return nil }
+        let shown = paths.prefix(8).map { "'\($0)'" }
+        let rest = paths.count > shown.count ? " and \(paths.count - shown.count) more" : ""
+        let end = advice.isEmpty ? "" : " " + advice
+        self.init(kind, "\(subject): \(shown.joined(separator: ", "))\(rest).\(end)", paths: paths)
+    }
+}
