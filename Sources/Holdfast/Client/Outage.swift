@@ -4,8 +4,8 @@ internal import Transport
 
 /// Why no request can succeed at the moment. An election is no outage: enough nodes answer during one.
 enum Outage: Sendable, Equatable {
-    /// No address answers.
-    case unreachable(String)
+    /// No address answers; `endpoint` is the first of them.
+    case unreachable(String, endpoint: String)
     /// A standby has sent the client to its primary, which takes none of the client's tokens.
     case closedPrimary
     /// Too few voters answer.
@@ -32,17 +32,17 @@ enum Outage: Sendable, Equatable {
             return
         }
         if findings.count == 1, case .silent(let sentence)? = findings.values.first {
-            self = .unreachable("\(sentence) Check the address, or start the node.")
+            self = .unreachable("\(sentence) Check the address, or start the node.", endpoint: addresses[0])
         } else {
             self = .unreachable(
-                "No node answers at \(addresses.listed("or")). Check the addresses, or start the nodes.")
+                "No node answers at \(addresses.listed("or")). Check the addresses, or start the nodes.", endpoint: addresses[0])
         }
     }
 
     /// The error for a request; nil if this outage does not keep it from succeeding.
     func error(needsQuorum: Bool) -> HoldfastError? {
         switch self {
-        case .unreachable(let sentence): HoldfastError(.unavailable, sentence)
+        case .unreachable(let sentence, let endpoint): HoldfastError(.unavailable, sentence, details: ["endpoint": endpoint])
         case .closedPrimary:
             HoldfastError(
                 .unauthenticated,

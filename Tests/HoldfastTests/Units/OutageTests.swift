@@ -45,6 +45,6 @@ import Testing
         #expect(Outage.noQuorum("Alone.").error(needsQuorum: false) == nil)
         #expect(
             Outage(["a": .silent("Gone."), "b": .silent("Gone.")])
-                == .unreachable("No node answers at a or b. Check the addresses, or start the nodes."))
+                == .unreachable("No node answers at a or b. Check the addresses, or start the nodes.", endpoint: "a"))
     }
 }
