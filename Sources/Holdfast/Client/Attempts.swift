@@ -22,6 +22,8 @@ struct Attempts {
     private var last: (error: HoldfastError, isAnswer: Bool)?
     /// Names of those that could not be reached since one answered.
     private var silent: Set<String> = []
+    /// The nodes that lack the permission for one of their files.
+    private var denied: Set<String> = []
     /// The nodes that have not let this client in, and the time of the first refusal.
     private var refusals: (nodes: Set<String>, since: NIODeadline)?
     private var pauses = 0
@@ -62,6 +64,11 @@ struct Attempts {
         } else if failure.isAnswer, !leadsToRefusal(failure.error) {
             // This node takes the token, so the client waits as long as for any election.
             refusals = nil
+        }
+        // A node that may not use its own file will not be allowed to a moment later.
+        if failure.error.details["denied"] != nil {
+            denied.insert(name)
+            if denied.count >= nodes { return .giveUp(outcome(after: failure.error)) }
         }
         if isFollowed || Self.isWorthRepeating(code) { return .askAgain }
         if code == .resourceExhausted, full < others {

@@ -47,6 +47,8 @@ package final class DataDirectory: Sendable {
         try DataDirectory.requireFormatted(layout)
         let versions = NodeIdentity.formatVersions.lowerBound...formatVersionMax
         _ = try readIdentity(layout, versions)  // Before the lock, which would touch what is not ours. Keeps (3).
+        try Ownership.requireOwner(of: layout)
+        try Ownership.requireAccess(to: layout)
         let lock = try OpenLock(layout, asServer: asServer)
         try refuseRemoved(layout)
         if !recovers { try refuseRecovering(layout) }

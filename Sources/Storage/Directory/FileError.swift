@@ -12,6 +12,8 @@ package struct FileError: Error, Sendable, Equatable, CustomStringConvertible {
     package var isNoSpace: Bool { number == ENOSPC || number == EDQUOT }
     /// There is nothing at that path.
     package var isMissing: Bool { number == ENOENT }
+    /// This user may not use the path.
+    package var isDenied: Bool { number == EACCES }
     /// The directory that should hold the path is not there, or is none.
     var lacksDirectory: Bool { number == ENOENT || number == ENOTDIR }
     /// Something else lies at that path, and is not ours to move.
@@ -26,7 +28,7 @@ package struct FileError: Error, Sendable, Equatable, CustomStringConvertible {
         if isNoSpace { return "The disk of \(path) is full. Free some space on it, and try again." }
         let advice =
             if number == EACCES || number == EPERM {
-                "Run the command as the user who owns the directory."
+                Ownership.advice(about: path)
             } else if number == EROFS {
                 "Mount the disk for writing."
             } else if isInTheWay {
