@@ -11,7 +11,9 @@ struct Failure: Error, Equatable {
     init(_ error: HoldfastError, status: Int32? = nil) {
         self.error = error
         // Neither another try nor other rights in the cluster help against a file that cannot be used.
-        let isOfFile = (error.details["file"] ?? error.details["denied"]) != nil && [.unavailable, .permissionDenied].contains(error.code)
+        let isOfFile =
+            (error.details["file"] ?? error.details["denied"]) != nil
+            && [.unavailable, .permissionDenied].contains(error.code)
         self.status = status ?? (isOfFile ? ExitStatus.failed : ExitStatus.of(error.code))
     }
 

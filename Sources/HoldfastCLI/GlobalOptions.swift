@@ -28,7 +28,14 @@ struct GlobalOptions: ParsableArguments {
     @Flag(help: .hidden)
     var wide = false
 
-    @Option(help: .hidden)
+    @Option(
+        help: .hidden,
+        transform: { text in
+            guard let seconds = Units.secondsOrSpan(in: text) else {
+                throw ValidationError("Write a number of seconds, or a time like 90s or 5m.")
+            }
+            return seconds
+        })
     var timeout: Double?
 
     @Option(
@@ -55,7 +62,7 @@ extension GlobalOptions {
     ) throws(Failure) -> Int {
         var seconds = timeout ?? 30
         if timeout == nil, let text = environment["HOLDFAST_TIMEOUT"], !text.isEmpty {
-            guard let number = Double(text) else {
+            guard let number = Units.secondsOrSpan(in: text) else {
                 throw .usage("HOLDFAST_TIMEOUT is '\(text)'. Set it to a number of seconds.")
             }
             seconds = number

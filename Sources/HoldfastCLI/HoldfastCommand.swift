@@ -20,8 +20,9 @@ struct HoldfastCommand: AsyncParsableCommand {
 
     /// Parses and runs `arguments` (without the program's name), reports what failed, and returns the exit status.
     static func perform(_ arguments: [String]) async -> Int32 {
-        let arguments = asksForVersion(arguments) ? ["version"] + arguments.dropFirst() : arguments
+        let arguments = asksForVersion(arguments) ? ["version"] + arguments.filter { $0 == "--json" } : arguments
         do {
+            try Invocation.requireUTF8()
             if let failure = Misspelling.unknownVerb(in: arguments) { throw failure }
             var command = try parseAsRoot(arguments)
             // Every chunk of a push or a pull has a buffer of its own, and the kernel would clear new pages for each.
@@ -42,8 +43,17 @@ struct HoldfastCommand: AsyncParsableCommand {
         }
     }
 
-    /// Whether the first word asks for the version of the program. After a verb, `--version` names that of a model.
-    static func asksForVersion(_ arguments: [String]) -> Bool { ["--version", "-v"].contains(arguments.first) }
+    /// Whether the line asks for the version of the program. After a verb about models, `--version` names a model's.
+    static func asksForVersion(_ arguments: [String]) -> Bool {
+        if ["--version", "-v"].contains(arguments.first) { return true }
+        let words = arguments.prefix { $0 != "--" }
+        // With a value it is a mistake, and a script must not take the answer for the verb's.
+        guard let place = words.firstIndex(of: "--version"), words[(place + 1)...].first?.hasPrefix("-") != false else {
+            return false
+        }
+        let verb = VerbPath.find(in: arguments).verb
+        return !verb.command.helpMessage(includeHidden: true).contains("--version <")
+    }
 
     /// Prints `error` where it belongs and returns the exit status that it means.
     private static func report(_ error: any Error, after arguments: [String]) -> Int32 {
@@ -75,6 +85,7 @@ struct HoldfastCommand: AsyncParsableCommand {
 enum Main {
     static func main() async {
         Interrupt.ignoreBrokenPipes()
+        Invocation.tidyVariables()
         let status = await HoldfastCommand.perform(Array(CommandLine.arguments.dropFirst()))
         SiteNote.print(status: status, json: CommandLine.arguments.prefix { $0 != "--" }.contains("--json"))
         Interrupt.exit(status)

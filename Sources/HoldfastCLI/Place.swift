@@ -20,7 +20,7 @@ enum Place: Equatable {
         } else if let text = environment["HOLDFAST_ENDPOINT"], !text.isEmpty {
             self = .endpoints(try Self.list([text]))
         } else if let directory = environment["HOLDFAST_LOCAL"], !directory.isEmpty {
-            self = .local(directory)
+            self = .local(try TypedPath.read(directory, from: "HOLDFAST_LOCAL"))
         } else {
             throw .usage(
                 "Which store? Name a cluster with --endpoint HOST:PORT or a directory with --local DIR, "
@@ -51,7 +51,7 @@ enum Place: Equatable {
 
     private static func directory(_ path: String) throws(Failure) -> String {
         guard !path.isEmpty else { throw .usage("--local needs the path of a directory.") }
-        return path
+        return try TypedPath.read(path, from: "--local")
     }
 
     /// The addresses in lists with commas, each once.

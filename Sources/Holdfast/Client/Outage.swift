@@ -35,14 +35,16 @@ enum Outage: Sendable, Equatable {
             self = .unreachable("\(sentence) Check the address, or start the node.", endpoint: addresses[0])
         } else {
             self = .unreachable(
-                "No node answers at \(addresses.listed("or")). Check the addresses, or start the nodes.", endpoint: addresses[0])
+                "No node answers at \(addresses.listed("or")). Check the addresses, or start the nodes.",
+                endpoint: addresses[0])
         }
     }
 
     /// The error for a request; nil if this outage does not keep it from succeeding.
     func error(needsQuorum: Bool) -> HoldfastError? {
         switch self {
-        case .unreachable(let sentence, let endpoint): HoldfastError(.unavailable, sentence, details: ["endpoint": endpoint])
+        case .unreachable(let sentence, let endpoint):
+            HoldfastError(.unavailable, sentence, details: ["endpoint": endpoint])
         case .closedPrimary:
             HoldfastError(
                 .unauthenticated,

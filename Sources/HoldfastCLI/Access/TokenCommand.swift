@@ -185,11 +185,9 @@ struct TokenCommand: ParsableCommand {
         var global: GlobalOptions
 
         func run() throws {
-            let lines = String(decoding: try Input.file(file, limit: 64 << 10, what: "the certificate"), as: UTF8.self)
-                .split(whereSeparator: \.isNewline).drop { !$0.hasPrefix("-") }.dropFirst().prefix {
-                    !$0.hasPrefix("-")
-                }
-            let certificate = Array(Data(base64Encoded: lines.joined()) ?? Data())
+            let text = String(decoding: try Input.file(file, limit: 64 << 10, what: "the certificate"), as: UTF8.self)
+            let body = text.firstMatch(of: /-----BEGIN CERTIFICATE-----([^-]*)/)?.1 ?? ""
+            let certificate = Array(Data(base64Encoded: String(body.filter { !$0.isWhitespace })) ?? Data())
             if let given = try global.tokenFile.map(GlobalOptions.tokens)
                 ?? (global.login == nil ? Token.fromEnvironment() : nil)
             {

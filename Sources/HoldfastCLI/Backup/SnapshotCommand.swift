@@ -117,7 +117,7 @@ struct SnapshotCommand: ParsableCommand {
                   holdfast snapshot save backup.hfs
                 """)
 
-        @Argument(help: "The file to make.")
+        @Argument(help: "The file to make.", transform: TypedPath.argument)
         var file: String
         @Flag(help: .private)
         var withChunks = false
@@ -163,7 +163,7 @@ struct SnapshotCommand: ParsableCommand {
                   holdfast snapshot inspect backup.hfs
                 """)
 
-        @Argument(help: "The file.")
+        @Argument(help: "The file.", transform: TypedPath.argument)
         var file: String
         @OptionGroup(title: "Global options")
         var global: GlobalOptions
@@ -192,9 +192,9 @@ struct SnapshotCommand: ParsableCommand {
                   holdfast snapshot restore backup.hfs --data ./restored
                 """)
 
-        @Argument(help: "The file.")
+        @Argument(help: "The file.", transform: TypedPath.argument)
         var file: String
-        @Option(help: ArgumentHelp("The directory to make.", valueName: "dir"))
+        @Option(help: ArgumentHelp("The directory to make.", valueName: "dir"), transform: TypedPath.argument)
         var data: String
         @Option(help: ArgumentHelp("The node's ID.", valueName: "n"))
         var id: UInt64 = 1

@@ -46,8 +46,9 @@ struct BenchCommand: AsyncParsableCommand {
     var clients = 1
     @Option(help: ArgumentHelp("Connections that the clients share (put, get, fill).", valueName: "n"))
     var connections = 1
-    @Option(help: ArgumentHelp("The length of a value (put, get, fill).", valueName: "n"))
-    var valueBytes = 256
+    @Option(
+        help: ArgumentHelp("The length of a value (put, get, fill).", valueName: "n"), transform: Units.sizeArgument)
+    var valueBytes: Int = 256
     @Option(help: ArgumentHelp("How long to measure (put, get).", valueName: "n"))
     var seconds = 10.0
     @Option(
@@ -61,9 +62,11 @@ struct BenchCommand: AsyncParsableCommand {
     var versions = 10
     @Option(help: ArgumentHelp("How many keys to write (fill).", valueName: "n"))
     var rows = 100_000
-    @Option(help: ArgumentHelp("The size of the model (push, pull).", valueName: "n"))
-    var bytes = 256 << 20
-    @Option(help: ArgumentHelp("Use this model instead of random bytes (push, pull).", valueName: "path"))
+    @Option(help: ArgumentHelp("The size of the model (push, pull).", valueName: "n"), transform: Units.sizeArgument)
+    var bytes: Int = 256 << 20
+    @Option(
+        help: ArgumentHelp("Use this model instead of random bytes (push, pull).", valueName: "path"),
+        transform: TypedPath.argument)
     var source: String?
     @Option(help: ArgumentHelp("Send N requests a second in total (put, get).", valueName: "n"))
     var rate: Double?

@@ -58,7 +58,7 @@ struct NodeOrphansCommand: ParsableCommand {
 
         @Argument(help: "The ID of the node.")
         var node: UInt64
-        @Argument(help: "The file to make.")
+        @Argument(help: "The file to make.", transform: TypedPath.argument)
         var file: String
         @OptionGroup(title: "Global options")
         var global: GlobalOptions

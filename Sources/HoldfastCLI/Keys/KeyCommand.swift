@@ -41,12 +41,17 @@ struct KeyPut: AsyncParsableCommand {
     var global: GlobalOptions
 
     func run() async throws {
-        guard value != nil || isatty(STDIN_FILENO) == 0 else {
+        let bytes: [UInt8]? =
+            switch value {
+            case nil: try Input.redirected(limit: Input.valueBytesMax, what: "the value")
+            case "-"?: try Input.standard(limit: Input.valueBytesMax, what: "the value")
+            case let text?: Array(text.utf8)
+            }
+        guard let bytes else {
             throw Failure.usage(
-                "The value is missing. Write it after the key: holdfast key put \(Shell.word(key)) VALUE")
+                "The value is missing. Write it after the key, or '' for an empty one: "
+                    + "holdfast key put \(Shell.word(key)) VALUE")
         }
-        var bytes = Array((value ?? "").utf8)
-        if value == nil || value == "-" { bytes = try Input.standard(limit: Input.valueBytesMax, what: "the value") }
         let written = try await global.withStore(creating: true) { store in
             let written = try await store.explainingConflict(at: Key(key), expected: ifRevision) {
                 try await store.put(Key(key), bytes, ifRevision: ifRevision)
@@ -260,33 +265,6 @@ enum Missing {
             HoldfastError(
                 .notFound, "Key '\(key)' does not exist\(time). List the keys with: holdfast key list",
                 details: ["key": key]))
-    }
-}
-
-/// Standard input and files as arguments.
-enum Input {
-    /// The longest value of a key, in bytes; the library checks it too.
-    static let valueBytesMax = 512 << 10
-
-    /// Standard input to its end.
-    static func standard(limit: Int, what: String) throws(Failure) -> [UInt8] {
-        if isatty(STDIN_FILENO) == 1 { StandardError.line("Type \(what), and end it with Ctrl-D.") }
-        guard let bytes = Descriptor.readAll(STDIN_FILENO, limit: limit) else {
-            throw .usage("Cannot read \(what) from standard input. It may have at most \(limit >> 10) KiB.")
-        }
-        return bytes
-    }
-
-    /// A file, or standard input for `-`.
-    static func file(_ path: String, limit: Int, what: String) throws(Failure) -> [UInt8] {
-        if path == "-" { return try standard(limit: limit, what: what) }
-        let descriptor = open(path, O_RDONLY)
-        guard descriptor >= 0 else { throw .usage("'\(path)' cannot be opened: \(String(cString: strerror(errno)))") }
-        defer { close(descriptor) }
-        guard let bytes = Descriptor.readAll(descriptor, limit: limit) else {
-            throw .usage("'\(path)' is longer than \(Units.bytes(UInt64(limit))) or cannot be read")
-        }
-        return bytes
     }
 }
 

@@ -32,6 +32,7 @@ struct KeyWatch: AsyncParsableCommand {
 
     func run() async throws {
         let scope: KeyScope = prefix.map { .prefix(Key($0)) } ?? .key(Key(key ?? ""))
+        Interrupt.exitWhenReaderLeaves()
         try await Interrupt.guarding {
             try await global.withStore { store in
                 var seen = 0

@@ -11,10 +11,15 @@ struct TransactionFile {
     /// Reads the text of a file.
     init(parsing bytes: [UInt8]) throws(Failure) {
         do {
+            try TypedJSON.check(bytes)
             let body = try JSONDecoder().decode(Body.self, from: Data(bytes))
             transaction = Transaction(
                 compare: body.compare.map(\.value), then: body.then.map(\.value), otherwise: body.otherwise.map(\.value)
             )
+        } catch let error as TypedJSON.Mistake {
+            throw .usage(
+                "The transaction is not valid (line \(error.line), column \(error.column): \(error.sentence)). "
+                    + "See: holdfast key transaction --help")
         } catch let error as DecodingError {
             throw .usage("The transaction is not valid (\(Self.sentence(error))). See: holdfast key transaction --help")
         } catch {

@@ -70,6 +70,7 @@ struct ModelWatch: AsyncParsableCommand {
 
     func run() async throws {
         let reference = try model.reference()
+        Interrupt.exitWhenReaderLeaves()
         try await Interrupt.guarding {
             try await global.withStore { store in
                 let newest = try await store.log(of: reference.name, limit: 1, consistency: read.consistency).first

@@ -204,18 +204,11 @@ extension ModelSigner {
 
 /// A key, a certificate or a signature on this machine.
 enum SigningFile {
-    private static let bytesMax = 16 << 20
-    private static let tooLong = "It is no file of up to 16 MiB"
-
     static func read(_ path: String) throws(HoldfastError) -> [UInt8] {
-        let descriptor = open(path, O_RDONLY)
-        defer { if descriptor >= 0 { close(descriptor) } }
-        guard descriptor >= 0, let bytes = Descriptor.readAll(descriptor, limit: bytesMax) else {
-            throw HoldfastError(
-                .invalidArgument,
-                "Holdfast cannot read '\(path)': \(descriptor < 0 ? String(cString: strerror(errno)) : tooLong). Check the path."
-            )
+        do {
+            return try Input.file(path, limit: 16 << 20, what: "a signer or a signature")
+        } catch {
+            throw error.error
         }
-        return bytes
     }
 }

@@ -70,11 +70,7 @@ extension PlanInputs.Kind {
 
     static let speed = Self(
         range: 1e3...1e15, wanted: "a speed from 1kB/s to 1PB/s, such as 125MB/s or 10Gbit/s",
-        read: { text in
-            let size = text.hasSuffix("/s") ? text.dropLast(2) : text[...]
-            let isBits = size.hasSuffix("bit")
-            return Units.bytes(in: String(size.dropLast(isBits ? 3 : 0))).map { Double($0) / (isBits ? 8 : 1) }
-        }, write: { size.write($0) + "/s" })
+        read: { Units.bytesPerSecond(in: $0).map { Double($0) } }, write: { size.write($0) + "/s" })
 
     static let price = Self(
         range: 0...1e9, wanted: "a price from 0 to 1000000000, such as 12.50",

@@ -18,24 +18,50 @@ struct DiskKey {
             file ?? environment[ServeSettings.Name.keyFile.variable]
             ?? credential.flatMap { access($0, F_OK) == 0 ? $0 : nil }
         let settings = environment["XDG_CONFIG_HOME"] ?? (environment["HOME"] ?? NSHomeDirectory()) + "/.config"
-        path = named ?? settings + "/holdfast/disk.key"
+        path = named.map(TypedPath.expanded) ?? settings + "/holdfast/disk.key"
         isDefault = named == nil
     }
 
-    /// The key's bytes. Line ends after it do not count, because editors and secret stores add and remove them.
-    func read() throws(Failure) -> [UInt8] {
+    /// The bytes that the file may mean; a new directory gets the first. Line ends after the key do not count, because
+    /// editors and secret stores add and remove them. An older directory may have the file's byte-order mark in its key.
+    private func readings() throws(Failure) -> [[UInt8]] {
         guard access(path, F_OK) == 0 || errno != ENOENT else {
             throw .usage("There is no key at \(path). Name the file of your key with --key-file.")
         }
-        var bytes = try Input.file(path, limit: 1 << 16, what: "the key")
-        while bytes.last == UInt8(ascii: "\n") || bytes.last == UInt8(ascii: "\r") { bytes.removeLast() }
-        return bytes
+        func cut(_ bytes: [UInt8], _ ends: String) -> [UInt8] {
+            Array(bytes.reversed().drop { ends.utf8.contains($0) }.reversed())
+        }
+        let bytes = try Input.exactFile(path, limit: 1 << 16, what: "the key")
+        var text = SecretText.utf8(bytes)
+        // Random bytes may look like UTF-16.
+        if !bytes.starts(with: "\u{FEFF}".utf8), text.contains(where: { $0 >= 0x80 }) { text = bytes }
+        return [cut(text, "\r\n"), cut(bytes, "\r\n"), cut(text, "\r\n\t ")].reduce(into: []) {
+            if !$0.contains($1) { $0.append($1) }
+        }
+    }
+
+    /// Calls `open` with one reading of the key after another, until the directory takes one. The file is read once at
+    /// most, because it may be a pipe.
+    func tryingReadings(_ open: (_ read: () throws -> [UInt8]) throws -> Void) throws {
+        var left: [[UInt8]]?
+        while true {
+            let before = left
+            do {
+                return try open {
+                    let all = try left ?? readings()
+                    left = Array(all.dropFirst())
+                    return all[0]
+                }
+            } catch let error as HoldfastError {
+                guard error.code == .invalidArgument, left != before, left?.isEmpty == false else { throw error }
+            }
+        }
     }
 
     /// Reads a key that will be the only one to open a directory, and sees to it that it is still there after a reboot.
     func readAsNew(for directory: String) throws(Failure) -> [UInt8] {
         try requireOutside(directory)
-        let bytes = try read()
+        let bytes = try readings()[0]
         var facts = stat()
         guard stat(path, &facts) == 0, facts.st_mode & S_IFMT == S_IFREG else { return bytes }
         // The user may have written the file a moment ago. A file system that takes no writes has nothing to flush.
@@ -57,11 +83,13 @@ struct DiskKey {
     /// Unlocks a directory. With `encrypting`, a missing or empty one is encrypted first.
     func unlock(_ directory: String, encrypting: Bool) throws {
         var isNewDirectory = false
-        try DiskEncryption.unlock(directory, encrypting: encrypting) { isNew in
-            isNewDirectory = isNew
-            try requireOutside(directory)
-            if isNew, isDefault, access(path, F_OK) != 0 { try make() }
-            return try isNew ? readAsNew(for: directory) : read()
+        try tryingReadings { read in
+            try DiskEncryption.unlock(directory, encrypting: encrypting) { isNew in
+                isNewDirectory = isNew
+                try requireOutside(directory)
+                if isNew, isDefault, access(path, F_OK) != 0 { try make() }
+                return try isNew ? readAsNew(for: directory) : read()
+            }
         }
         if isNewDirectory {
             StandardError.line("\(directory) is encrypted. Keep a copy of the key \(path) in a safe place.")
@@ -76,7 +104,7 @@ struct DiskKey {
 
     /// Makes the file whole or not at all. Of several nodes that start together, the first one wins.
     private func make() throws(Failure) {
-        let (folder, draft) = ((path as NSString).deletingLastPathComponent, "\(path).\(UUID())")
+        let (folder, draft) = (NewFile.folder(of: path), "\(path).\(UUID())")
         // If the folder cannot be made, `NewFile` fails.
         try? FileManager.default.createDirectory(
             atPath: folder, withIntermediateDirectories: true, attributes: [.posixPermissions: 0o700])
@@ -104,7 +132,9 @@ extension NodeCommand {
                   holdfast node unlock --data ./node --key-file ./disk.key
                 """)
 
-        @Option(help: ArgumentHelp("The node's directory.", valueName: "dir"), completion: .directory)
+        @Option(
+            help: ArgumentHelp("The node's directory.", valueName: "dir"), completion: .directory,
+            transform: TypedPath.argument)
         var data: String
         @Option(help: DiskKey.help, completion: .file())
         var keyFile: String?
@@ -118,8 +148,8 @@ extension NodeCommand {
         func run() async throws {
             let key = DiskKey(file: keyFile)
             if let newKeyFile {
-                try DiskEncryption.changeSecret(
-                    of: data, from: try key.read(), to: try DiskKey(file: newKeyFile).readAsNew(for: data))
+                let new = try DiskKey(file: newKeyFile).readAsNew(for: data)
+                try key.tryingReadings { read in try DiskEncryption.changeSecret(of: data, from: read(), to: new) }
             } else {
                 try key.unlock(data, encrypting: encrypt)
             }

@@ -36,12 +36,14 @@ struct ServeSettings {
     }
 
     private var values: [Name: Value] = [:]
+    /// Whether somebody still sets `allowPlaintext`, which has no effect: every connection uses TLS.
+    var mentionsPlaintext = false
 
     /// Layers the sources. `flags` are the texts that the command line gave; `file` is the content of `--config`.
     init(
         flags: [Name: String], environment: [String: String], file: String? = nil, fileName: String = ""
     ) throws(Failure) {
-        if let file { values = try Self.parse(file, fileName) }
+        if let file { try take(SettingsFile.entries(in: file, named: fileName)) }
         for name in Name.allCases {
             if let text = environment[name.variable], !text.isEmpty {
                 values[name] = Value(text: text, origin: name.variable)
@@ -52,10 +54,10 @@ struct ServeSettings {
 
     /// The node's configuration. A member's directory must be named somewhere.
     func configuration() throws(Failure) -> NodeConfiguration {
-        guard let directory = values[.data]?.text, !directory.isEmpty else {
+        guard let data = values[.data], !data.text.isEmpty else {
             throw .usage("The node needs a directory for its data (or HOLDFAST_DATA): holdfast serve --data DIR")
         }
-        var configuration = NodeConfiguration(.member(directory: directory))
+        var configuration = NodeConfiguration(.member(directory: try TypedPath.read(data.text, from: data.origin)))
         configuration.foundsCluster = true
         configuration.program = BackupCommand.program
         if let listen = values[.listen] { configuration.listen = try Endpoint.check(listen.text, portZero: true) }
@@ -113,7 +115,15 @@ struct ServeSettings {
 
     private func number(_ name: Name) throws(Failure) -> Int? {
         guard let value = values[name] else { return nil }
-        guard let number = Int(value.text), number > 0 else {
+        let withUnit: UInt64? =
+            if name.rawValue.hasSuffix("Milliseconds") {
+                Units.milliseconds(in: value.text)
+            } else if name.rawValue.hasSuffix("BytesPerSecond") {
+                Units.bytesPerSecond(in: value.text)
+            } else {
+                name.rawValue.contains("Bytes") ? Units.bytes(in: value.text) : nil
+            }
+        guard let number = Int(value.text) ?? withUnit.flatMap({ Int(exactly: $0) }), number > 0 else {
             throw .usage("\(value.origin) is '\(value.text)'. It must be a whole number of 1 or more.")
         }
         return number
@@ -128,28 +138,15 @@ struct ServeSettings {
         }
     }
 
-    /// Reads lines of the form `name: value`, which is the flat part of YAML. Anything else is refused with its line.
-    private static func parse(_ text: String, _ fileName: String) throws(Failure) -> [Name: Value] {
-        let empty = /\s*(?:---\s*)?(?:#.*)?/
-        // A bare value begins with no character that means something in YAML, unless it is an IPv6 address.
-        let setting =
-            #/(\w+) *:\s+(?:"([^"\\]*)"|'([^']*)'|(\[[0-9a-fA-F:.]+\]:\d+|[^\s"'\[{&*!|>#].*?))(?:\s+#.*|\s*)/#
-        var values: [Name: Value] = [:]
-        let lines = text.trimmingPrefix("\u{FEFF}").split(omittingEmptySubsequences: false, whereSeparator: \.isNewline)
-        for (number, line) in zip(1..., lines) where line.wholeMatch(of: empty) == nil {
-            let place = "\(fileName):\(number)"
-            // The system would cut a path off at this byte, and use another directory.
-            guard !line.utf8.contains(0) else { throw .usage("\(place): This line has a zero byte. Remove it.") }
-            guard let match = line.wholeMatch(of: setting), let value = match.2 ?? match.3 ?? match.4 else {
-                throw .usage("\(place): This is not one name with one value. Write it like 'data: /var/lib/holdfast'.")
-            }
-            guard let name = Name(rawValue: String(match.1)) else {
+    private mutating func take(_ entries: [SettingsFile.Entry]) throws(Failure) {
+        mentionsPlaintext = entries.contains { $0.name == "allowPlaintext" }
+        for entry in entries where entry.name != "allowPlaintext" {
+            guard let name = Name(rawValue: entry.name) else {
                 let known = Name.allCases.map(\.rawValue).joined(separator: ", ")
-                throw .usage("\(place): '\(match.1)' is no setting. The settings are \(known).")
+                throw .usage("\(entry.place): '\(entry.name)' is no setting. The settings are \(known).")
             }
-            guard values.updateValue(Value(text: String(value), origin: "\(place): \(name)"), forKey: name) == nil
-            else { throw .usage("\(place): '\(name)' is set twice. Remove one of the two lines.") }
+            guard values.updateValue(Value(text: entry.value, origin: "\(entry.place): \(name)"), forKey: name) == nil
+            else { throw .usage("\(entry.place): '\(name)' is set twice. Remove one of the two lines.") }
         }
-        return values
     }
 }

@@ -9,6 +9,16 @@ enum Interrupt {
     /// a store may still be closing.
     static func exit(_ status: Int32) -> Never { _exit(status) }
 
+    /// Ends the program with status 0 as soon as nobody reads its output. For verbs that only print, and wait between
+    /// their lines: without it, `watch | head -1` would go on until the next event.
+    static func exitWhenReaderLeaves() {
+        Thread.detachNewThread {
+            var output = pollfd(fd: STDOUT_FILENO, events: 0, revents: 0)
+            while poll(&output, 1, -1) < 0, errno == EINTR {}
+            if output.revents & Int16(POLLERR | POLLHUP) != 0 { exit(ExitStatus.ok) }
+        }
+    }
+
     /// Runs `body`; on SIGINT runs `onInterrupt` instead of waiting for it, and ends with the status it returns.
     ///
     /// Ending at once is safe: whatever is durable stays so, and a cluster does not depend on its clients.

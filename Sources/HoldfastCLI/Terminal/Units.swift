@@ -16,15 +16,6 @@ enum Units {
         return "\(decimal(value, value < 10 ? 2 : 1)) \(unit)"
     }
 
-    /// Reads a size: `512`, `4.2MB`, `64 GiB`. Nil for anything else.
-    static func bytes(in text: String) -> UInt64? {
-        guard let match = text.lowercased().wholeMatch(of: /([0-9]+(?:\.[0-9]+)?) ?(?:([kmgtp])(i)?)?b?/),
-            let number = Double(match.1)
-        else { return nil }
-        let power = ["", "k", "m", "g", "t", "p"].firstIndex(of: match.2 ?? "") ?? 0
-        return UInt64(exactly: (number * pow(match.3 == nil ? 1_000 : 1_024, Double(power))).rounded())
-    }
-
     /// The size of some files: `4.2 MB in 3 files`.
     static func files(_ count: Int, bytes: UInt64) -> String {
         "\(self.bytes(bytes)) in \(count) \(count == 1 ? "file" : "files")"
@@ -45,34 +36,6 @@ enum Units {
         if whole < 60 { return "\(whole) s" }
         if whole < 3600 { return "\(whole / 60) min \(padded(whole % 60)) s" }
         return "\(whole / 3600) h \(padded(whole % 3600 / 60)) min"
-    }
-
-    /// The seconds in `45s`, `30m`, `12h`, `90d`, `2w` or `1y`; nil for any other text.
-    static func seconds(in text: String) -> UInt64? {
-        let units: [Character: UInt64] = ["s": 1, "m": 60, "h": 3_600, "d": 86_400, "w": 604_800, "y": 31_536_000]
-        guard let unit = text.last.flatMap({ units[$0] }), let count = UInt32(text.dropLast()) else { return nil }
-        return UInt64(count) * unit
-    }
-
-    /// Reads a span before now, a day, or a time of ISO 8601.
-    static func milliseconds(of text: String, now: Date) throws(Failure) -> UInt64 {
-        let time = text.replacing(" ", with: "T")
-        // The parser takes a fraction of a second only if it is told to expect one.
-        let fraction = time.firstMatch(of: /:[0-9]{2}(\.[0-9]+)/).map(\.1) ?? ""
-        let whole = fraction.isEmpty ? time : time.replacing(fraction, with: "")
-        var date = ["", "Z", ":00Z", "T00:00:00Z"].lazy.compactMap { try? Date(whole + $0, strategy: .iso8601) }.first
-        if let seconds = Units.seconds(in: text) { date = now - Double(seconds) }
-        // The parser turns the 31st of February into a day in March.
-        if let day = time.prefixMatch(of: /[0-9]{4}-[0-9]{2}-[0-9]{2}/).map({ $0.0 + "T00:00:00Z" }),
-            (try? Date(String(day), strategy: .iso8601))?.formatted(.iso8601) != String(day)
-        {
-            date = nil
-        }
-        guard let date else {
-            throw .usage("'\(text)' is not a time. Write it like 30m, 12h, 7d, 2026-01-31 or 2026-01-31T08:15:00Z.")
-        }
-        return UInt64(
-            min(max(date.timeIntervalSince1970, 0), 1e15) * 1_000 + ((Double(fraction) ?? 0) * 1_000).rounded(.down))
     }
 
     /// Whole seconds in the largest unit that fits, as `seconds(in:)` reads them: `90s`, `6h`, `14d`.

@@ -29,7 +29,7 @@ extension Token {
         }
         let bytes: [UInt8]?
         do throws(FileError) {
-            bytes = try PrivateFile.read(path)
+            bytes = try PrivateFile.read(path == "-" ? "/dev/stdin" : path)
         } catch {
             throw HoldfastError(.unauthenticated, "Holdfast \(error). Check HOLDFAST_TOKEN_FILE.")
         }
@@ -37,7 +37,7 @@ extension Token {
         guard let bytes else {
             throw HoldfastError(.unauthenticated, "HOLDFAST_TOKEN_FILE names no file. Check the path.")
         }
-        return try list(String(decoding: bytes, as: UTF8.self), from: path)
+        return try list(String(decoding: SavedText.utf8(bytes), as: UTF8.self), from: path)
     }
 
     /// Reads one or more tokens of clients, with commas or white space between them.
@@ -45,7 +45,7 @@ extension Token {
     /// - Parameter source: where the text comes from, for errors.
     /// - Throws: `unauthenticated`.
     public static func list(_ text: String, from source: String) throws(HoldfastError) -> [Token] {
-        let words = text.split { $0.isWhitespace || $0 == "," }
+        let words = text.split { SecretText.surroundsToken($0) || $0 == "," }
         guard words.first?.hasPrefix("hold") == true else {
             throw HoldfastError(.unauthenticated, "There is no token in \(source). A token begins with 'hold_'.")
         }

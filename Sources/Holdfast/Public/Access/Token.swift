@@ -38,7 +38,7 @@ public struct Token: Sendable, Hashable, CustomStringConvertible, CustomReflecta
     ///
     /// - Throws: `unauthenticated` if the text is no token or has a typing error. The error never repeats the text.
     public init(_ text: String) throws(HoldfastError) {
-        let words = text.split(whereSeparator: \.isWhitespace)
+        let words = text.split(whereSeparator: SecretText.surroundsToken)
         guard let word = words.first, let kind = Kind.allCases.first(where: { word.hasPrefix($0.rawValue) }) else {
             throw HoldfastError(.unauthenticated, "This is no token of Holdfast. A token begins with 'hold'.")
         }

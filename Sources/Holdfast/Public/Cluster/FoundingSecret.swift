@@ -16,7 +16,7 @@ public struct FoundingSecret: Sendable, CustomStringConvertible, CustomReflectab
     ///
     /// - Throws: `invalidArgument` for any other text.
     public init(_ text: String) throws(HoldfastError) {
-        let words = text.split(whereSeparator: \.isWhitespace)
+        let words = text.split(whereSeparator: SecretText.isBlank)
         guard words.count == 1, (32...1_024).contains(words[0].utf8.count) else {
             throw HoldfastError(
                 .invalidArgument,
