@@ -54,7 +54,7 @@ extension Raft {
     /// Why a message from outside must not be believed; nil if it may be taken.
     package mutating func objection(to message: Message) -> String? {
         if let flaw = message.flaw { return flaw }
-        if message.from == id, !message.kind.isOwnAnswer { return "it names its receiver as its sender" }
+        if message.from == id, !message.kind.mayNameItsReceiver { return "it names its receiver as its sender" }
         if message.kind == .propose, !configuration.forwardsProposals { return "members do not forward proposals" }
         guard message.entries.allSatisfy({ $0.data.count <= configuration.entryBytesMax }) else {
             return "an entry in it is larger than the log accepts"
@@ -86,10 +86,15 @@ extension Raft {
 }
 
 extension Message.Kind {
-    /// Whether a replica sends such a message to itself, as its own answer, once a write is durable.
-    fileprivate var isOwnAnswer: Bool {
+    /// Whether `from` may be the receiver itself.
+    fileprivate var mayNameItsReceiver: Bool {
         switch self {
+        // A replica answers itself once a write is durable.
         case .appendEntriesResponse, .requestVoteResponse, .requestPreVoteResponse: true
+        // `from` is the target. A transfer to the leader itself calls off one that is under way.
+        case .transferLeadership: true
+        // A member that no longer leads passes a request on, perhaps back to the one that sent it.
+        case .propose, .readIndex: true
         default: false
         }
     }
