@@ -23,15 +23,9 @@ package enum ModelName {
         return number
     }
 
-    /// Left comes before right: other versions first, in natural order (runs of digits compare by value),
-    /// then whole numbers in theirs.
+    /// Whether left comes before right in the `VersionOrder` of this build.
     package static func precedes(_ left: String, _ right: String) -> Bool {
-        switch (wholeNumber(left), wholeNumber(right)) {
-        case (let left?, let right?): left < right
-        case (nil, _?): true
-        case (_?, nil): false
-        case (nil, nil): naturallyPrecedes(Array(left.utf8), Array(right.utf8))
-        }
+        VersionOrder(featureVersion: FeatureVersion.known).precedes(left, right)
     }
 
     /// The highest number a version can have.
@@ -86,30 +80,9 @@ package enum ModelName {
         }
     }
 
-    private static func isDigit(_ byte: UInt8) -> Bool { (UInt8(ascii: "0")...UInt8(ascii: "9")).contains(byte) }
+    static func isDigit(_ byte: UInt8) -> Bool { (UInt8(ascii: "0")...UInt8(ascii: "9")).contains(byte) }
 
-    private static func isLetter(_ byte: UInt8) -> Bool {
+    static func isLetter(_ byte: UInt8) -> Bool {
         (UInt8(ascii: "a")...UInt8(ascii: "z")).contains(byte) || (UInt8(ascii: "A")...UInt8(ascii: "Z")).contains(byte)
-    }
-
-    private static func naturallyPrecedes(_ left: [UInt8], _ right: [UInt8]) -> Bool {
-        var a = left[...]
-        var b = right[...]
-        while let first = a.first, let second = b.first {
-            if isDigit(first), isDigit(second) {
-                let digitsA = a.prefix(while: isDigit).drop { $0 == UInt8(ascii: "0") }
-                let digitsB = b.prefix(while: isDigit).drop { $0 == UInt8(ascii: "0") }
-                if digitsA.count != digitsB.count { return digitsA.count < digitsB.count }
-                if digitsA != digitsB { return digitsA.lexicographicallyPrecedes(digitsB) }
-                a = a.drop(while: isDigit)
-                b = b.drop(while: isDigit)
-            } else {
-                if first != second { return first < second }
-                a = a.dropFirst()
-                b = b.dropFirst()
-            }
-        }
-        if a.isEmpty != b.isEmpty { return a.isEmpty }
-        return left.lexicographicallyPrecedes(right)
     }
 }

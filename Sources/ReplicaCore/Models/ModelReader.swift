@@ -1,5 +1,8 @@
 /// Reads of models, uploads and the cluster's own rows.
 package enum ModelReader {
+    /// Lists have the same order at two sites, whatever their feature versions.
+    private static let listOrder = VersionOrder(featureVersion: FeatureVersion.first)
+
     /// Versions of one name in order: other versions first, in natural order, then whole numbers in
     /// theirs. Deleted ones included.
     package static func versions<Rows: RowReader & ~Copyable>(
@@ -8,7 +11,7 @@ package enum ModelReader {
         rows: borrowing Rows
     ) throws(RowError) -> [StoredVersion] {
         try models(.prefix(ModelName.keys(of: name)), at: point, rows: rows).filter { $0.name == name }
-            .sorted { ModelName.precedes($0.version, $1.version) }
+            .sorted { listOrder.precedes($0.version, $1.version) }
     }
 
     /// All versions of all names, by name and then as `versions` orders them. Deleted ones included.
@@ -17,7 +20,7 @@ package enum ModelReader {
         rows: borrowing Rows
     ) throws(RowError) -> [StoredVersion] {
         try models(.prefix(ModelName.allKeys), at: point, rows: rows).sorted { left, right in
-            left.name == right.name ? ModelName.precedes(left.version, right.version) : left.name < right.name
+            left.name == right.name ? listOrder.precedes(left.version, right.version) : left.name < right.name
         }
     }
 
@@ -42,12 +45,13 @@ package enum ModelReader {
     static func latest<Rows: RowReader & ~Copyable>(
         of name: String, bytesMax: Int, at point: ReadPoint, rows: borrowing Rows
     ) throws(RowError) -> StoredVersion? {
+        let order = VersionOrder(featureVersion: try featureVersion(rows: rows))
         // Whole numbers rank above all others, and so do their keys: usually the first one found is the answer.
         for limit: UInt64 in [1, 64, 0] {
             let query = RangeQuery(.prefix(ModelName.keys(of: name)), space: .system, limit: limit, order: .descending)
             let page = try History.read(query, at: point, bytesMax: bytesMax, rows: rows)
             let highest = try page.kvs.map(model).filter { $0.name == name && !$0.record.isDeleted }
-                .max { ModelName.precedes($0.version, $1.version) }
+                .max { order.precedes($0.version, $1.version) }
             if !page.more || highest.flatMap({ ModelName.wholeNumber($0.version) }) != nil { return highest }
         }
         return nil

@@ -1,0 +1,27 @@
+internal import Testing
+
+@testable internal import ReplicaCore
+
+@Suite struct VersionOrderTests {
+    private func isAscending(_ versions: [String], featureVersion: UInt32) -> Bool {
+        let order = VersionOrder(featureVersion: featureVersion)
+        return versions.indices.allSatisfy { left in
+            versions.indices.allSatisfy { order.precedes(versions[left], versions[$0]) == (left < $0) }
+        }
+    }
+
+    @Test(arguments: [
+        ["v0.9", "v1.0.0-alpha", "v1.0.0-alpha.1", "v1.0.0-beta.2", "v1.0.0-beta.11", "v1.0.0-rc1", "v1.0.0"],
+        ["1.0.dev1", "1.0a1", "1.0b2", "1.0rc1.dev1", "1.0rc1", "1.0", "1.0.post1", "1.0.1", "1.1rc1"],
+        ["1.0.0-SNAPSHOT", "1.0.0-M1", "1.0.0_RC9", "1.0.0-rc.10", "1.0", "1.0.0"],
+        ["v2-preview", "v2", "v2-fp16", "2"], ["3", "4"], ["1.5", "1.5b"], ["v3", "v3a1f"], ["v1", "v1-present"],
+    ])
+    func `a pre-release comes before its release`(versions: [String]) {
+        #expect(isAscending(versions, featureVersion: FeatureVersion.fourth))
+    }
+
+    @Test func `the first feature version keeps its order, so that old and new members agree`() {
+        let versions = ["1-a", "1.9", "1.10", "1_a", "a", "v01", "v1", "v1-rc1", "v2", "v10", "v10a", "0", "2", "10"]
+        #expect(isAscending(versions, featureVersion: FeatureVersion.first))
+    }
+}
