@@ -130,6 +130,15 @@ struct HostileMessageTests {
         #expect(simulation[1].raft.lastIndex == 6)
     }
 
+    @Test("a transfer to the leader itself, asked at a follower, calls off one that is under way")
+    func transferIsCalledOff() {
+        let simulation = led()
+        _ = simulation[1].step(.transferLeadership(to: 3))
+        #expect(simulation[1].raft.transferee == 3)
+        #expect(!isImpossible(simulation[1], Message(.transferLeadership, to: 1, from: 1, term: 1)))
+        #expect(simulation[1].raft.transferee == noNode)
+    }
+
     @Test("an entry larger than the log takes is refused")
     func largeEntriesAreRefused() {
         let simulation = Simulation(voters: [1, 2], count: 2) { $0.entryBytesMax = 100 }
