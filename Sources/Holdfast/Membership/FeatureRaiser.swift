@@ -51,6 +51,15 @@ final class FeatureRaiser: @unchecked Sendable {
         }
     }
 
+    /// Returns when no attempt is under way, or when one has taken too long.
+    func attemptEnded() async {
+        let deadline = NIODeadline.now() + Self.patience
+        while await replica.loop.run({ self.isRaising }), .now() < deadline, !Task.isCancelled {
+            // Cancellation ends the pause, and then the loop.
+            try? await Task.sleep(for: .milliseconds(2))
+        }
+    }
+
     /// Asks every member to seal its directory; the answer names those who did.
     private func sealAll(_ nodes: [NodeID], at version: UInt32) async -> [NodeID] {
         await withTaskGroup(of: NodeID?.self) { group in

@@ -139,7 +139,9 @@ extension Member {
         logger.info(
             "\(leadership.sentence(of: replica.raft.id))", metadata: ["term": "\(leadership.term)"])
         guard leadership.role == .leader, state.now.lineage == nil else { return }
-        Task { [state, router, logger] in
+        Task { [state, router, raiser, logger] in
+            // Whoever waits for the lineage of a new cluster then also finds its feature version.
+            await raiser.attemptEnded()
             let lineage = Lineage(UInt64.random(in: 1...(.max)), UInt64.random(in: 0...(.max)))
             var pause = RetryPause()
             // If another node leads now, it names a lineage itself.

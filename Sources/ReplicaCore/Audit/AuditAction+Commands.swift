@@ -6,7 +6,8 @@ extension Applier {
         switch command {
         case .compact(let revision): AuditAction("key.compact", "before revision \(revision)")
         case .audit(.expire(let revision)): AuditAction("audit.expire", "through revision \(revision)")
-        case .raiseFeatures(let version) where version > featureVersion:
+        // A new cluster begins with the newest version. That is no upgrade.
+        case .raiseFeatures(let version) where version > featureVersion && lineage != nil && state.revision > 0:
             AuditAction("cluster.upgrade", "feature version \(version)")
         case .access(let command): auditAction(of: command)
         case .quota(let quota):

@@ -10,14 +10,12 @@ import Transport
 
 extension ClusterTests {
     @Suite struct Features {
-        /// The newest feature version of the release that the nodes stand for.
-        private static let known: UInt32 = 2
+        private static let known = FeatureVersion.known
 
-        /// A cluster of a release that knows version 2. Node 3 is held back to version 1 at first.
+        /// A cluster whose node 3 is held back to version 1 at first.
         private func withOldNode(_ body: (TestCluster, Shared<Set<UInt64>>) async throws -> Void) async throws {
             let old = Shared<Set<UInt64>>([3])
             let cluster = try TestCluster(3) { configuration in
-                configuration.buildFeatureVersion = Self.known
                 guard case .member(let directory) = configuration.kind, directory.hasSuffix("node-3") else { return }
                 configuration.featureVersionMax = old.withLock { $0.contains(3) } ? 1 : nil
             }
@@ -31,9 +29,9 @@ extension ClusterTests {
             await cluster.stop()
         }
 
-        /// A cluster that has risen to version 2.
+        /// A cluster that has risen to the newest version.
         private func withRisen(_ body: (TestCluster) async throws -> Void) async throws {
-            try await withCluster(configure: { $0.buildFeatureVersion = Self.known }) { cluster in
+            try await withCluster { cluster in
                 try await eventually("the feature version rises") {
                     try await self.featureVersion(cluster, 1) == Self.known
                 }
@@ -102,8 +100,9 @@ extension ClusterTests {
                 #expect(error?.message.contains("featureVersionMax") == true)
                 #expect(try Self.tree(cluster.directory(3)) == before)
                 // The program of the release before.
-                let older = try HoldfastNode(
-                    NodeConfiguration(.member(directory: cluster.directory(3))), logger: quiet)
+                var release = NodeConfiguration(.member(directory: cluster.directory(3)))
+                release.buildFeatureVersion = FeatureVersion.first
+                let older = try HoldfastNode(release, logger: quiet)
                 let refused = await refusal { try await older.start() }
                 #expect(refused?.code == .incompatible && refused?.message.contains("may not go back") == true)
                 #expect(try Self.tree(cluster.directory(3)) == before)
