@@ -134,6 +134,10 @@ public struct PushResult: Sendable, Hashable {
     public var newBytes: UInt64
     /// The upload's ID, 32 hex digits.
     public var upload: String
+    /// What the push has left out, and what it has found wrong with the files.
+    public var warnings: [PushWarning] = []
+    /// If `isUnchanged`, the bytes of that version that the node had lost and now has again.
+    public var mendedBytes: UInt64 = 0
 
     /// Whether no version was made, because `model` had this content already.
     public var isUnchanged: Bool { (model.upload ?? upload) != upload }
@@ -188,6 +192,8 @@ public struct TransferProgress: Sendable, Hashable {
     public var presentBytes: UInt64
     /// What the transfer is busy with.
     public var phase: Phase
+    /// Whether a pull waits for another pull into the same directory.
+    public var isWaiting = false
 
     /// Progress of so many bytes.
     public init(doneBytes: UInt64, totalBytes: UInt64, presentBytes: UInt64 = 0, phase: Phase = .moving) {
