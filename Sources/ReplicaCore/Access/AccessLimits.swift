@@ -6,6 +6,8 @@ package enum AccessLimits {
     package static let quotasMax = 1_000
     /// Open uploads of one token, unless it is an administrator's: an eighth of all places.
     package static let uploadsMax = Limits.openUploadsMax / 8
+    /// Open uploads of an administrator's token. It is above seven eighths of all places, where idle uploads expire early.
+    static let administratorUploadsMax = Limits.openUploadsMax * 15 / 16
     /// Patterns of one role, and of one token; also the grants of one role.
     package static let patternsMax = 32
     package static let patternBytesMax = 256

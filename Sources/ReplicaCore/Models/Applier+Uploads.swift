@@ -37,18 +37,23 @@ extension Applier {
             return .refused(Refusal(.alreadyExists, "Upload \(id) was published as \(published.label)"))
         }
         let owner = group.sender.token
-        if let owner, uploads.count(where: { $0.owner == owner }) >= AccessLimits.uploadsMax,
-            refusal(of: .everything, group) != nil, !makeRoom(of: owner, &group)
-        {
+        // Sessions keep refusals, so all members must use the same words too.
+        let isFourth = featureVersion >= FeatureVersion.fourth
+        let ofAdministrator = isFourth ? AccessLimits.administratorUploadsMax : Int.max
+        let most = refusal(of: .everything, group) == nil ? ofAdministrator : AccessLimits.uploadsMax
+        if let owner, uploads.count(where: { $0.owner == owner }) >= most, !makeRoom(of: owner, &group) {
             return .refused(
                 Refusal(
                     .resourceExhausted,
-                    "This token has \(AccessLimits.uploadsMax) unfinished pushes, which is the limit. Find some to "
+                    "This token has \(most) unfinished pushes, which is the limit. Find some to "
                         + "abort with: holdfast model uploads list"))
         }
         guard uploads.count < Limits.openUploadsMax || makeRoom(&group) else {
-            return .refused(
-                Refusal(.resourceExhausted, "\(uploads.count) uploads are open; publish or abort one of them first"))
+            let advice =
+                isFourth
+                ? ", which is the limit. Find some to abort with: holdfast model uploads list"
+                : "; publish or abort one of them first"
+            return .refused(Refusal(.resourceExhausted, "\(uploads.count) uploads are open\(advice)"))
         }
         let record = UploadRecord(
             id: id, number: state.commands, name: name, version: version, isPublished: false, begun: group.time,
