@@ -56,8 +56,14 @@ struct OrphansCommand: ParsableCommand {
         @OptionGroup(title: "Global options")
         var global: GlobalOptions
 
+        private struct Document: Encodable {
+            var file: String
+            var orphans: Int
+        }
+
         func run() async throws {
             let count = try await global.exportOrphans(to: file)
+            if global.json { return StandardOutput.json(Document(file: file, orphans: count)) }
             StandardOutput.line("Saved \(Report.count(count, "orphan")) to \(file).")
         }
     }
@@ -78,6 +84,7 @@ struct OrphansCommand: ParsableCommand {
                 try await store.dropSiteOrphans(through: through)
                 return try await store.siteOrphans(limit: 1).first
             }
+            if global.json { return StandardOutput.json(["nextGroup": left?.rewind]) }
             StandardOutput.line(
                 left.map { "Group \($0.rewind) still has orphans. List them with: holdfast site orphans list" }
                     ?? "No orphans are left.")
