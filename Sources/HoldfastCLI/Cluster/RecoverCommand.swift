@@ -42,6 +42,7 @@ struct RecoverVerb: AsyncParsableCommand {
         var lostLineage: String
         var lostMembers: [UInt64]
         var node: UInt64
+        var otherSite: [String]
         var revision: Revision
         var unconfirmedEntries: UInt64
         var unconfirmedModels: [String]
@@ -73,7 +74,7 @@ struct RecoverVerb: AsyncParsableCommand {
                     bootstrapID: made.bootstrapID, cluster: survivor.cluster,
                     confirmedRevision: survivor.confirmedRevision, lackingModels: survivor.lackingModels,
                     lastIndex: survivor.lastIndex, lastTerm: survivor.lastTerm, lineage: made.lineage,
-                    lostLineage: survivor.lineage, lostMembers: survivor.others, node: survivor.node,
+                    lostLineage: survivor.lineage, lostMembers: survivor.others, node: survivor.node, otherSite: survivor.otherSite,
                     revision: survivor.revision, unconfirmedEntries: survivor.unconfirmedEntries,
                     unconfirmedModels: survivor.unconfirmedModels))
             return
@@ -122,6 +123,12 @@ struct RecoverVerb: AsyncParsableCommand {
             lines.append(
                 "-  The node lacks parts of \(survivor.lackingModels.joined(separator: ", ")). "
                     + "Push these versions again afterwards.")
+        }
+        if !survivor.otherSite.isEmpty {
+            lines.append(
+                "-  The link to the other site BREAKS for good, so you must set up a new standby. If the other site is "
+                    + "the standby, consider promoting it instead: holdfast site status --why-not-promote --endpoint "
+                    + survivor.otherSite.joined(separator: ","))
         }
         return lines
     }

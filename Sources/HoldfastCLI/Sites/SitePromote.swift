@@ -7,8 +7,9 @@ extension SiteCommand {
         static let configuration = CommandConfiguration(
             abstract: "Make this site the primary when the other is lost.",
             discussion: """
-                Writes that have not reached this site are lost, unless the old primary comes back. First make sure \
-                that no client can reach the old primary: it takes writes until it hears of this site.
+                Writes that have not reached this site are lost, unless the old primary comes back or its backups \
+                hold them. First make sure that no client can reach the old primary: it takes writes until it hears \
+                of this site.
 
                 A promotion needs both --force and --accept-loss. Without them, the command changes nothing. It says \
                 how much may be lost, and what to type.
@@ -42,13 +43,15 @@ extension SiteCommand {
 
         func run() async throws {
             guard force, let acceptLoss else { throw await missingOptions() }
-            let back = try await global.withStore { store in
+            let (back, wasPrimary) = try await global.withStore { store in
                 let status = try await store.siteStatus()
                 if !global.json { for line in Self.risks(status) { StandardError.line(line) } }
-                return try await store.promoteSite(acceptingLossOf: Double(acceptLoss))
+                return (try await store.promoteSite(acceptingLossOf: Double(acceptLoss)), status.role == .primary)
             }
             guard global.json else {
-                return Report.print(["This site is now the primary."] + back.lines(isPromoted: true))
+                let rescue = "If the old primary made backups, they may hold the lost writes: holdfast backup list"
+                return Report.print(
+                    ["This site is now the primary."] + back.lines(isPromoted: true) + (wasPrimary ? [] : [rescue]))
             }
             StandardOutput.json(
                 SiteDocument(try await global.withStore { try await $0.siteStatus() }, broughtBack: back))

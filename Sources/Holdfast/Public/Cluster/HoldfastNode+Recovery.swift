@@ -28,6 +28,8 @@ public struct SurvivorReport: Sendable, Hashable {
     public var unconfirmedModels: [String]
     /// Published versions of which it lacks chunks, `NAME@VERSION`: unless another copy turns up, they cannot be pulled.
     public var lackingModels: [String]
+    /// Where the other site is, `HOST:PORT` each; empty if there is none. A recovery breaks the pair.
+    public var otherSite: [String] = []
 }
 
 /// What a recovery made.
