@@ -21,6 +21,8 @@ package struct ChunkOptions: Sendable {
     package let isFull: @Sendable () -> Bool
     /// Brings `roomRefusal` and `isFull` up to date. Blocks.
     package var lookAtDisk: @Sendable () -> Void = {}
+    /// Whether the other voters that have room are a quorum. Asks them.
+    package var othersHaveRoom: @Sendable () async -> Bool = { false }
     /// Milliseconds of a clock that nobody sets: how long an upload was idle does not depend on the time of day.
     package var uptime: @Sendable () -> UInt64 = {
         var time = timespec()

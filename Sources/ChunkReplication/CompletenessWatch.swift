@@ -34,6 +34,8 @@ final class CompletenessWatch: Sendable {
         var surveyedChanges: UInt64 = 0
         /// The last look at all files, and when it began.
         var look: (began: NIODeadline, survey: ChunkSurvey)?
+        /// The versions with a chunk that no member had at the last try, and the names of those that have one.
+        var nowhere: (versions: Set<ChunkSurvey.Version>, named: [StoredVersion]) = ([], [])
 
         var isStale: Bool { changes != surveyedChanges }
 
@@ -77,6 +79,15 @@ final class CompletenessWatch: Sendable {
         state.withLock { state in
             guard let last = state.last else { return (0, 0) }
             return last.lacks.isEmpty && !state.isStale ? (nil, 0) : (last.through, last.missingBytes)
+        }
+    }
+
+    /// The versions with a chunk that neither this node nor another member has.
+    var lostVersions: [StoredVersion] {
+        state.withLock { state in
+            guard !state.nowhere.named.isEmpty else { return [] }
+            let lacking = Set(state.last?.lacks.map(\.version) ?? [])
+            return state.nowhere.named.filter { lacking.contains(ChunkSurvey.Version($0.record)) }
         }
     }
 
@@ -237,14 +248,20 @@ final class CompletenessWatch: Sendable {
             try await tell(survey)
             // What rows name that are not to be relied on is not fetched; their return rings the bell.
             if commands.isQuarantined { return true }
-            if survey.lacks.isEmpty { return state.withLock { !$0.isStale } }
+            if survey.lacks.isEmpty {
+                try await name(nowhere: [])
+                return state.withLock { !$0.isStale }
+            }
+            var nowhere: Set<ChunkSurvey.Version> = []
             for lack in survey.lacks {
                 // New publishes are looked at between two tries, so a version that nobody can give does not hold up the rest.
-                _ = await fetcher.ensureList(
+                let isNowhere = await fetcher.ensureList(
                     lack.version.upload, number: lack.version.number, from: [],
-                    deadline: .now() + ChunkLimits.appliedWait)
+                    deadline: .now() + ChunkLimits.appliedWait, isPublished: true)
                 if Task.isCancelled { return false }
+                if isNowhere { nowhere.insert(lack.version) }
             }
+            try await name(nowhere: nowhere)
             let after = try await nextSurvey()
             try await tell(after)
             return after.lacks.isEmpty && state.withLock { !$0.isStale }
@@ -253,6 +270,16 @@ final class CompletenessWatch: Sendable {
                 "This node cannot fetch its missing chunks now. It will try again.", metadata: ["error": "\(error)"])
             return false
         }
+    }
+
+    /// Remembers the versions that nobody can give. Reads their names only if they have changed.
+    private func name(nowhere versions: Set<ChunkSurvey.Version>) async throws(HoldfastError) {
+        guard state.withLock({ $0.nowhere.versions != versions }) else { return }
+        let all = try await keeper.readers.run { [keeper] () throws(HoldfastError) in
+            try keeper.rows { rows in try ModelReader.list(at: ReadPoint(AppliedState(loading: rows)), rows: rows) }
+        }
+        let named = all.filter { versions.contains(ChunkSurvey.Version($0.record)) }
+        state.withLock { $0.nowhere = (versions, named) }
     }
 
     /// Proposes how far this node is, if the cluster does not know it yet.

@@ -19,6 +19,8 @@ package final class Fetcher: Sendable {
         var missing = 0
         /// Why the last one that is missing could not be had.
         var error: HoldfastError?
+        /// Every other member has answered that it lacks one of them too.
+        var isNowhere = false
     }
 
     private typealias Waiter = CheckedContinuation<Swift.Result<Void, HoldfastError>?, Never>
@@ -178,8 +180,8 @@ package final class Fetcher: Sendable {
             return lacking
         }
         guard !lacking.isEmpty else { return Result() }
-        let sources = await locate(lacking, at: holders.isEmpty ? others : holders)
-        let outcome = Mutex(Result())
+        let (sources, answered) = await locate(lacking, at: holders.isEmpty ? others : holders)
+        let outcome = Mutex(Result(isNowhere: answered.isSuperset(of: others) && sources.contains([])))
         await forEach(lacking.enumerated(), window: ChunkLimits.fetchBytesMax / ChunkLimits.chunkBytesMax) {
             place, id in
             do throws(HoldfastError) {
@@ -199,18 +201,20 @@ package final class Fetcher: Sendable {
         return outcome.withLock { $0 }
     }
 
-    /// Fetches what this node lacks of an upload's list until it has everything, the deadline passes, the task is cancelled or
-    /// `isWanted` (asked between two looks) says no. True: everything is here.
+    /// Fetches what this node lacks of an upload's list until it has everything, the deadline passes or the task is cancelled.
+    ///
+    /// - Parameter isPublished: whether all chunks were sent. Then it is no use to wait for one that no member has.
+    /// - Returns: whether it gave up for that reason.
     func ensureList(
-        _ upload: UploadID, number: UInt64, from holders: [NodeID], deadline: NIODeadline,
-        isWanted: @Sendable () -> Bool = { true }
+        _ upload: UploadID, number: UInt64, from holders: [NodeID], deadline: NIODeadline, isPublished: Bool = false
     ) async -> Bool {
         var holders = holders
         var pause = RetryPause()
-        while !Task.isCancelled, isWanted() {
+        while !Task.isCancelled {
             do throws(HoldfastError) {
                 let result = try await lookThrough(upload, number: number, from: holders, deadline: deadline)
-                if result.missing == 0 { return true }
+                if result.missing == 0 { return false }
+                if isPublished, result.isNowhere { return true }
                 if result.fetched > 0 { pause.reset() }
                 logger.debug(
                     "Some chunks are still missing.",
@@ -242,6 +246,7 @@ package final class Fetcher: Sendable {
             total.fetched += result.fetched
             total.missing += result.missing
             total.error = result.error ?? total.error
+            total.isNowhere = total.isNowhere || result.isNowhere
             // What is left is not looked at: it counts as missing, so that nobody takes the list for complete.
             if Task.isCancelled || (total.missing > 0 && NIODeadline.now() >= deadline) {
                 total.missing += 1
@@ -251,15 +256,17 @@ package final class Fetcher: Sendable {
         }
     }
 
-    /// Which of the nodes have each chunk.
-    private func locate(_ ids: [ChunkID], at nodes: [NodeID]) async -> [[NodeID]] {
+    /// Which of the nodes have each chunk, and which have answered.
+    private func locate(_ ids: [ChunkID], at nodes: [NodeID]) async -> (holders: [[NodeID]], answered: Set<NodeID>) {
         let asked = nodes.filter { $0 != commands.node && !isResting($0) }
         let found = Mutex([[NodeID]](repeating: [], count: ids.count))
+        let answered = Mutex<Set<NodeID>>([])
         await forEach(asked, window: asked.count) { node in
             do throws(HoldfastError) {
                 let answer = try await self.peers.ask(node, .locate(ids), deadline: .now() + ChunkLimits.askWait)
                 self.awake(node)
                 guard case .bitmap(let bitmap) = answer, bitmap.count == ids.count else { return }
+                answered.withLock { _ = $0.insert(node) }
                 found.withLock { found in
                     for place in ids.indices where bitmap[place] { found[place].append(node) }
                 }
@@ -267,7 +274,7 @@ package final class Fetcher: Sendable {
                 self.rest(node)
             }
         }
-        return found.withLock { $0.map { $0.sorted() } }
+        return (found.withLock { $0.map { $0.sorted() } }, answered.withLock { $0 })
     }
 
     // MARK: Peers that do not answer

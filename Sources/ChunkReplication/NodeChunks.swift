@@ -260,6 +260,14 @@ package final class NodeChunks: Sendable {
         return (lacking.through ?? .max, lacking.missingBytes)
     }
 
+    /// The published versions with a chunk that no member has.
+    package var lostVersions: [StoredVersion] { watch.lostVersions }
+
+    /// The bytes of a version's chunks that are on this disk. Looks at every file.
+    package func storedBytes(of record: ModelRecord) async throws(HoldfastError) -> UInt64 {
+        try await keeper.count(ChunkSurvey.Version(record)).bytes
+    }
+
     /// What was done since the start.
     package var figures: ChunkFigures { keeper.counters.figures }
 }

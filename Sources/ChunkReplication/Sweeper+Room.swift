@@ -4,7 +4,7 @@ internal import NIOCore
 internal import ReplicaCore
 internal import Synchronization
 
-// A disk that runs full takes deleted versions first.
+// Disks that run full take deleted versions first.
 extension Sweeper {
     /// Writes a chunk of so many bytes. If the disk is full, makes room and tries again.
     func withRoom(for bytes: Int, _ write: () async throws(HoldfastError) -> Void) async throws(HoldfastError) {
@@ -50,12 +50,15 @@ extension Sweeper {
         }
     }
 
-    /// Nil if freeing a version would give this node no room.
+    /// Nil if freeing a version would give this node no room, or if the cluster can go on without this node's room.
     private func nextToFree() async throws(HoldfastError) -> StoredVersion? {
         guard commands.isCaughtUpWithStart, !commands.isQuarantined else { return nil }
         let versions = try await keeper.readers.run { () throws(HoldfastError) in
             try keeper.rows { try ModelReader.expendable(for: commands.node, of: commands.members, rows: $0) }
         }
+        // A freed version is gone for all nodes, and another program may have filled this one disk.
+        if versions.isEmpty { return nil }
+        if await options.othersHaveRoom() { return nil }
         for model in versions {
             let deadline = NIODeadline.now() + ChunkLimits.appliedWait
             if try await keeper.ownBytes(of: model.name, [model.version], isNow: false, deadline: deadline) != 0 {

@@ -111,7 +111,7 @@ extension FaultTests {
             #expect(try await run("uploads", "list").document.list("uploads")?.isEmpty == true)
         }
 
-        @Test func aFullLeaderRefusesAndAFullFollowerHoldsNobodyUp() async throws {
+        @Test func aFullLeaderHandsOverAndAFullFollowerHoldsNobodyUp() async throws {
             try await withSmallDisks { cluster, disks in
                 let leader = try await cluster.leader()
                 let follower = try #require(cluster.others(leader).first)
@@ -132,10 +132,8 @@ extension FaultTests {
 
                 #expect(try await cluster.run("cluster", "transfer-leader", "\(leader)").status == 0)
                 try await fill(leader, disks, on: cluster)
-                try expectRefusal(try await cluster.run("key", "put", "new", "v", "--json"), "put")
+                try await eventually("a node with room to lead") { try await cluster.leader() != leader }
                 #expect(try await cluster.run("key", "delete", "k/0/0").status == 0)
-                // Whoever has room may lead.
-                #expect(try await cluster.run("cluster", "transfer-leader", "\(follower)").status == 0)
                 try await cluster.put("new", "v")
                 try disks[leader - 1].empty()
                 try await wait(leader, full: false, on: cluster)

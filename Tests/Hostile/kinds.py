@@ -329,6 +329,7 @@ MESSAGES = [
     named("site.vouch", key="AAAA"),
     named("site.comeback"),
     named("site.missingVersions"),
+    named("site.trouble"),
     named("site.epoch", epoch=0, lineage=UPLOAD.hex(), site=site.honest.hex()),
     named("site.hashes", revisions=[1]),
     named("site.uploads"),

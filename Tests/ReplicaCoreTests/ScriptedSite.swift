@@ -163,7 +163,4 @@ final class ScriptedSite: SiteServices, @unchecked Sendable {
         throw Self.isNotScripted
     }
     func pin(_ chunks: [ChunkID]) -> any Sendable { chunks }
-
-    /// Only a status shows this figure.
-    var fetchedBytes: UInt64 { 0 }
 }

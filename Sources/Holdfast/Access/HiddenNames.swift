@@ -14,6 +14,8 @@ extension Condition {
         var plain = self
         switch ConditionFacts.Kind(rawValue: id) {
         case .siteIncomplete: plain.text = "This site may lack parts of some versions. \(hiddenDetails)"
+        case .versionLost:
+            (plain.text, plain.command) = ("No node has all parts of some versions. \(hiddenDetails)", nil)
         case .standbyStuck: plain.text = "The standby cannot copy the next change. \(hiddenDetails)"
         case .siteDrillFailed: plain.text = "The last drill failed. \(hiddenDetails)"
         default: break

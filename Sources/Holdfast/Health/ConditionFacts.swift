@@ -19,6 +19,8 @@ struct ConditionFacts: Sendable {
         case oldDisk = "old-disk"
         case renewalFailed = "renewal-failed"
         case incomplete
+        case versionLost = "version-lost"
+        case lastMember = "last-member"
         case manyRefusals = "many-refusals"
         case massDeletion = "mass-deletion"
         case massDownload = "mass-download"
@@ -29,6 +31,7 @@ struct ConditionFacts: Sendable {
         case standbyStuck = "standby-stuck"
         case siteDrillFailed = "site-drill-failed"
         case siteSilent = "site-silent"
+        case linkBroken = "link-broken"
         case siteIncomplete = "site-incomplete"
         case siteSeeding = "site-seeding"
         case sitePaused = "site-paused"
@@ -48,7 +51,7 @@ struct ConditionFacts: Sendable {
             switch self {
             case .renewalFailed: .warning
             case .diskFull, .historiesDiffer, .noLeader, .quarantined, .siteFenced, .sitesDiverged, .standbyStuck,
-                .quorumDiskFull, .addressClaimed, .oldDisk, .noQuorum, .siteReplaced:
+                .quorumDiskFull, .addressClaimed, .oldDisk, .noQuorum, .siteReplaced, .linkBroken, .versionLost:
                 .critical
             case .trailsDiffer: .warning
             case .backupOld, .backupUnproven, .backupFailed, .backupDamaged, .backupStopped, .archiveBehind,
@@ -58,7 +61,7 @@ struct ConditionFacts: Sendable {
                 .warning
             case .manyRefusals, .massDeletion, .massDownload: .warning
             case .changingMembers, .joining, .waitsForPartner, .incomplete, .upgradeUnfinished, .siteSeeding,
-                .sitePaused, .standbyBehind:
+                .sitePaused, .standbyBehind, .lastMember:
                 .info
             }
         }
@@ -68,7 +71,8 @@ struct ConditionFacts: Sendable {
 
         /// Whether an operator must know this before a forced promotion. A silent primary is the reason for one.
         var standsAgainstPromotion: Bool {
-            ![.manyRefusals, .massDownload, .siteSilent, .upgradeUnfinished, .joining, .waitsForPartner].contains(self)
+            ![.manyRefusals, .massDownload, .siteSilent, .upgradeUnfinished, .joining, .waitsForPartner, .lastMember]
+                .contains(self)
         }
     }
 
@@ -78,6 +82,7 @@ struct ConditionFacts: Sendable {
     var quarantine: (reason: String, command: String)?
     var isDiskFull = false
     var freeBytes: UInt64 = 0
+    var isStandby = false
     /// Bytes of published models that are not here.
     var missingBytes: UInt64 = 0
     var isVoteWithheld = false
@@ -107,6 +112,10 @@ struct ConditionFacts: Sendable {
         var knownFeatureVersion: UInt32 = 0
         /// Nil if the cluster belongs to no pair of sites.
         var site: SiteStatus?
+        /// Published versions with a chunk that no member has.
+        var lostVersions: [(name: String, version: String)] = []
+        /// Whether the leader is the only member of a cluster that had more.
+        var isLastMember = false
     }
 
     /// What is wrong now. `since` is not known here.
@@ -122,10 +131,11 @@ struct ConditionFacts: Sendable {
             add(.quarantined, node: node, "Node \(node) serves nothing: \(quarantine.reason).", quarantine.command)
         }
         if isDiskFull {
+            let effect = cluster == nil || isStandby ? "It stores no new models." : "Puts and pushes are refused."
             add(
                 .diskFull, node: node,
-                "The disk of node \(node) is full: \(freeBytes >> 20) MiB are free. Puts and pushes are refused until there is room.",
-                "holdfast model list")
+                "The disk of node \(node) is full: \(freeBytes >> 20) MiB are free. \(effect) "
+                    + SpaceWatch.remedy(isStandby: isStandby), isStandby ? nil : "holdfast model list")
         }
         if missingBytes > 0 { found.append(.incomplete(node, missingBytes: missingBytes)) }
         if isVoteWithheld {
@@ -149,7 +159,7 @@ struct ConditionFacts: Sendable {
             add(
                 .quorumDiskFull, node: nil,
                 "The disks of nodes \(names) are full, and the other nodes are no quorum. The leader refuses puts and pushes.",
-                "holdfast model list")
+                isStandby ? nil : "holdfast model list")
         }
         if cluster.areHistoriesTied {
             add(
@@ -167,6 +177,21 @@ struct ConditionFacts: Sendable {
                 .upgradeUnfinished, node: nil,
                 "The cluster uses feature version \(cluster.featureVersion), and version \(cluster.knownFeatureVersion) is there. "
                     + "Every member must run the new release.")
+        }
+        // While the link works, the other site delivers them.
+        if let (name, version) = cluster.lostVersions.first, cluster.site?.link != .connected {
+            add(
+                .versionLost, node: nil,
+                "No node has all parts of \(SiteService.list(cluster.lostVersions.map { "\($0.name)@\($0.version)" })). "
+                    + "Backups and new nodes cannot become complete. Push the same files again, or delete what nobody has with "
+                    + "'holdfast model delete \(name)@\(version) --now'.",
+                "holdfast model push \(name) DIR --version \(version)")
+        }
+        if cluster.isLastMember {
+            add(
+                .lastMember, node: node,
+                "Node \(node) is the only member that is left, so no other member has its data. Add two nodes.",
+                "holdfast access token create --join")
         }
         if let site = cluster.site { found += site.conditions }
         return found
@@ -218,11 +243,23 @@ extension Condition {
             "holdfast serve --data NEW-DIR --join HOST --replace \(node) --join-token TOKEN")
     }
 
+    /// How long a silent node may just be starting, in milliseconds.
+    private static let startMilliseconds: UInt64 = 30_000
+
+    /// This `node-silent` without the advice to replace the node, if the node may be starting or has a successor.
+    func withoutHastyAdvice(at endpoint: String, successor: UInt64?, now: UInt64) -> Condition {
+        guard let node, successor != nil || now - min(now, since) < Self.startMilliseconds else { return self }
+        let advice = successor.map { "Node \($0) is taking its place." } ?? "Start it, unless it is just starting."
+        var calm = self
+        (calm.text, calm.command) = ("Node \(node) does not answer at \(endpoint). \(advice)", nil)
+        return calm
+    }
+
     fileprivate static func incomplete(_ node: UInt64, missingBytes: UInt64) -> Condition {
         Condition(
             .incomplete, node: node,
             missingBytes > 0
-                ? "Node \(node) lacks about \(max(missingBytes / 1_000_000, 1)) MB of published models, and fetches them from the others."
+                ? "Node \(node) lacks about \(max(missingBytes / 1_000_000, 1)) MB of published models. It fetches what other nodes have."
                 : "Node \(node) has not confirmed yet that it has all published models.")
     }
 

@@ -1,3 +1,4 @@
+internal import ChunkReplication
 internal import RaftCore
 internal import ReplicaCore
 internal import Storage
@@ -19,6 +20,7 @@ extension NodeParts {
         let connected = peers.connected
         let others = state.now.members.everyone.filter { $0 != identity.node && !connected.contains($0) }
         silentMembers.withLock { $0 = others }
+        space.note(isStandby: state.now.site.role == .standby)
         let found = facts.conditions
         conditionLog.withLock { $0.update(found, now: WallClock.milliseconds) }
         let before = loggedConditions.withLock { exchange(&$0, with: Set(found.map(\.id))) }
@@ -35,6 +37,7 @@ extension NodeParts {
             facts.quarantine = (reason, cause.command(on: identity.node))
         }
         (facts.isDiskFull, facts.freeBytes) = space.report
+        facts.isStandby = now.site.role == .standby
         facts.missingBytes = chunks.completeness.missingBytes
         facts.trailComplaint = site.witness.complaint
         facts.abuse = abuse.conditions
@@ -53,8 +56,18 @@ extension NodeParts {
                 fullQuorum: space.fullQuorum(of: now.members),
                 areHistoriesTied: now.isFeedTied, isChangingMembers: now.members.isJoint, joining: growth.joining,
                 featureVersion: now.featureVersion, knownFeatureVersion: seal.known,
-                site: now.site.role == .alone ? nil : site.knownStatus(now.site, at: now.applied.revision))
+                site: now.site.role == .alone ? nil : site.knownStatus(now.site, at: now.applied.revision),
+                lostVersions: chunks.lostVersions.map { ($0.name, $0.version) },
+                isLastMember: now.members.everyone.count == 1 && now.roster.hasShrunk)
         }
         return facts
+    }
+}
+
+extension Roster {
+    /// Whether a member has left, and no other has taken its place.
+    fileprivate var hasShrunk: Bool {
+        let replaced = Set(records.compactMap { $0.wish?.replaces })
+        return records.contains { $0.isRemoved && !replaced.contains($0.node) }
     }
 }

@@ -21,6 +21,9 @@ final class SpaceWatch: Sendable {
         var isAsking = false
         /// Bytes of commands let through since the last look that they asked for.
         var admittedBytes: UInt64 = 0
+        /// Moves of aliases that were let through since the last command that found room.
+        var movesWithoutRoom = 0
+        var isStandby = false
         /// Tables hold history that is gone; and since when that is being changed, or was tried.
         var isCompactionDue = false
         var compactionTried: NIODeadline?
@@ -116,8 +119,25 @@ final class SpaceWatch: Sendable {
     /// Why a leader refuses a command that needs room; nil while there is room, here and on the disks of a quorum: a leader alone
     /// with room would fill the logs of the others until nothing can be committed any more, no deletion either.
     ///
+    /// Some aliases may move all the same: a release must not wait for a disk.
+    ///
     /// - Parameter bytes: of the command. Many of them bring the next look forward.
-    func refusal(ofCommand bytes: Int, members: Members) -> HoldfastError? {
+    func refusal(of command: Command, bytes: Int, members: Members) -> HoldfastError? {
+        let lack = lackOfRoom(for: bytes, members: members)
+        return state.withLock { state in
+            if lack == nil { state.movesWithoutRoom = 0 }
+            guard lack != nil, case .alias = command, state.movesWithoutRoom < Self.movesWithoutRoomMax else {
+                return lack
+            }
+            state.movesWithoutRoom += 1
+            return nil
+        }
+    }
+
+    /// A move writes less than 4 KiB, so all of them take less than 1 MiB of the room that deletions need.
+    private static let movesWithoutRoomMax = 256
+
+    private func lackOfRoom(for bytes: Int, members: Members) -> HoldfastError? {
         let (gate, free, fullVoters, isDue) = state.withLock { state in
             state.admittedBytes += UInt64(bytes)
             let isDue = state.admittedBytes > state.gate.reserveBytes / 8
@@ -157,9 +177,17 @@ final class SpaceWatch: Sendable {
         HoldfastError(
             .resourceExhausted,
             "The disk of node \(node) is full: \(free >> 20) MiB are free, and it needs \(gate.lowBytes >> 20) MiB "
-                + "for itself. Enlarge the disk, or delete keys or models.",
+                + "for itself. \(Self.remedy(isStandby: state.withLock { $0.isStandby }))",
             details: ["node": String(node), "freeBytes": String(free)])
     }
+
+    /// How to make room. Nobody can delete at a standby, and the primary's deletions wait behind what does not fit.
+    static func remedy(isStandby: Bool) -> String {
+        "Enlarge the disk, or " + (isStandby ? "remove other files from it." : "delete keys or models.")
+    }
+
+    /// Takes note of this site's role, for the advice in refusals.
+    func note(isStandby: Bool) { state.withLock { $0.isStandby = isStandby } }
 
     // MARK: Looking
 

@@ -29,9 +29,10 @@ extension Engine.Settings {
 }
 
 extension ChunkOptions {
-    init(_ configuration: NodeConfiguration, _ space: SpaceWatch) {
+    init(_ configuration: NodeConfiguration, _ space: SpaceWatch, node: UInt64, _ state: MemberState, _ peers: Peers) {
         self.init(roomRefusal: { space.refusal(ofChunk: $0) }, isFull: { space.report.isFull })
         lookAtDisk = { space.measureNow() }
+        othersHaveRoom = { await OtherDisks(of: state.now.members, besides: node, through: peers).haveRoom }
         uploadIdleMilliseconds = UInt64(max(configuration.uploadIdleMilliseconds, 0))
         sweepMilliseconds = UInt64(max(configuration.sweepMilliseconds, 1))
     }

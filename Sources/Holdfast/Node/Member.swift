@@ -210,7 +210,7 @@ final class Member: Sendable {
             identity: identity, state: state, rows: stores.rows, replica: replica, router: router)
         chunks = NodeChunks(
             store: stores.chunks, commands: commands, peers: PeerChunks(peers: peers),
-            options: ChunkOptions(configuration, space), logger: logger)
+            options: ChunkOptions(configuration, space, node: identity.node, state, peers), logger: logger)
 
         // Damage and repair.
         quarantine = Quarantine(
@@ -397,8 +397,7 @@ final class Member: Sendable {
     private func checkSpace() {
         space.check()
         guard replica.raft.role == .leader else { return space.forgetOthers() }
-        let voters = replica.raft.confState.voters + replica.raft.confState.votersOutgoing
-        space.askOthers { [parts] in await parts.fullMembers(among: voters) }
+        space.askOthers { [parts] in await parts.compareDisks() }
     }
 
     /// Lets go of checkpoints that nobody reads.

@@ -117,8 +117,6 @@ struct NodeServices: SiteServices {
         }
     }
 
-    var fetchedBytes: UInt64 { chunks.keeper.counters.figures.siteBytes }
-
     func pin(_ ids: [ChunkID]) -> any Sendable { chunks.pin(ids) }
 
     // MARK: Errors

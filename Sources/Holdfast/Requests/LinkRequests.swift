@@ -13,6 +13,9 @@ enum LinkRequests {
     /// Which published versions may lack chunks at your site? The members look at their disks first.
     static let missingVersions = Request(
         "site.missingVersions", Nothing.self, answers: VersionNames.self, for: .otherSite, at: .leader)
+    /// What keeps you from following?
+    static let trouble = Request(
+        "site.trouble", Nothing.self, answers: StandbyTrouble.self, for: .otherSite, at: .leader)
     /// A client has seen this epoch at the other site. The node answers once its own site has heard of the epoch.
     static let epoch = Request("site.epoch", SiteWord.self, answers: Nothing.self, for: .clients)
     /// Your chain hashes after these revisions.
@@ -40,6 +43,10 @@ enum LinkRequests {
             .siteLeader(vouch) { (asked, site, _) async throws(HoldfastError) in try site.vouch(for: asked.key.bytes) },
             .siteLeader(missingVersions) { (_, site, deadline) async throws(HoldfastError) in
                 VersionNames(versions: try await site.missingVersions(afterLooking: deadline))
+            },
+            .siteLeader(trouble) { (_, site, _) async throws(HoldfastError) in
+                let state = site.node.state
+                return StandbyTrouble(site.knownStatus(state.site, at: state.applied.revision))
             },
             .task(epoch) { (word, call) async throws(HoldfastError) in
                 try await call.parts.site.hear(word, deadline: call.deadline - SiteService.answerTime)

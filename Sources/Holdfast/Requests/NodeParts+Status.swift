@@ -14,11 +14,31 @@ struct NodeReport: Codable, Sendable {
     var conditions: [Condition] = []
 }
 
+extension NodeReport {
+    /// How long a node waits for another's word about itself.
+    static let patience = TimeAmount.milliseconds(1_000)
+
+    /// Asks a member. One that does not answer is `unreachable`.
+    init(of member: NodeID, at endpoint: String, through peers: Peers, deadline: NIODeadline) async {
+        let silent = NodeReport(
+            node: ClusterStatus.Node(id: member, endpoint: endpoint, role: .unreachable), publishedRevision: 0)
+        do throws(CallFailure) {
+            let report = try await peers.call(member, NodeRequests.status, Nothing(), deadline: deadline)
+            // A node can report only about itself.
+            self = report.node.id == member ? report : silent
+        } catch {
+            self = silent
+        }
+    }
+
+    /// Whether the node answers, and hears from a leader.
+    fileprivate var knowsLeader: Bool {
+        node.role != .unreachable && !conditions.contains { $0.id == ConditionFacts.Kind.noLeader.rawValue }
+    }
+}
+
 // What this node knows of itself, and what the others say.
 extension NodeParts {
-    /// How long a node waits for another's word about itself.
-    private static let statusPatience = TimeAmount.milliseconds(1_000)
-
     /// What this node says of itself.
     var report: NodeReport {
         let now = state.now
@@ -54,10 +74,13 @@ extension NodeParts {
         if diskUse.bytes == nil, state.now.members.everyone.count == 1 { await diskUse.look() }
         let own = report
         let now = state.now
-        let deadline = NIODeadline.now() + Self.statusPatience
+        let deadline = NIODeadline.now() + NodeReport.patience
         let reports = await withTaskGroup(of: NodeReport.self) { group in
             for node in now.members.everyone where node != identity.node {
-                group.addTask { await self.report(of: node, at: now.endpoint(of: node) ?? "", deadline: deadline) }
+                group.addTask {
+                    await NodeReport(
+                        of: node, at: now.endpoint(of: node) ?? "", through: self.peers, deadline: deadline)
+                }
             }
             // A node that waits to be added is no member: it shows what it knows of them.
             var reports = now.members.contains(identity.node) ? [own] : []
@@ -81,6 +104,7 @@ extension NodeParts {
             leader: now.leadership.leader == noNode ? nil : now.leadership.leader,
             revision: nodes.map(\.revision).max() ?? 0, nodes: nodes)
         status.featureVersion = reports.map(\.featureVersion).max() ?? 0
+        status.siteRole = now.site.role == .alone ? nil : SiteStatus.Role(now.site.role)
         // A leader that is still in office after this wait hears from a quorum, however slowly the others report.
         let answering = nodes.filter { $0.role != .unreachable }.map(\.id)
         let lack =
@@ -88,34 +112,19 @@ extension NodeParts {
             ? nil : Condition.noQuorum(of: now.members, answering: answering)
         if lack != nil { status.leader = nil }
         let seen = (lack.map { [$0] } ?? []) + nodes.compactMap(\.condition)
-        let found = reports.flatMap(\.conditions).adding(seen, now: WallClock.milliseconds)
+        let time = WallClock.milliseconds
+        let found = reports.flatMap(\.conditions).adding(seen, now: time).compactMap { condition -> Condition? in
+            guard condition.id == ConditionFacts.Kind.nodeSilent.rawValue, let silent = condition.node else {
+                return condition
+            }
+            // The leader's condition outlasts the silence by two looks.
+            if reports.contains(where: { $0.node.id == silent && $0.knowsLeader }) { return nil }
+            return condition.withoutHastyAdvice(
+                at: now.endpoint(of: silent) ?? "",
+                successor: now.members.everyone.first { now.roster[$0]?.wish?.replaces == silent }, now: time)
+        }
         status.conditions = Condition.Severity.allCases.flatMap { severity in found.filter { $0.severity == severity } }
         return status
-    }
-
-    /// Which of these voters say that their disks are full; one that does not answer is no word.
-    func fullMembers(among voters: [UInt64]) async -> Set<UInt64> {
-        let deadline = NIODeadline.now() + Self.statusPatience
-        return await withTaskGroup(of: NodeReport.self) { group in
-            for voter in voters where voter != identity.node {
-                group.addTask { await self.report(of: voter, at: "", deadline: deadline) }
-            }
-            var full: Set<UInt64> = []
-            for await report in group where report.node.full { full.insert(report.node.id) }
-            return full
-        }
-    }
-
-    private func report(of member: NodeID, at endpoint: String, deadline: NIODeadline) async -> NodeReport {
-        let silent = NodeReport(
-            node: ClusterStatus.Node(id: member, endpoint: endpoint, role: .unreachable), publishedRevision: 0)
-        do throws(CallFailure) {
-            let report = try await peers.call(member, NodeRequests.status, Nothing(), deadline: deadline)
-            // A node can report only about itself.
-            return report.node.id == member ? report : silent
-        } catch {
-            return silent
-        }
     }
 
     private static func role(_ now: MemberState.Values, _ node: UInt64) -> ClusterStatus.Node.Role {

@@ -172,7 +172,7 @@ final class RequestService: @unchecked Sendable {
         if let refusal = envelope.command.refusal { throw HoldfastError(refusal) }
         // Only the leader decides: another node's caller goes to the leader.
         if envelope.command.needsRoom, replica.raft.role == .leader,
-            let refusal = space.refusal(ofCommand: bytes.count, members: state.now.members)
+            let refusal = space.refusal(of: envelope.command, bytes: bytes.count, members: state.now.members)
         {
             throw refusal
         }

@@ -6,7 +6,7 @@ internal import Synchronization
 // Chunks that come from another site.
 extension NodeChunks {
     /// Brings these chunks here: what another member has from there, and only the rest from elsewhere, once, as `LinkChunk`s. No row needs to
-    /// name them: a pin keeps them. Each is tried; throws why one of them cannot be had.
+    /// name them: a pin keeps them. Each is tried until the disk is full; throws why one of them cannot be had.
     func gather(
         _ ids: [ChunkID], isEarly: Bool, at node: NodeServices,
         from elsewhere: @escaping @Sendable (ChunkID) async throws(HoldfastError) -> ByteBuffer
@@ -32,7 +32,10 @@ extension NodeChunks {
             return bytes
         }
         let failure = Mutex<HoldfastError?>(nil)
-        copy.failed = { _, error in failure.withLock { $0 = error } }
+        copy.failed = { (_, error) throws(HoldfastError) in
+            if error.code == .resourceExhausted { throw error }
+            failure.withLock { $0 = error }
+        }
         try await copy.copy(lacking(missing))
         if let error = failure.withLock({ $0 }) { throw error }
     }

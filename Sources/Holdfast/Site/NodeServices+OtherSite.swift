@@ -54,6 +54,13 @@ extension NodeServices {
         return Array(missing.versions.prefix(SiteStatus.namesMax))
     }
 
+    /// What keeps the standby from following, by its own word.
+    func trouble(at peer: SitePeer) async throws(ReplicaCore.Refusal) -> StandbyTrouble {
+        let said = try await ask(peer, LinkRequests.trouble, Nothing())
+        func short(_ text: String) -> String { String(decoding: text.utf8.prefix(1_024), as: UTF8.self) }
+        return StandbyTrouble(fault: short(said.fault), obstacle: short(said.obstacle))
+    }
+
     private func ask<Input, Answer>(
         _ peer: SitePeer, _ request: Request<Input, Answer>, _ input: Input, patience: TimeAmount = patience
     ) async throws(ReplicaCore.Refusal) -> Answer {

@@ -102,6 +102,8 @@ extension SiteService {
         } catch {
             result.failure =
                 "The primary does not answer, so nobody knows what this site lacks: \(error.message)"
+            // This says nothing about the standby, so the last drill goes on counting.
+            return result
         }
         if result.failure.isEmpty, try await verifier.standing().isEmpty {
             result.failure = "There is nothing to check here yet. Write a key or push a model at the primary first."

@@ -64,6 +64,10 @@ extension SiteService {
                 "No switchover can begin while the link is paused. Resume it first: holdfast site resume "
                     + "--endpoint \(otherSite)")
         }
+        if let fault = knownStatus(record, at: node.state.applied.revision).linkFault {
+            throw HoldfastError(
+                .preconditionFailed, "No switchover can begin, because the link carries nothing. \(fault)")
+        }
         // These two a client asks again until its deadline: a standby that has just come back is one a moment later.
         if known.link == .unreachable {
             throw HoldfastError(

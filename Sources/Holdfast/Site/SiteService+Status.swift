@@ -1,3 +1,4 @@
+internal import ChunkReplication
 internal import NIOCore
 internal import ReplicaCore
 
@@ -13,7 +14,8 @@ extension SiteService {
                 changedRanges: seed.changedRanges)
         }
         if status.role == .standby, let copy = leader.copying {
-            status.copying = .init(model: copy.model, bytes: copy.bytes, fetchedBytes: copy.fetchedBytes)
+            let (bytes, stored) = (copy.record.bytes, try await node.chunks.storedBytes(of: copy.record))
+            status.copying = .init(model: copy.model, bytes: bytes, fetchedBytes: min(stored, bytes))
         }
         if status.role == .primary { status.retentionHeadroomBytes = view.progress.headroomBytes }
         return status
@@ -34,6 +36,10 @@ extension SiteService {
             record.peer == nil ? .none : known.link == .none ? .unreachable : SiteStatus.Link(known.link)
         // Right after a forced promotion, the old primary has not stopped yet. It is the one that must rejoin.
         if link == .diverged, role == .primary, known.report?.epoch ?? .max < record.epoch { link = .connected }
+        let trouble = role == .primary && link != .unreachable ? standby.trouble : StandbyTrouble()
+        // A replaced site has a condition of its own.
+        let fault = known.isReplaced ? nil : leader.fault ?? (trouble.fault.isEmpty ? nil : trouble.fault)
+        if fault != nil { link = .unreachable }
         var status = SiteStatus(
             role: role, epoch: record.epoch, lineage: record.role == .alone ? "" : record.lineage.hex,
             link: link, revision: revision,
@@ -58,7 +64,8 @@ extension SiteService {
             status.missingVersions.isEmpty ? leader.recoveryPoint(record).map { Double($0) / 1_000_000_000 } : nil
         status.epochSeen = record.seen
         status.isReplaced = known.isReplaced
-        status.obstacle = leader.obstacle
+        status.linkFault = fault
+        status.obstacle = role == .primary ? trouble.obstacle : leader.obstacle
         status.lastDrill = record.lastDrill.map(SiteDrillResult.init)
         status.pace = LinkPace(record.pace)
         status.rateBytesPerSecond = record.pace.rate(at: WallClock.milliseconds)

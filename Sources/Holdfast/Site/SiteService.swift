@@ -12,6 +12,7 @@ final class SiteService: Sendable {
     let source: SiteSource<NodeServices>
     let leader: SiteLeader<NodeServices>
     let witness: TrailWitness<NodeServices>
+    let standby: StandbyWatch
     let fork: SiteFork
     let looks: DiskLooks
     let gate = SiteGate()
@@ -36,6 +37,7 @@ final class SiteService: Sendable {
         source = SiteSource(node: node, settings: settings)
         leader = SiteLeader(node: node, settings: settings)
         witness = TrailWitness(node)
+        standby = StandbyWatch(node: node, leader: leader)
         repair = SiteRepair(node: node, leader: leader, logger: logger)
     }
 
@@ -52,7 +54,9 @@ final class SiteService: Sendable {
         async let repaired: Void = repair.run()
         async let witnessed: Void = witness.run()
         async let vouched: Void = keepVouched()
+        async let watched: Void = standby.run()
         await leader.run()
+        await watched
         await vouched
         await witnessed
         await repaired

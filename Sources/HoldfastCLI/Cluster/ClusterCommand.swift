@@ -47,7 +47,7 @@ struct StatusVerb: AsyncParsableCommand {
             The exit status is 0 if the cluster has a leader, and 69 if not. The status is printed in both cases.
 
             --wait ready waits until all nodes answer and one of them leads. --wait complete also waits until every \
-            node holds all models. If the timeout passes first, the exit status is 69.
+            node holds all models. If the timeout passes first, or if no node has a model, the exit status is 69.
 
             Example:
               holdfast cluster status
@@ -80,11 +80,15 @@ struct StatusVerb: AsyncParsableCommand {
         }
     }
 
+    /// How long a wait goes on while no node has some version. The status shows a mended one a few seconds late.
+    private static let lostPatience = Duration.seconds(10)
+
     /// Asks again and again until the condition holds or the deadline passes.
     private func waiting(for condition: ClusterCondition, at deadline: ContinuousClock.Instant) async throws {
         var last: ClusterStatus?
         var lastError: HoldfastError?
         let began = ContinuousClock.now
+        var lastHope = began
         let line = global.json ? nil : WaitingLine(for: "all nodes to be \(condition.rawValue)")
         while true {
             let left = deadline - ContinuousClock.now
@@ -100,6 +104,8 @@ struct StatusVerb: AsyncParsableCommand {
                     return
                 }
                 last = status
+                if condition == .ready || status.lostVersions == nil { lastHope = .now }
+                if ContinuousClock.now - lastHope > Self.lostPatience { break }
             } catch let error as HoldfastError {
                 guard ExitStatus.of(error.code) == ExitStatus.unavailable else { throw error }
                 lastError = error
@@ -109,9 +115,9 @@ struct StatusVerb: AsyncParsableCommand {
         }
         if let last {
             show(last)
-            throw HoldfastError(
-                .unavailable,
-                last.lackOfQuorum ?? "Not all nodes became \(condition.rawValue) in time. Give a longer --timeout.")
+            let late = "Not all nodes became \(condition.rawValue) in time. Give a longer --timeout."
+            let lost = condition == .complete ? last.lostVersions.map { "Waiting does not help. \($0)" } : nil
+            throw HoldfastError(.unavailable, last.lackOfQuorum ?? lost ?? late)
         }
         showNothingKnown()
         throw lastError ?? HoldfastError(.unavailable, "No node answered in time.")
@@ -130,8 +136,9 @@ struct StatusVerb: AsyncParsableCommand {
         }
         let leader = status.leader.map { "node \($0)" } ?? "none"
         let lineage = status.lineage.isEmpty ? "not set yet" : status.lineage
+        let site = status.siteRole.map { "  site \($0.rawValue)" } ?? ""
         StandardOutput.line(
-            "cluster \(status.cluster)  leader \(leader)  term \(status.term)  revision \(status.revision)")
+            "cluster \(status.cluster)  leader \(leader)  term \(status.term)  revision \(status.revision)\(site)")
         let features = status.featureVersion == 0 ? "not known" : "\(status.featureVersion)"
         // Nobody connects to a local store.
         let days = status.nodes.filter { StatusTable.address($0.endpoint) != "-" }.compactMap(\.certificateDaysLeft)
@@ -197,4 +204,7 @@ enum StatusTable {
 extension ClusterStatus {
     /// The sentence that says which nodes to start; nil if enough of them answer.
     fileprivate var lackOfQuorum: String? { conditions.first { $0.id == "no-quorum" }?.text }
+
+    /// The sentences about versions that no node has; nil if there are none.
+    fileprivate var lostVersions: String? { conditions.first { $0.id == "version-lost" }?.text }
 }

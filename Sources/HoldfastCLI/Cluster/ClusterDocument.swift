@@ -29,7 +29,7 @@ struct ClusterDocument: Encodable {
     init(_ status: ClusterStatus) { self.status = status }
 
     private enum Name: String, CodingKey {
-        case cluster, lineage, term, leader, revision, featureVersion, nodes, conditions
+        case cluster, lineage, term, leader, revision, featureVersion, siteRole, nodes, conditions
     }
 
     func encode(to encoder: any Encoder) throws {
@@ -41,6 +41,7 @@ struct ClusterDocument: Encodable {
         try object.encode(status.leader, forKey: .leader)
         try object.encode(status.revision, forKey: .revision)
         try object.encode(status.featureVersion, forKey: .featureVersion)
+        try object.encodeIfPresent(status.siteRole, forKey: .siteRole)
         let nodes = status.nodes.map { node in
             Node(
                 id: node.id, endpoint: node.endpoint, role: node.role.rawValue, applied: node.applied,
@@ -65,7 +66,7 @@ enum ClusterCondition: String, CaseIterable {
     /// Whether `status` fulfils it.
     func holds(in status: ClusterStatus) -> Bool {
         guard status.leader != nil, !status.nodes.isEmpty else { return false }
-        guard !status.conditions.contains(where: { $0.id == "joining" }) else { return false }
+        guard !status.conditions.contains(where: { $0.id == "joining" || $0.id == "node-silent" }) else { return false }
         return status.nodes.allSatisfy { node in
             guard node.role != .unreachable, node.role != .candidate, !node.quarantined, !node.voteWithheld else {
                 return false

@@ -74,7 +74,8 @@ struct RecoverVerb: AsyncParsableCommand {
                     bootstrapID: made.bootstrapID, cluster: survivor.cluster,
                     confirmedRevision: survivor.confirmedRevision, lackingModels: survivor.lackingModels,
                     lastIndex: survivor.lastIndex, lastTerm: survivor.lastTerm, lineage: made.lineage,
-                    lostLineage: survivor.lineage, lostMembers: survivor.others, node: survivor.node, otherSite: survivor.otherSite,
+                    lostLineage: survivor.lineage, lostMembers: survivor.others, node: survivor.node,
+                    otherSite: survivor.otherSite,
                     revision: survivor.revision, unconfirmedEntries: survivor.unconfirmedEntries,
                     unconfirmedModels: survivor.unconfirmedModels))
             return

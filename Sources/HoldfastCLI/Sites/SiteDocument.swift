@@ -27,7 +27,7 @@ struct SiteDocument: Encodable {
         case role, epoch, lineage, link, revision, peerRevision, missingEntries, missingBytes, missingVersions
         case recoveryPointSeconds
         case retentionHeadroomBytes, fencing, lastDrill, peer, frozen, replaced, obstacle, paused, bytesPerSecond,
-            windows, seeding, copying, broughtBack
+            windows, seeding, copying, broughtBack, linkFault
     }
 
     func encode(to encoder: any Encoder) throws {
@@ -55,6 +55,7 @@ struct SiteDocument: Encodable {
         try object.encode(status.pace.windows.map(Window.init), forKey: .windows)
         try object.encode(status.seeding.map(Seeding.init), forKey: .seeding)
         try object.encode(status.copying, forKey: .copying)
+        try object.encodeIfPresent(status.linkFault, forKey: .linkFault)
         try object.encodeIfPresent(broughtBack, forKey: .broughtBack)
     }
 
@@ -118,7 +119,7 @@ extension SiteDocument {
         case .none: nil
         case .connected: "connected"
         case .paused: "paused at the standby"
-        case .unreachable: "the other site does not answer"
+        case .unreachable: status.linkFault.map { "BROKEN. \($0)" } ?? "the other site does not answer"
         case .diverged: "This site has writes that the primary lacks. Type: holdfast site rejoin"
         case .reseedRequired, .seeding: "this site is being filled from the primary"
         }

@@ -111,6 +111,18 @@ package enum SiteLink {
             && record.role == .primary && record.seen == record.epoch
     }
 
+    /// What a site says after `cluster recover` has given it a name that the other site does not know.
+    package static let recovered =
+        "This cluster was recovered, so the other site no longer knows it. Set up a new standby."
+
+    /// Why nothing can cross although the other site answers, if so. A pair needs exactly one primary.
+    static func fault(ofPairing role: SiteRecord.Role, with other: SiteRecord.Role) -> String? {
+        if role == .standby, other != .primary { return "Neither site is the primary. Promote one of them." }
+        guard role == .primary, other == .primary else { return nil }
+        return
+            "Both sites take writes, because the other site has not heard of this one. Stop it, or let it reach this site."
+    }
+
     /// What a primary proposes when its standby states its position. `relation` compares it with the feed here.
     private static func acknowledged(
         _ other: SiteReport, _ relation: SiteFeed.Relation, _ record: SiteRecord, _ own: SiteReport

@@ -45,6 +45,8 @@ import Transport
         for link in SiteStatus.Link.allCases { found += site { $0.link = link }.conditions }
         found += site { $0.isReplaced = true }.conditions + site { $0.role = .standby }.conditions
         found += site { $0.peerRole = .fenced }.conditions
+        found += site { ($0.link, $0.linkFault) = (.unreachable, SiteLink.recovered) }.conditions
+        found += ConditionFacts(node: 2, cluster: .init(lostVersions: [("m", "1")], isLastMember: true)).conditions
         var repository = BackupRepository(
             name: "main", url: "", schedule: BackupSchedule(), isOwn: true, deletes: true, addedMilliseconds: 0,
             standing: .init())
@@ -62,6 +64,13 @@ import Transport
         #expect(found.allSatisfy { $0.text.hasSuffix(".") })
         let sound = ConditionFacts(node: 2, cluster: .init(featureVersion: 2, knownFeatureVersion: 2, site: site()))
         #expect(sound.conditions.isEmpty)
+    }
+
+    @Test func `only a node that is silent for long, and has no successor, is to be replaced`() throws {
+        let silent = try #require(ClusterStatus.Node(id: 3, endpoint: "h:3", role: .unreachable).condition)
+        let cases: [(successor: UInt64?, now: UInt64)] = [(nil, 29_999), (nil, 30_000), (4, 30_000)]
+        let advised = cases.map { silent.withoutHastyAdvice(at: "h:3", successor: $0.successor, now: $0.now) == silent }
+        #expect(advised == [false, true, false])
     }
 
     @Test func `a look between the regular ones begins a condition, and ends none`() {

@@ -238,6 +238,7 @@ import Testing
                 #"{"branches":[{"epoch":1,"hash":"\#(zero)","revision":0}],"endpoints":["h:2"],"epoch":1,"keys":{"authority":"\#(zero)","members":["\#(zero)"]},"lineage":"\#(id)","site":"\#(id)"}"#
             ),
             try same(LinkRequests.vouch, #"{"key":"/w=="}"#, #"{"certificates":["/w=="],"issuer":"\#(zero)"}"#),
+            try same(LinkRequests.trouble, "{}", #"{"fault":"","obstacle":"The disk is full."}"#),
             try same(LinkRequests.missingVersions, "{}", #"{"versions":["m@1"]}"#),
             try same(LinkRequests.epoch, #"{"epoch":1,"lineage":"\#(id)","site":"\#(id)"}"#, "{}"),
             try same(LinkRequests.hashes, #"{"revisions":[1]}"#, #"{"hashes":["\#(zero)"]}"#),

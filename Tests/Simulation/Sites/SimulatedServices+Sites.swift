@@ -153,9 +153,6 @@ extension SimulatedServices: SiteServices {
     /// The simulated shelf removes what no row names, pinned or not: what came early may have to come again.
     func pin(_ chunks: [ChunkID]) -> any Sendable { chunks }
 
-    /// Only a status shows this figure.
-    var fetchedBytes: UInt64 { 0 }
-
     /// A quorum holds every chunk of a version that the other site has published.
     func gathered(_ found: [Publication.Receipt], for upload: UploadID) {
         guard let call = gathering.first(where: { $0.upload == upload })?.call, waits.finish(call) else { return }

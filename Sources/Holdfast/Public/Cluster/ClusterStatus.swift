@@ -90,6 +90,8 @@ public struct ClusterStatus: Codable, Sendable, Hashable {
     public var revision: Revision
     /// The replicated feature version, which every member knows; 0 where no node has said it.
     public var featureVersion: UInt32 = 0
+    /// What this cluster is in its pair of sites; nil if it belongs to none, or the node does not say.
+    public var siteRole: SiteStatus.Role?
     /// The configured members in order of their IDs.
     public var nodes: [Node]
     /// Everything that is wrong, the worst first.

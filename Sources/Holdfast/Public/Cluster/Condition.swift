@@ -6,7 +6,7 @@ public struct Condition: Codable, Sendable, Hashable {
         case critical
         /// Everything works, but the next failure may not be survived.
         case warning
-        /// It ends by itself.
+        /// It ends by itself, or may be intended.
         case info
     }
 

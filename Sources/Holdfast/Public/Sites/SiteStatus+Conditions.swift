@@ -32,12 +32,15 @@ extension SiteStatus {
             ConditionFacts.Kind(rawValue: $0.id)?.standsAgainstPromotion ?? true
         }
         if lastDrill == nil, role == .standby {
+            let drill = drillCommand == nil ? "A drill needs the primary." : "A drill does not disturb the link."
             found += objection(
-                "never-drilled", "Nobody has tried whether this site can take over. A drill does not disturb the link.",
-                "holdfast site drill")
+                "never-drilled", "Nobody has tried whether this site can take over. \(drill)", drillCommand)
         }
         return found
     }
+
+    /// Nil while a drill cannot pass, because it cannot ask the primary.
+    private var drillCommand: String? { link == .unreachable ? nil : "holdfast site drill" }
 
     /// Sends a suggested command to the other site.
     private var atOtherSite: String { " --endpoint \(peer.joined(separator: ","))" }
@@ -52,7 +55,14 @@ extension SiteStatus {
         func ended(_ text: String) -> String { text.hasSuffix(".") || text.contains(": holdfast ") ? text : text + "." }
         switch link {
         case .none, .connected: break
-        case .unreachable: add(.siteSilent, "The other site does not answer.", "holdfast site status")
+        case .unreachable:
+            if let linkFault {
+                add(
+                    .linkBroken, "The link between the sites carries nothing. \(ended(linkFault))",
+                    "holdfast site status")
+            } else {
+                add(.siteSilent, "The other site does not answer.", "holdfast site status")
+            }
         case .paused:
             add(
                 .sitePaused, "The link to the other site is paused. Resume it at the standby.",
@@ -109,7 +119,7 @@ extension SiteStatus {
                 "The primary was last heard at revision \(peerRevision), and this site is at \(revision).")
         }
         if let lastDrill, !lastDrill.hasPassed {
-            add(.siteDrillFailed, "The last drill failed. \(ended(lastDrill.failure))", "holdfast site drill")
+            add(.siteDrillFailed, "The last drill failed. \(ended(lastDrill.failure))", drillCommand)
         }
         return found
     }

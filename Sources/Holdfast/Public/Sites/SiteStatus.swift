@@ -20,7 +20,7 @@ public struct SiteStatus: Codable, Sendable, Equatable {
         case connected
         /// The last poll was answered, and an operator has paused the link.
         case paused
-        /// It does not answer.
+        /// It does not answer, or the link carries nothing for the reason in `linkFault`.
         case unreachable
         /// The two have different histories: `rejoin` is needed.
         case diverged
@@ -50,7 +50,7 @@ public struct SiteStatus: Codable, Sendable, Equatable {
         public var model: String
         /// The size of its files.
         public var bytes: UInt64
-        /// What has arrived since the copy began. Chunks that were here before do not cross, and do not count.
+        /// How much of it the standby's leader has stored.
         public var fetchedBytes: UInt64
     }
 
@@ -62,6 +62,8 @@ public struct SiteStatus: Codable, Sendable, Equatable {
     public var lineage: String
     /// How the other site is reached.
     public var link: Link
+    /// Why the link carries nothing, although somebody answers at the addresses of the other site; nil otherwise.
+    public var linkFault: String?
     /// The latest revision here.
     public var revision: Revision
     /// As the other site said last; nil if it never did.
@@ -93,7 +95,7 @@ public struct SiteStatus: Codable, Sendable, Equatable {
     public var epochSeen: UInt64 = 0
     /// Whether another cluster was enrolled in place of this one. Then this site accepts no writes and follows nobody.
     public var isReplaced = false
-    /// Why this standby does not take the primary's next revisions, although the primary answers. Empty if it does.
+    /// Why the standby does not take the primary's next revisions, although the primary answers. Empty if it does.
     public var obstacle = ""
     /// The last drill here; nil if there never was one.
     public var lastDrill: SiteDrillResult?

@@ -36,6 +36,8 @@ package struct OtherSite: Sendable {
     private var answeredAt: UInt64?
     /// Why this standby does not take the next revisions, though the primary answers.
     private var obstacle: Obstacle?
+    /// Why the link carries nothing although somebody answers, and from when on a status says so.
+    private var fault: (message: String, from: UInt64)?
     /// The freeze that is under way here, and when this leader saw it first.
     private var frozen: (id: Identifier, since: UInt64)?
 
@@ -95,6 +97,15 @@ package struct OtherSite: Sendable {
     }
 
     // MARK: What is in the way
+
+    /// Notes why the link carries nothing; nil ends it. A fault that goes on keeps its first time.
+    mutating func note(fault message: String?, from: UInt64) {
+        let from = min(fault?.from ?? from, from)
+        fault = message.map { ($0, from) }
+    }
+
+    /// Why the link carries nothing, once its time has come.
+    func fault(now: UInt64) -> String? { fault.flatMap { now >= $0.from ? $0.message : nil } }
 
     /// The primary's next revisions were taken.
     mutating func goesOn() { obstacle = nil }

@@ -30,8 +30,8 @@ package final class SiteLeader<Node: SiteServices>: Sendable {
     private let missing = Mutex<[String]>([])
     /// Why the last request to the other site failed.
     private let complaint = Mutex("")
-    /// The last version whose chunks were asked for and have not all arrived, and `fetchedBytes` before that.
-    private let arriving = Mutex<(model: String, bytes: UInt64, before: UInt64)?>(nil)
+    /// The last version whose chunks were asked for and have not all arrived.
+    private let arriving = Mutex<(model: String, record: ModelRecord)?>(nil)
     private let early: SiteEarly<Node>
     /// When this node, as a leader, looked last whether time alone ends what is kept for the standby. This outlasts a
     /// change of the leader.
@@ -82,8 +82,7 @@ package final class SiteLeader<Node: SiteServices>: Sendable {
             }
         } catch {
             await lookAfterSilence()
-            other.withLock { $0.failed(error, begun: begun) }
-            complain(error)
+            failed(error, begun: begun)
             return isUnchanged(state.site) ? settings.otherPause : .zero
         }
     }
@@ -130,8 +129,18 @@ package final class SiteLeader<Node: SiteServices>: Sendable {
         early.goOn()
     }
 
-    /// Warns only once about a problem that an operator must solve, and not at every poll.
-    private func complain(_ error: Refusal) {
+    /// From when on a status names a fault that begins now. A new standby is refused for a moment, and a switchover
+    /// leaves a moment without a primary.
+    private var faultTime: UInt64 { node.now + settings.obstaclePatience.nanoseconds }
+
+    /// Notes a failure. Warns only once about a problem that an operator must solve, and not at every poll.
+    private func failed(_ error: Refusal, begun: UInt64) {
+        let isRefused = [.incompatible, .unauthenticated, .permissionDenied, .preconditionFailed].contains(error.code)
+        let from = faultTime
+        other.withLock { other in
+            other.failed(error, begun: begun)
+            if other.link == .unreachable { other.note(fault: isRefused ? error.message : nil, from: from) }
+        }
         let isNew = complaint.withLock { last in
             defer { last = error.message }
             return last != error.message
@@ -150,16 +159,17 @@ package final class SiteLeader<Node: SiteServices>: Sendable {
     /// Why this standby does not take the primary's next revisions, although the primary answers. Empty if it does.
     package var obstacle: String { snapshot.obstacle(now: node.now, patience: settings.obstaclePatience) }
 
+    /// Why the link carries nothing, although somebody answers at the addresses of the other site.
+    package var fault: String? { snapshot.fault(now: node.now) }
+
     /// How much may be lost if the primary disappeared now, in nanoseconds, as far as revisions go: chunks that are
     /// missing are `missingVersions`. Nil if that is unknown.
     package func recoveryPoint(_ record: SiteRecord) -> UInt64? {
         snapshot.recoveryPoint(record, now: node.clocks)
     }
 
-    /// The version that is being copied, its size, and the bytes that have arrived since the copy began.
-    package var copying: (model: String, bytes: UInt64, fetchedBytes: UInt64)? {
-        arriving.withLock { $0 }.map { ($0.model, $0.bytes, min(node.fetchedBytes - $0.before, $0.bytes)) }
-    }
+    /// The version that is being copied.
+    package var copying: (model: String, record: ModelRecord)? { arriving.withLock { $0 } }
 
     /// The versions that the last look found missing.
     package var lastMissing: [String] { missing.withLock { $0 } }
@@ -254,9 +264,16 @@ package final class SiteLeader<Node: SiteServices>: Sendable {
     }
 
     private func note(_ answer: SitePollAnswer, as view: SiteView, in term: UInt64?, sent: ClockReading) {
-        let now = node.now
+        let (now, from) = (node.now, faultTime)
+        let isUnknown = answer.answer.otherSite.map { $0 != view.site } ?? false
+        let pairing = SiteLink.fault(ofPairing: view.record.role, with: answer.answer.report.role)
         let isReplaced = other.withLock { other in
             other.take(answer, as: view, in: term, sent: sent, now: now)
+            if isUnknown, view.record.formerSite != nil {
+                other.note(fault: SiteLink.recovered, from: now)
+            } else {
+                other.note(fault: pairing, from: from)
+            }
             return other.isReplaced
         }
         if isReplaced, view.record.role == .primary {
@@ -334,10 +351,11 @@ package final class SiteLeader<Node: SiteServices>: Sendable {
     ) async throws(Refusal) -> Value {
         let beat = node.start {
             while await self.node.sleeps(self.settings.otherPause) {
+                let begun = self.node.now
                 do throws(Refusal) {
                     try await self.pollOnce(onlyHears: true)
                 } catch {
-                    self.node.log(.debug, "A request to the other site failed.", ["error": error.message])
+                    if !Task.isCancelled { self.failed(error, begun: begun) }
                 }
             }
         }
@@ -350,9 +368,8 @@ package final class SiteLeader<Node: SiteServices>: Sendable {
     ) async throws(Refusal) -> [Publication.Receipt] {
         await early.rest()
         let record = publish.record
-        let (model, before) = ("\(publish.name)@\(publish.version)", node.fetchedBytes)
-        // Another attempt at the same version counts on.
-        arriving.withLock { if $0?.model != model { $0 = (model, record.bytes, before) } }
+        let model = "\(publish.name)@\(publish.version)"
+        arriving.withLock { $0 = (model, record) }
         var first: UInt64 = 0
         while first < record.chunks {
             let ids = try await node.chunks(of: record.upload, number: record.uploadNumber, from: first, at: peer)

@@ -25,8 +25,6 @@ package protocol SiteServices: Services {
     func gather(_ chunks: [ChunkID], from peer: SitePeer, isEarly: Bool) async throws(Refusal)
     /// Names a quorum that has all chunks of an upload. The other members fetch what they lack from those who have it.
     func receipts(for upload: UploadID, count: UInt64) async throws(Refusal) -> [Publication.Receipt]
-    /// Bytes of chunks that this node has fetched from the other site since it started.
-    var fetchedBytes: UInt64 { get }
     /// Keeps chunks that no row names. They may be removed once the answer is gone.
     func pin(_ chunks: [ChunkID]) -> any Sendable
 }
@@ -103,7 +101,13 @@ extension SiteServices {
         guard let own = view.report else { throw Refusal(.unavailable, "The cluster is still starting. Try again.") }
         var poll = SitePoll(report: own, bytesMax: bytesMax, endpoints: endpoints)
         poll.accessHeard = view.record.accessNews.through
-        let answer = try await self.answer(to: poll, from: peer)
+        let answer: SitePollAnswer
+        do throws(Refusal) {
+            answer = try await self.answer(to: poll, from: peer)
+        } catch {
+            let isUnknown = error.code == .unauthenticated || error.code == .preconditionFailed
+            throw isUnknown && view.record.formerSite != nil ? Refusal(error.code, SiteLink.recovered) : error
+        }
         let other = answer.answer.report
         guard other.site == peer.site else { throw .anotherCluster }
         // A replaced site must stop, whatever epochs the other two sites have begun without it.
