@@ -67,6 +67,7 @@ private:
 
 static rocksdb::Options make_options(const hfr_options &given, hfr_store &store) {
     rocksdb::Options options;
+    options.env = environment();
     options.create_if_missing = given.create_if_missing;
     options.paranoid_checks = true;
     options.avoid_flush_during_shutdown = !given.flush_at_close;
@@ -158,7 +159,11 @@ hfr_store *hfr_open(const char *path, const hfr_options *given, hfr_status *stat
     store->cache = rocksdb::NewLRUCache(given->block_cache_bytes, 2, false, 0.5);
     store->background = std::make_shared<holdfast_rocks::BackgroundState>();
     store->has_prefixes = given->prefix_filter;
+#if ROCKSDB_MAJOR >= 10
+    std::unique_ptr<rocksdb::DB> database;
+#else
     rocksdb::DB *database = nullptr;
+#endif
     rocksdb::Options options = holdfast_rocks::make_options(*given, *store);
     // Before RocksDB does: the log comes first.
     if (given->create_if_missing && !given->read_only) (void)options.env->CreateDirIfMissing(path);
@@ -166,8 +171,9 @@ hfr_store *hfr_open(const char *path, const hfr_options *given, hfr_status *stat
     const Status opened = given->read_only ? rocksdb::DB::OpenForReadOnly(options, path, &database)
                                            : rocksdb::DB::Open(options, path, &database);
     if (!report(opened, status)) return nullptr;
-    store->database.reset(database);
-    store->background->flushed = database->GetLatestSequenceNumber();  // Without a log of its own all of it came from files.
+    store->database = std::unique_ptr<rocksdb::DB>(std::move(database));
+    // Without a log of its own all of it came from files.
+    store->background->flushed = store->database->GetLatestSequenceNumber();
     return store.release();
 }
 

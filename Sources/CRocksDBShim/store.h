@@ -4,6 +4,10 @@
 
 #include "CRocksDBShim.h"
 
+// Since RocksDB 8.0, cache.h only names the class.
+#if __has_include(<rocksdb/advanced_cache.h>)
+#include <rocksdb/advanced_cache.h>
+#endif
 #include <rocksdb/cache.h>
 #include <rocksdb/db.h>
 #include <rocksdb/listener.h>
@@ -38,6 +42,9 @@ bool report(const rocksdb::Status &result, hfr_status *status);
 size_t row_prefix(const char *bytes, size_t count);
 
 const rocksdb::SliceTransform *make_row_prefix_transform();
+
+// The operating system as RocksDB sees it: a checkpoint also works without hard links.
+rocksdb::Env *environment();
 
 // Where RocksDB's warnings about the database in `directory` go.
 std::shared_ptr<rocksdb::Logger> make_log(const std::string &directory, bool read_only);

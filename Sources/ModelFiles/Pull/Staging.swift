@@ -1,0 +1,66 @@
+internal import HoldfastBase
+internal import NIOCore
+internal import ReplicaCore
+internal import Storage
+
+/// The temporary files of one pull. Other pulls may work in the same directory, because locks can be missing or can
+/// hold only on one machine.
+///
+/// Invariants:
+/// 1. Only this pull makes a name with its token, and only once. So a file that it has filled is whole while it has
+///    that name. If another pull takes or removes the file, this pull fails.
+/// 2. A name includes the file's hash, and keeps it. So all pulls that ever write to a file write the same bytes.
+struct Staging: Sendable {
+    let directory: DirectoryHandle
+    private let token = String(UInt64.random(in: 0...UInt64.max), radix: 16)
+
+    /// Takes over what other pulls have fetched of `files`. With `tidying`, it removes their other files. Blocks on the
+    /// disk.
+    init(in root: DirectoryHandle, for files: [Manifest.File], tidying: Bool) throws(HoldfastError) {
+        directory = try root.directory(ModelPath.stagingName, creating: true)
+        var stems = Set(files.map(Self.stem))
+        for name in try directory.names() where Digest(hex: String(name.prefix(64))) != nil {
+            if let stem = stems.remove(String(name.prefix { $0 != "." })) {
+                do throws(HoldfastError) {
+                    try directory.move(name, to: "\(stem).\(token)", in: directory, replacing: true)
+                } catch {
+                    guard error.code == .notFound else { throw error }
+                }
+            } else if tidying {
+                try directory.unlink(name)
+            }
+        }
+    }
+
+    /// The name of a temporary file.
+    func name(of file: Manifest.File) -> String { "\(Self.stem(of: file)).\(token)" }
+
+    /// The name under which this pull writes its record.
+    var recordName: String { "\(Self.prefix(of: ModelPath.recordName)).\(token)" }
+
+    /// Moves a temporary file to its place. Blocks on the disk.
+    func move(_ name: String, to place: String, in target: DirectoryHandle, replacing: Bool) throws(HoldfastError) {
+        do throws(HoldfastError) {
+            try directory.move(name, to: place, in: target, replacing: replacing)
+        } catch {
+            throw error.code == .notFound ? Self.disturbed("\(target.path)/\(place)") : error
+        }
+    }
+
+    /// How the temporary names of a path begin.
+    static func prefix(of path: String) -> String { SHA256.digest(of: ByteBuffer(string: path)).hex }
+
+    /// The error of a pull that was not alone.
+    static func disturbed(_ path: String) -> HoldfastError {
+        HoldfastError(
+            .preconditionFailed,
+            "Another pull or program changed '\(path)' during this pull. Pull again when it has ended. If the file "
+                + "system has no locks that hold across machines, let only one machine pull into a directory.",
+            details: ["file": path])
+    }
+
+    /// Half of the hash, because some file systems allow only 143 bytes in a name.
+    private static func stem(of file: Manifest.File) -> String {
+        "\(prefix(of: file.path))-\(file.sha256.hex.prefix(32))"
+    }
+}
