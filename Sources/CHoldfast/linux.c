@@ -8,6 +8,7 @@
 #include <sys/file.h>
 #include <sys/random.h>
 #include <sys/socket.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 int chf_fallocate(int descriptor, off_t offset, off_t length) {
@@ -19,7 +20,12 @@ int chf_start_writeout(int descriptor, off_t offset, off_t length) {
 }
 
 int chf_rename_exclusive(const char *from, const char *to) {
-    return renameat2(AT_FDCWD, from, AT_FDCWD, to, RENAME_NOREPLACE) == 0 ? 0 : errno;
+    if (renameat2(AT_FDCWD, from, AT_FDCWD, to, RENAME_NOREPLACE) == 0) return 0;
+    // NFS, ZFS before 2.2 and many FUSE mounts lack the flag, and a sandbox may forbid the call.
+    if (errno != EINVAL && errno != ENOSYS && errno != EOPNOTSUPP && errno != EPERM) return errno;
+    struct stat status;
+    if (lstat(to, &status) == 0) return EEXIST;
+    return errno == ENOENT && rename(from, to) == 0 ? 0 : errno;
 }
 
 int chf_o_direct(void) { return O_DIRECT; }

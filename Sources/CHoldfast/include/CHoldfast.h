@@ -56,7 +56,7 @@ void chf_certificate_text(const uint8_t *der, size_t count, uint8_t *text);
 int chf_fallocate(int descriptor, off_t offset, off_t length);
 // sync_file_range(2) that starts write-out without waiting: 0, or the error number.
 int chf_start_writeout(int descriptor, off_t offset, off_t length);
-// renameat2(2) with RENAME_NOREPLACE: 0, or the error number.
+// renameat2(2) with RENAME_NOREPLACE: 0, or the error number. Without that flag it looks first and then renames.
 int chf_rename_exclusive(const char *from, const char *to);
 // Open flags that Glibc's module hides.
 int chf_o_direct(void);

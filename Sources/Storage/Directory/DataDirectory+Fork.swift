@@ -1,3 +1,4 @@
+internal import Glibc
 internal import RaftCore
 package import ReplicaCore
 
@@ -72,7 +73,12 @@ extension ChunkStore {
                     try FileTree.link(path(of: id), to: "\(other)/\(name.prefix(2))/\(name.dropFirst(2))")
                 } catch {
                     // Swept meanwhile: then nothing names it.
-                    if !error.isMissing { throw error }
+                    if error.isMissing { continue }
+                    guard [EPERM, ENOSYS, EOPNOTSUPP].contains(error.number) else { throw error }
+                    throw DirectoryError(
+                        .inputOutput,
+                        "A drill needs hard links, and the file system of \(other) makes none (\(error)). Run the drill "
+                            + "on a node with another file system.")
                 }
             }
         }

@@ -44,12 +44,13 @@ package enum FileTree {
         guard Glibc.rename(from, to) == 0 else { throw FileError.now("rename", from) }
     }
 
-    /// Gives a file a second name.
+    /// Gives a file a second name. Not every file system can.
     static func link(_ path: String, to other: String) throws(FileError) {
         guard Glibc.link(path, other) == 0 else { throw FileError.now("link", path) }
     }
 
-    /// Renames unless something is there already: false then.
+    /// Renames unless something is there already: false then. On some file systems that takes two steps, so
+    /// of two writers at the same moment, the second may replace what the first has put there.
     package static func renameExclusive(_ from: String, to: String) throws(FileError) -> Bool {
         let number = chf_rename_exclusive(from, to)
         if number == EEXIST { return false }

@@ -144,7 +144,8 @@ package final class SnapshotStaging: Sendable {
     /// Table files never change and are linked; the others are RocksDB's to write, so they are copied. Keeps (1).
     private func give(_ file: SnapshotManifest.File, to rows: String) throws(FileError) {
         let from = path(of: file)
-        if file.name.hasSuffix(".sst") { return try FileTree.link(from, to: rows + "/" + file.name) }
+        // Without hard links they are copied too. If the link fails for another cause, the copy names it.
+        if file.name.hasSuffix(".sst"), (try? FileTree.link(from, to: rows + "/" + file.name)) != nil { return }
         let source = try OpenFile(from, O_RDONLY)
         let target = try OpenFile(rows + "/" + file.name, O_WRONLY | O_CREAT | O_EXCL)
         try target.write(try source.read(count: Int(file.bytes)), at: 0)
