@@ -26,9 +26,10 @@ package enum ChunkFault {
             case .nameMismatch: .invalidArgument
             case .missing: .notFound
             case .noSpace: .resourceExhausted
+            case .damagedInPlace: .corrupted
             case .bufferTooSmall, .inputOutput: .unavailable
             }
-        return HoldfastError(code, error.message)
+        return HoldfastError(code, error.message, details: error.deniedPath.map { ["denied": $0] } ?? [:])
     }
 
     /// A command that was refused when it was applied.

@@ -14,7 +14,8 @@ struct ScrubReport: Codable, Sendable, Hashable {
     /// Chunks read and their bytes, in the last scrub or the one under way.
     var chunks: UInt64 = 0
     var bytes: UInt64 = 0
-    /// Of these, how many were not what their names say: they were put aside and, where something names them, fetched anew.
+    /// Of these, how many were not what their names say: they were put aside and, where something names them,
+    /// fetched anew. If one could not be put aside, `failure` says so.
     var badChunks: UInt64 = 0
     /// Published chunks whose files were missing when the scrub began, and how many of these were still missing at its
     /// end.
@@ -83,9 +84,10 @@ final class Scrub: Sendable {
         do throws(HoldfastError) {
             let missing = try await chunks.look(since: .now()).missingChunks
             state.withLock { $0.missingChunks = missing }
-            try await scrubChunks()
+            let obstacle = try await scrubChunks()
             try await scrubRows()
             if missing > 0 || report.badChunks > 0 { try await waitForMissing() }
+            if let obstacle { throw obstacle }
         } catch {
             failure = error.message
             logger.error("This node could not finish the check of its data.", metadata: ["reason": "\(error.message)"])
@@ -107,8 +109,10 @@ final class Scrub: Sendable {
             ])
     }
 
-    private func scrubChunks() async throws(HoldfastError) {
+    /// Goes on after a chunk that it cannot read or put aside, and returns the first such failure.
+    private func scrubChunks() async throws(HoldfastError) -> HoldfastError? {
         let keeper = chunks.keeper
+        var obstacle: HoldfastError?
         var next: UInt16 = 0
         while next < 256 {
             let first = UInt8(next)
@@ -120,21 +124,31 @@ final class Scrub: Sendable {
                 guard let size else { continue }
                 try await rate.wait(for: size)
                 let before = keeper.counters.figures.quarantinedChunks
+                var isStuck = false
                 do throws(HoldfastError) {
-                    _ = try await chunks.verify(id)
+                    if try await !chunks.inspect(id) { await repair(id) }
                 } catch {
-                    // Put aside and not to be had for now: it is fetched in the background.
-                    logger.warning(
-                        "A damaged part of a model is not repaired yet.",
-                        metadata: ["chunk": "\(id)", "reason": "\(error)"])
+                    isStuck = error.code == .corrupted
+                    obstacle = obstacle ?? error
                 }
-                let isBad = keeper.counters.figures.quarantinedChunks > before
+                let isBad = isStuck || keeper.counters.figures.quarantinedChunks > before
                 state.withLock { report in
                     report.chunks += 1
                     report.bytes += UInt64(size)
                     if isBad { report.badChunks += 1 }
                 }
             }
+        }
+        return obstacle
+    }
+
+    private func repair(_ id: ChunkID) async {
+        do throws(HoldfastError) {
+            _ = try await chunks.verify(id)
+        } catch {
+            // Put aside and not to be had for now: it is fetched in the background.
+            logger.warning(
+                "A damaged part of a model is not repaired yet.", metadata: ["chunk": "\(id)", "reason": "\(error)"])
         }
     }
 

@@ -40,7 +40,7 @@ struct ScrubVerb: AsyncParsableCommand {
             Each node reads its keys and models, no faster than scrubBytesPerSecond. It fetches what is missing or \
             damaged from the other nodes.
 
-            The exit status is 69 if something is still missing at the end. It is also 69 after a timeout, and the \
+            The exit status is 69 if something is still missing or damaged at the end. It is also 69 after a timeout, and the \
             check then goes on in the background.
 
             Example:
@@ -120,9 +120,8 @@ struct ScrubVerb: AsyncParsableCommand {
         if result.missingChunks > 0 { found.append("\(Report.count(result.missingChunks, "missing part")) of models") }
         if result.rowsBad { found.append("a damaged database") }
         guard result.failure.isEmpty || !found.isEmpty else { return }
-        let verdict =
-            found.isEmpty
-            ? "no damage." : found.joined(separator: " and ") + ". It asks the other nodes for good copies."
+        let next = result.failure.isEmpty ? ". It asks the other nodes for good copies." : "."
+        let verdict = found.isEmpty ? "no damage." : found.joined(separator: " and ") + next
         Report.print([
             "Node \(result.node) checked its keys and \(Units.bytes(result.bytes)) of models, and found \(verdict)"
         ])
@@ -138,6 +137,8 @@ private struct ScrubDocument: Encodable {
     var missingChunks: UInt64
     var lackingChunks: UInt64
     var rowsBad: Bool
+    /// Why the node could not finish; absent if it could.
+    var failure: String?
 
     init(_ result: ScrubResult) {
         node = result.node
@@ -147,5 +148,6 @@ private struct ScrubDocument: Encodable {
         missingChunks = result.missingChunks
         lackingChunks = result.lackingChunks
         rowsBad = result.rowsBad
+        failure = result.failure.isEmpty ? nil : result.failure
     }
 }

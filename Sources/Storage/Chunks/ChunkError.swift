@@ -12,6 +12,8 @@ package struct ChunkError: Error, Sendable, Equatable, CustomStringConvertible {
         case bufferTooSmall
         /// The disk or a quota is full. Nothing was kept.
         case noSpace
+        /// The chunk is damaged, and its file could not be moved to the quarantine.
+        case damagedInPlace
         /// The operating system refused.
         case inputOutput
     }
@@ -19,6 +21,8 @@ package struct ChunkError: Error, Sendable, Equatable, CustomStringConvertible {
     package let cause: Cause
     /// What failed, on what, and what to do.
     package let message: String
+    /// The path that this user may not use, if that is the reason.
+    package private(set) var deniedPath: String?
     package var description: String { message }
 
     init(_ cause: Cause, _ message: String) {
@@ -28,6 +32,7 @@ package struct ChunkError: Error, Sendable, Equatable, CustomStringConvertible {
 
     init(_ error: FileError, doing action: String) {
         self.init(error.isNoSpace ? .noSpace : .inputOutput, error.sentence(doing: action))
+        if error.isDenied { deniedPath = error.path }
     }
 
     static func missing(_ path: String) -> ChunkError {

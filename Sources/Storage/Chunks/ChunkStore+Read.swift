@@ -64,7 +64,7 @@ extension ChunkStore {
         do {
             return try putAside(path(of: id), as: id.hex).map { .corrupted(movedTo: $0) } ?? .missing
         } catch {
-            throw ChunkError(error, doing: "move a corrupted chunk to the quarantine")
+            throw ChunkError(.damagedInPlace, error.sentence(doing: "move a damaged part of a model to the quarantine"))
         }
     }
 
