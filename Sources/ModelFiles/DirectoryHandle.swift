@@ -84,9 +84,7 @@ package final class DirectoryHandle: Sendable {
                 try unlink(from)
                 return
             }
-            guard errno == EPERM || errno == EOPNOTSUPP || errno == EMLINK || errno == ENOSYS else {
-                throw fileError("write", place, errno)
-            }
+            // File systems without hard links answer in many ways. If the cause is another one, the rename fails too.
             if try target.status(name) != nil { throw fileError("write", place, EEXIST) }
         }
         guard renameat(descriptor, from, target.descriptor, name) == 0 else {
@@ -94,17 +92,14 @@ package final class DirectoryHandle: Sendable {
         }
     }
 
-    /// Keeps other pulls out of this directory until `unlock()` or the end of the process.
-    package func lock() throws(HoldfastError) {
-        let number = chf_lock_exclusive(descriptor)
-        if number == 0 { return }
-        guard number == EWOULDBLOCK else { throw fileError("lock", path, number) }
-        throw HoldfastError(
-            .preconditionFailed, "Another pull is writing into '\(path)'. Wait until it ends.", details: ["file": path])
-    }
+    /// Keeps other pulls of this machine out until `unlock()` or the end of the process; false if one is in.
+    func lock() -> Bool { Self.lock(descriptor) }
+
+    /// Locks an open file if the file system can; false only if somebody else has the lock.
+    static func lock(_ descriptor: Int32) -> Bool { chf_lock_exclusive(descriptor) != EWOULDBLOCK }
 
     /// Lets other pulls in again.
-    package func unlock() { chf_unlock(descriptor) }
+    func unlock() { chf_unlock(descriptor) }
 
     /// Removes a directory unless something is in it.
     package func removeIfEmpty(_ name: String) throws(HoldfastError) {
@@ -134,11 +129,14 @@ package final class DirectoryHandle: Sendable {
         while true {
             errno = 0
             guard let entry = readdir(stream) else { break }
-            let name = withUnsafePointer(to: &entry.pointee.d_name) { field in
-                field.withMemoryRebound(to: CChar.self, capacity: 256) { String(validatingCString: $0) }
-            }
-            guard let name else {
-                throw HoldfastError(.invalidArgument, "A file name in '\(path)' is not UTF-8. Rename that file.")
+            let bytes = withUnsafeBytes(of: &entry.pointee.d_name) { Array($0.prefix { $0 != 0 }) }
+            guard let name = String(validating: bytes, as: UTF8.self) else {
+                let shown = bytes.map { byte -> String in
+                    (0x20..<0x7F).contains(byte)
+                        ? String(Unicode.Scalar(byte)) : (byte < 16 ? "\\x0" : "\\x") + String(byte, radix: 16)
+                }
+                throw HoldfastError(
+                    .invalidArgument, "The file name '\(path)/\(shown.joined())' is not UTF-8. Rename that file.")
             }
             if name != ".", name != ".." { names.append(name) }
         }

@@ -16,7 +16,11 @@ import Testing
         return try await Pusher.push(scratch.path, as: "m", plane: plane).model
     }
 
-    private func partialPath(_ path: String) -> String { "\(ModelPath.stagingName)/\(PullFile.name(of: path))" }
+    /// The temporary file that a pull has left.
+    private func partialPath(_ path: String, in target: ScratchDirectory) throws -> String {
+        let names = try FileManager.default.contentsOfDirectory(atPath: target(ModelPath.stagingName))
+        return ModelPath.stagingName + "/" + (try #require(names.first { $0.hasPrefix(Staging.prefix(of: path)) }))
+    }
 
     private func sample() -> [(String, [UInt8])] {
         var random = SeededRandom(seed: 11)
@@ -127,16 +131,16 @@ import Testing
         }
         #expect(error?.code == .unavailable)
         #expect(!target.exists("big.bin"))
-        #expect(target.exists(partialPath("big.bin")))
+        let left = try partialPath("big.bin", in: target)
         // A bit of what was there rots meanwhile, and is not believed.
-        var partial = try target.read(partialPath("big.bin"))
+        var partial = try target.read(left)
         let kept = (0..<10).filter {
             Array(partial[($0 << 22)..<($0 << 22) + 64]) == Array(files[0].1[($0 << 22)..<($0 << 22) + 64])
         }
         #expect(kept.count >= 4)
         let rotten = try #require(kept.first)
         partial[rotten << 22 + 5] ^= 1
-        try target.write(partialPath("big.bin"), partial)
+        try target.write(left, partial)
         fails.store(false, ordering: .relaxed)
         plane.state.withLock { $0.readsByID.removeAll() }
         _ = try await Puller.pull(model, from: plane, into: target.path)
@@ -203,7 +207,8 @@ import Testing
         let linked = try ScratchDirectory()
         try FileManager.default.createDirectory(
             atPath: linked(ModelPath.stagingName), withIntermediateDirectories: false)
-        #expect(link(outside("a.bin"), linked(partialPath("d/a.bin"))) == 0)
+        let left = "\(Staging.prefix(of: "d/a.bin"))-\(digest([1, 2, 3]).hex.prefix(32)).0"
+        #expect(link(outside("a.bin"), linked(ModelPath.stagingName + "/" + left)) == 0)
         _ = try await Puller.pull(model, from: plane, into: linked.path)
         #expect(try outside.read("a.bin") == [9])
         #expect(try linked.read("d/a.bin") == [1, 2, 3])
@@ -227,7 +232,7 @@ import Testing
         #expect(try FileManager.default.contentsOfDirectory(atPath: target.path) == [])
     }
 
-    @Test func `a directory in the way and a second pull are refused`() async throws {
+    @Test func `a directory in the way is refused, and a second pull waits`() async throws {
         let plane = MemoryPlane()
         let model = try await published([("a", [1])], plane)
         let target = try ScratchDirectory()
@@ -239,13 +244,15 @@ import Testing
         let busy = try ScratchDirectory()
         let descriptor = open(busy.path, O_RDONLY | O_CLOEXEC)
         #expect(flock(descriptor, LOCK_EX | LOCK_NB) == 0)
-        let locked = await failure { () throws(HoldfastError) in
-            try await Puller.pull(model, from: plane, into: busy.path)
+        let waits = Atomic(0)
+        _ = try await Puller.pull(model, from: plane, into: busy.path) { step in
+            guard step.isWaiting else { return }
+            waits.add(1, ordering: .relaxed)
+            _ = flock(descriptor, LOCK_UN)
         }
-        #expect(locked?.code == .preconditionFailed && locked?.message.contains("Another pull") == true)
-        #expect(flock(descriptor, LOCK_UN) == 0)
         close(descriptor)
-        _ = try await Puller.pull(model, from: plane, into: busy.path)
+        let count = waits.load(ordering: .relaxed)
+        #expect(count == 1)
         #expect(try busy.read("a") == [1])
     }
 

@@ -97,9 +97,15 @@ import Testing
     @Test func `any version can follow a pull that stopped between two files`() async throws {
         try await pull(["a": 1, "z": 2])
         let next = try await version(["a": 3, "b": 4, "z": 5])
-        let last = target("\(ModelPath.stagingName)/\(PullFile.name(of: "z"))")
+        let staging = target(ModelPath.stagingName)
         await #expect(throws: HoldfastError.self) {
-            try await Puller.pull(next, from: plane, into: target.path) { if $0.phase == .placing { unlink(last) } }
+            try await Puller.pull(next, from: plane, into: target.path) { step in
+                guard step.phase == .placing else { return }
+                for name in (try? FileManager.default.contentsOfDirectory(atPath: staging)) ?? []
+                where name.hasPrefix(Staging.prefix(of: "z")) {
+                    unlink(staging + "/" + name)
+                }
+            }
         }
         #expect(try found() == ["a": 3, "b": 4, "z": 2])
         try await pull(["a": 6])

@@ -8,7 +8,8 @@ struct ModelPull: AsyncParsableCommand {
         abstract: "Update a directory to a version of a model.",
         discussion: """
             Files of earlier pulls are replaced or removed, and your own files stay. If you have edited a pulled file, \
-            the pull names it and changes nothing. To go on after an interruption, run the command again.
+            the pull names it and changes nothing. To go on after an interruption, run the command again. A \
+            pull waits for another pull into the same directory.
 
             Example:
               holdfast model pull all-minilm
@@ -18,16 +19,24 @@ struct ModelPull: AsyncParsableCommand {
 
     @OptionGroup
     var model: ModelArgument
-    @Argument(help: "Where the files go (default: ./NAME).", completion: .directory)
+    @Argument(help: "Where the files go (default: ./NAME).", completion: .directory, transform: TypedPath.argument)
     var directory: String?
-    @Option(help: ArgumentHelp("Pull only this file. Repeat it for more.", valueName: "path"))
+    @Option(help: ArgumentHelp("Pull only this file or folder. Repeat it for more.", valueName: "path"))
     var file: [String] = []
     @Flag(help: "Also replace or remove files that you have edited.")
     var force = false
     @OptionGroup
     var read: ReadOptions
+    @Flag(help: "Like --stale, but only if no fresh answer comes in time.")
+    var orStale = false
     @OptionGroup(title: "Global options")
     var global: GlobalOptions
+
+    func validate() throws {
+        if orStale, read.consistency != .linearizable {
+            throw ValidationError("Give only one of --or-stale, --stale and --min-revision.")
+        }
+    }
 
     func run() async throws {
         let reference = try model.reference()
@@ -35,11 +44,7 @@ struct ModelPull: AsyncParsableCommand {
         let directory = directory ?? "./\(reference.name)"
         let result = try await Progress.showing("pull \(reference.name)", json: global.json) { progress in
             try await Interrupt.guarding {
-                try await global.withStore { store in
-                    try await store.pull(
-                        reference, into: directory, files: file, force: force, consistency: read.consistency,
-                        progress: { progress.update($0) })
-                }
+                try await global.withStore { store in try await pull(reference, from: store, into: directory, progress) }
             } onInterrupt: {
                 progress.finish()
                 StandardError.text(
@@ -55,5 +60,26 @@ struct ModelPull: AsyncParsableCommand {
         StandardOutput.line(
             "pulled \(result.model.reference) into \(directory): \(size)" + (kept > 0 ? ", \(kept) already there" : ""))
         FileTable.warn(of: result.files, in: result.model)
+    }
+
+    private func pull(
+        _ reference: ModelReference, from store: Store, into directory: String, _ progress: Progress
+    ) async throws(HoldfastError) -> PullResult {
+        var consistency = read.consistency
+        do throws(HoldfastError) {
+            if orStale { _ = try await store.resolve(reference) }
+        } catch {
+            guard error.code == .unavailable else { throw error }
+            StandardError.line("Warning: no fresh answer came, so this pull may get an older version.")
+            consistency = .stale
+        }
+        return try await store.pull(reference, into: directory, files: file, force: force, consistency: consistency) {
+            if $0.isWaiting {
+                StandardError.line("Another pull is writing into \(directory). This one waits for it.")
+                progress.note("waiting for another pull")
+            } else {
+                progress.update($0)
+            }
+        }
     }
 }

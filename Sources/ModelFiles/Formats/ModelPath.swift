@@ -15,6 +15,18 @@ package enum ModelPath {
             .map { String(decoding: $0, as: UTF8.self) }
     }
 
+    /// A typed path as a manifest spells it: without `./`, and without slashes that are doubled or stand at the end.
+    static func tidied(_ typed: String) -> String {
+        let kept = parts(of: typed).filter { !$0.isEmpty && $0 != "." }.joined(separator: "/")
+        return typed.utf8.first == UInt8(ascii: "/") ? "/" + kept : kept
+    }
+
+    /// Whether a path has one of these endings, in small or capital letters.
+    static func ends(_ path: String, in endings: [String]) -> Bool {
+        let backwards = path.lowercased().utf8.reversed()
+        return endings.contains { backwards.starts(with: $0.utf8.reversed()) }
+    }
+
     /// Why `path` may not stand in a model, or nil if it may.
     package static func fault(in path: String) -> String? {
         let bytes = path.utf8

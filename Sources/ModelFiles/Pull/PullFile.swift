@@ -1,6 +1,6 @@
 internal import Glibc
-package import HoldfastBase
-package import NIOCore
+internal import HoldfastBase
+internal import NIOCore
 internal import ReplicaCore
 internal import Storage
 internal import Synchronization
@@ -11,15 +11,18 @@ internal import Synchronization
 ///
 /// Invariants: (1) the temporary file has no other name; (2) every byte in it that counts has matched its chunk's name in
 /// this process.
-package final class PullFile: Sendable {
+final class PullFile: Sendable {
     private let file: OpenModelFile
+    private let staging: DirectoryHandle
+    private let name: String
     private let writing = Mutex<Void>(())
     /// Whether an earlier pull left bytes that may be right.
-    package let isResumed: Bool
+    private let isResumed: Bool
 
     /// Opens the temporary file of `file`. Blocks on the disk.
-    package init(_ file: Manifest.File, in staging: DirectoryHandle) throws(HoldfastError) {
-        let name = Self.name(of: file.path)
+    init(_ file: Manifest.File, in place: Staging) throws(HoldfastError) {
+        staging = place.directory
+        name = place.name(of: file)
         // Keeps (1): with a second name, writing here would change another file.
         if let status = try staging.status(name), !DirectoryHandle.isFile(status) || status.st_nlink != 1 {
             try staging.unlink(name)
@@ -34,7 +37,7 @@ package final class PullFile: Sendable {
     }
 
     /// Whether an earlier pull left this chunk whole. Blocks on the disk.
-    package func holds(_ chunk: Manifest.Chunk, at offset: UInt64) throws(HoldfastError) -> Bool {
+    func holds(_ chunk: Manifest.Chunk, at offset: UInt64) throws(HoldfastError) -> Bool {
         guard isResumed else { return false }
         // SEEK_DATA (3) skips what was never written; where the file system cannot tell, everything is data.
         let data = lseek(file.descriptor, off_t(offset), 3)
@@ -45,7 +48,8 @@ package final class PullFile: Sendable {
     }
 
     /// Writes a chunk that matched its name: keeps (2). Blocks on the disk.
-    package func write(_ chunk: ByteBuffer, at offset: UInt64) throws(HoldfastError) {
+    func write(_ chunk: ByteBuffer, at offset: UInt64) throws(HoldfastError) {
+        guard try staging.status(name) != nil else { throw Staging.disturbed(staging.path) }
         var failure: HoldfastError?
         // One write at a time: the kernel's lock on a file makes its other writers spin, which costs the hashing its cores.
         writing.withLock { _ in
@@ -54,16 +58,5 @@ package final class PullFile: Sendable {
             }
         }
         if let failure { throw failure }
-    }
-
-    /// The name of the temporary file of a path.
-    package static func name(of path: String) -> String { SHA256.digest(of: ByteBuffer(string: path)).hex }
-
-    /// Removes the temporary files that are not those of `files`. Blocks on the disk.
-    static func removeAll(in staging: DirectoryHandle, except files: [Manifest.File]) throws(HoldfastError) {
-        let kept = Set(files.map { name(of: $0.path) })
-        for name in try staging.names() where Digest(hex: name) != nil && !kept.contains(name) {
-            try staging.unlink(name)
-        }
     }
 }

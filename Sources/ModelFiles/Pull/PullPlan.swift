@@ -10,6 +10,7 @@ internal import Storage
 /// 2. A file whose path is neither in the record nor in the version is never touched. No link is followed.
 /// 3. A file is in the record before it gets its name, and until it is gone. So the next pull, of any version, can go on
 ///    wherever this one stops.
+/// 4. A pull succeeds only if all its files are still in place after the last one has arrived.
 struct PullPlan: Sendable {
     /// The files to fetch.
     private(set) var wanted: [Manifest.File] = []
@@ -21,6 +22,8 @@ struct PullPlan: Sendable {
     private var after: PullRecord
     /// What stood at each path that will change.
     private var seen: [[UInt8]: StandingFile] = [:]
+    /// What each file was when it was known to be right.
+    private var right: [[UInt8]: StandingFile] = [:]
     /// Directories that only earlier versions needed. They go if they become empty.
     private var oldDirectories: Set<[UInt8]> = []
     /// Files with content that no pull gave them.
@@ -55,7 +58,7 @@ struct PullPlan: Sendable {
     var isEmpty: Bool { wanted.isEmpty && before == after }
 
     /// Removes the old files and moves the new ones out of `staging`, where they are whole. Blocks on the disk.
-    func carryOut(from staging: DirectoryHandle) throws(HoldfastError) {
+    mutating func carryOut(from staging: Staging) throws(HoldfastError) {
         // Keeps (1): the download may have taken hours.
         for (key, standing) in seen {
             let path = String(decoding: key, as: UTF8.self)
@@ -66,6 +69,7 @@ struct PullPlan: Sendable {
                     details: ["file": "\(root.path)/\(path)"])
             }
         }
+        guard try PullRecord.read(in: root) ?? PullRecord() == before else { throw Staging.disturbed(root.path) }
         let both = PullRecord(entries: before.entries.union(after.entries))
         try both.write(in: root, through: staging)  // Keeps (3).
         for path in removed {
@@ -81,9 +85,29 @@ struct PullPlan: Sendable {
         for file in wanted {
             let (directory, name) = try root.parent(of: file.path, creating: true)
             let replacing = if case .file = seen[Array(file.path.utf8)] { true } else { false }
-            try staging.move(PullFile.name(of: file.path), to: name, in: directory, replacing: replacing)
+            let temporary = staging.name(of: file)
+            right[Array(file.path.utf8)] = try StandingFile(temporary, below: staging.directory)
+            try staging.move(temporary, to: name, in: directory, replacing: replacing)
         }
+        guard try PullRecord.read(in: root) == both else { throw Staging.disturbed(root.path) }
         if after != both { try after.write(in: root, through: staging) }
+    }
+
+    /// Throws unless the directory has all of `files`. Keeps (4).
+    func confirm(_ files: [Manifest.File]) async throws(HoldfastError) {
+        let doubtful = try await WorkThreads.models.run { () throws(HoldfastError) in
+            var doubtful: [Manifest.File] = []
+            for file in files where try StandingFile(file.path, below: root) != right[Array(file.path.utf8)] {
+                doubtful.append(file)
+            }
+            return doubtful
+        }
+        // Some file systems give a file another number or time when it is renamed. So only the bytes can tell.
+        for file in doubtful {
+            guard case .file(let identity) = try await look(at: file.path),
+                try await match(identity, among: [PullRecord.Entry(file)]) != nil
+            else { throw Staging.disturbed("\(root.path)/\(file.path)") }
+        }
     }
 
     // MARK: Planning
@@ -111,6 +135,7 @@ struct PullPlan: Sendable {
             if found == entry {
                 // The user's own copy of a file stays the user's.
                 if force || !known.isEmpty { after.entries.insert(entry) }
+                right[entry.key] = standing
                 return
             }
             if found == nil, !force { conflicts.append((file.path, !known.isEmpty)) }

@@ -34,14 +34,13 @@ struct PullRecord: Sendable, Equatable {
     }
 
     /// Replaces the record of a directory in one step, durably. Blocks on the disk.
-    func write(in root: DirectoryHandle, through staging: DirectoryHandle) throws(HoldfastError) {
-        try staging.unlink(ModelPath.recordName)
-        let file = try staging.file(ModelPath.recordName, flags: O_WRONLY | O_CREAT | O_EXCL)
+    func write(in root: DirectoryHandle, through staging: Staging) throws(HoldfastError) {
+        let file = try staging.directory.file(staging.recordName, flags: O_WRONLY | O_CREAT | O_EXCL)
         try encoded().withUnsafeBufferPointer { (bytes) throws(HoldfastError) in
             try file.write(UnsafeRawBufferPointer(bytes), at: 0)
         }
         guard fsync(file.descriptor) == 0 else { throw fileError("write", file.path, errno) }
-        try staging.move(ModelPath.recordName, to: ModelPath.recordName, in: root, replacing: true)
+        try staging.move(staging.recordName, to: ModelPath.recordName, in: root, replacing: true)
     }
 
     /// The bytes; equal records have equal bytes.

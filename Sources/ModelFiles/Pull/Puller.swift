@@ -9,14 +9,15 @@ internal import Synchronization
 ///
 /// Invariants: (1) no byte counts before it has matched its chunk's name; (2) no file of the directory changes before all
 /// new files are whole; (3) nothing outside the directory is written, whatever the manifest says; (4) at most
-/// `ModelLimits.fetchesMax` chunks are held; (5) only one pull works in a directory.
+/// `ModelLimits.fetchesMax` chunks are held; (5) pulls into one directory take turns, or at least none reports a
+/// mix of versions as its own.
 package struct Puller: Sendable {
     private let chunks: VerifiedChunks
     private let manifest: Manifest
     private let meter: TransferMeter
 
-    /// Updates `directory` to `model`, by the rules of `PullPlan`. If `files` names some, only those are updated.
-    /// A pull that was interrupted goes on where it stopped.
+    /// Updates `directory` to `model`, by the rules of `PullPlan`. If `files` names files or folders, only those are
+    /// updated. A pull that was interrupted goes on where it stopped. It waits for another pull into the directory.
     package static func pull(
         _ model: ModelVersion, from source: any ChunkSource, into directory: String, files paths: [String] = [],
         force: Bool = false, progress: (@Sendable (TransferProgress) -> Void)? = nil
@@ -24,24 +25,31 @@ package struct Puller: Sendable {
         let chunks = VerifiedChunks(source.source(for: model))
         do {
             let manifest = try await chunks.manifest(of: model)
-            let files = paths.isEmpty ? manifest.files : manifest.files.filter { paths.contains($0.path) }
-            if let unknown = paths.first(where: { path in !files.contains { $0.path == path } }) {
-                throw model.lacks(file: unknown)
+            var chosen = Set(paths.isEmpty ? manifest.files.indices : 0..<0)
+            for path in paths {
+                let found = manifest.indexes(ofFilesAt: path)
+                guard !found.isEmpty else { throw model.lacks(file: path) }
+                chosen.formUnion(found)
             }
-            let described = try model.described(manifest).filter { paths.isEmpty || paths.contains($0.path) }
+            let (indexes, all) = (chosen.sorted(), try model.described(manifest))
+            let (files, described) = (indexes.map { manifest.files[$0] }, indexes.map { all[$0] })
             let root = try await WorkThreads.models.run { () throws(HoldfastError) in
                 try DirectoryHandle.create(path: directory)
             }
-            try root.lock()  // Keeps (5).
-            defer { root.unlock() }
             let bytes = files.reduce(0) { $0 + $1.bytes }
+            var lock = try await PullLock(root) {  // Keeps (5).
+                var waiting = TransferProgress(doneBytes: 0, totalBytes: bytes, phase: .comparing)
+                waiting.isWaiting = true
+                progress?(waiting)
+            }
+            defer { lock.release() }
             let plan = try await PullPlan(
                 files, isWhole: paths.isEmpty, in: root, force: force,
                 meter: TransferMeter(totalBytes: bytes, phase: .comparing, progress: progress))
             let meter = TransferMeter(totalBytes: bytes, progress: progress)
             meter.add(plan.wanted.reduce(bytes) { $0 - $1.bytes }, wasPresent: true)
             try await Puller(chunks: chunks, manifest: manifest, meter: meter)
-                .update(root, by: plan, isWhole: paths.isEmpty)
+                .update(root, by: plan, isWhole: paths.isEmpty).confirm(files)
             return PullResult(
                 model: model, files: described, written: plan.wanted.map(\.path), removed: plan.removed)
         } catch {
@@ -65,20 +73,20 @@ package struct Puller: Sendable {
         }
     }
 
-    private func update(_ root: DirectoryHandle, by plan: PullPlan, isWhole: Bool) async throws {
-        let staging = try await WorkThreads.models.run { () throws(HoldfastError) -> DirectoryHandle? in
+    /// Returns the plan as it was carried out.
+    private func update(_ root: DirectoryHandle, by plan: PullPlan, isWhole: Bool) async throws -> PullPlan {
+        let staging = try await WorkThreads.models.run { () throws(HoldfastError) -> Staging? in
             // A directory that is up to date may be read-only.
             if plan.isEmpty, try root.status(ModelPath.stagingName) == nil { return nil }
-            let staging = try root.directory(ModelPath.stagingName, creating: true)
-            if isWhole { try PullFile.removeAll(in: staging, except: plan.wanted) }
-            return staging
+            return try Staging(in: root, for: plan.wanted, tidying: isWhole)
         }
-        guard let staging else { return }
+        guard let staging, !plan.isEmpty else { return plan }
         try await fetch(plan.wanted, into: staging)  // Keeps (2).
         meter.finish(next: .placing)
-        try await WorkThreads.models.run { () throws(HoldfastError) in
+        return try await WorkThreads.models.run { () throws(HoldfastError) in
+            var plan = plan
             try plan.carryOut(from: staging)
-            try root.removeIfEmpty(ModelPath.stagingName)
+            return plan
         }
     }
 
@@ -95,7 +103,7 @@ package struct Puller: Sendable {
         }
     }
 
-    private func fetch(_ files: [Manifest.File], into staging: DirectoryHandle) async throws(HoldfastError) {
+    private func fetch(_ files: [Manifest.File], into staging: Staging) async throws(HoldfastError) {
         typealias Open = @Sendable () throws(HoldfastError) -> PullFile
         // A file is open only while its chunks are under way: a model may have a million files.
         func opener(_ file: Manifest.File) -> Open {
