@@ -46,7 +46,7 @@ import Testing
 
     @Test func `a newer version or type gives no table, and no error`() throws {
         #expect(try read(changed(at: 4, to: [4])) == nil)
-        #expect(try read(changed(at: second + 21, to: [150])) == nil)
+        #expect(try read(changed(at: second + 21, to: [150]))?.absence?.hasSuffix("type 150") == true)
     }
 
     @Test func `short files, double names, broken blocks and overlaps are refused`() {

@@ -45,7 +45,7 @@ import Testing
     static let malformed: [(json: String, dataBytes: Int, words: [String])] = [
         ("[]", 0, ["not a JSON object"]),
         ("", 0, ["not a JSON object"]),
-        (" {}", 0, ["not a JSON object"]),
+        (" []", 0, ["not a JSON object"]),
         ("{", 0, ["ends where"]),
         ("{\"t\"", 0, ["ends where"]),
         ("{\"t\":{}", 0, ["'t'", "dtype", "missing"]),
@@ -59,7 +59,7 @@ import Testing
         ("{\"\\ud800\":{}}", 0, ["surrogate"]),
         ("{\"\\ud800\\u0041\":{}}", 0, ["surrogate"]),
         ("{\"\\u12g4\":{}}", 0, ["hex digits"]),
-        ("{\"t\":{\"dtype\":\"F33\",\"shape\":[1],\"data_offsets\":[0,4]}}", 4, ["'t'", "'dtype'", "F33"]),
+        ("{\"t\":{\"dtype\":\"F33\",\"shape\":[1],\"data_offsets\":[0,4]}}", 3, ["'t'", "range"]),
         ("{\"t\":{\"dtype\":7,\"shape\":[1],\"data_offsets\":[0,4]}}", 4, ["'t'", "'dtype'", "no string"]),
         ("{\"t\":{\"shape\":[1],\"data_offsets\":[0,4]}}", 4, ["'t'", "'dtype'", "missing"]),
         ("{\"t\":{\"dtype\":\"F32\",\"data_offsets\":[0,4]}}", 4, ["'t'", "'shape'", "missing"]),
@@ -158,7 +158,8 @@ import Testing
             do throws(HoldfastError) {
                 let header = try SafetensorsHeader(json: bytes, file: "m", fileBytes: UInt64(8 + bytes.count + 24))
                 // What passes covers the data exactly.
-                #expect(header.tensors.reduce(0) { $0 + $1.end - $1.begin } == 24)
+                let covered: UInt64 = header.tensors.reduce(0) { $0 + $1.end - $1.begin }
+                #expect(header.unknownType != nil || covered == 24)
             } catch {
                 refused += 1
             }

@@ -75,7 +75,8 @@ extension Call {
         } else if breach == .code, let (mark, path) = found.examples.max(by: { $0.key.rawValue < $1.key.rawValue }) {
             error.message =
                 "A policy for \(name) refuses files that may run code, such as '\(path)' (\(FileContent(mark))). "
-                + "Remove the file, or convert it to safetensors."
+                + (FileContent(mark).doubt(about: path)
+                    ?? (mark == .pickle ? "Remove the file, or convert it to safetensors." : "Remove the file."))
         }
         error.details[Store.policyDetail] = name
         parts.accessLog.refused("model.publish", name, by: sender, reason: error.message)
@@ -136,13 +137,20 @@ extension SignatureFault {
     private static let advice =
         "Sign the directory with model_signing, keep the signature in it as \(SignatureBundle.path), and push it."
 
+    private static let adviceOnExpiry =
+        "A certificate must be valid when the version is published. To accept its signatures anyway, give its bare "
+        + "public key to --signer: openssl x509 -in CERTIFICATE -pubkey -noout"
+
     /// The error for a version that a policy does not let in.
     func refusal(byPolicyFor models: String) -> HoldfastError {
         HoldfastError(
             .preconditionFailed,
             "The policy for '\(models)' needs this version to be signed, but \(reason). "
                 + (self == .missing
-                    ? Self.advice : "Sign these files again, with a key that is in: holdfast model policy list"))
+                    ? Self.advice
+                    : isExpiry
+                        ? Self.adviceOnExpiry
+                        : "Sign these files again, with a key that is in: holdfast model policy list"))
     }
 
     /// The error for a published version.

@@ -44,7 +44,8 @@ struct ModelPull: AsyncParsableCommand {
         let directory = directory ?? "./\(reference.name)"
         let result = try await Progress.showing("pull \(reference.name)", json: global.json) { progress in
             try await Interrupt.guarding {
-                try await global.withStore { store in try await pull(reference, from: store, into: directory, progress) }
+                try await global.withStore { store in try await pull(reference, from: store, into: directory, progress)
+                }
             } onInterrupt: {
                 progress.finish()
                 StandardError.text(

@@ -44,6 +44,7 @@ struct ModelShow: AsyncParsableCommand {
         }
         StandardOutput.line("")
         FileTable.print(found.files)
+        FileTable.warnOfUnlistedFiles(in: found)
     }
 }
 
@@ -77,7 +78,7 @@ struct ModelVerify: AsyncParsableCommand {
 
     func run() async throws {
         let reference = try model.reference()
-        let (bundle, signers) = (try signature.map(SigningFile.read), try signer.map(ModelSigner.init(file:)))
+        let (bundle, signers) = (try signature.map(SigningFile.read), try ModelSigner.all(inFiles: signer))
         let needsSignature = signed || signature != nil || !(signer + ignorePath).isEmpty
         let progress = Progress("verify \(reference.name)", style: Progress.style(json: global.json))
         let result = try await global.withStore { store in
@@ -105,11 +106,19 @@ enum FileTable {
         table.print()
     }
 
+    /// Says which files have no tensor table, and why.
+    static func warnOfUnlistedFiles(in model: Model) {
+        let lines = model.unlistedFiles.map { "Warning: '\($0.path)' has no tensor table, because \($0.reason)." }
+        for line in lines.prefix(10) { StandardError.text(Report.fitted([line], after: CommandLine.arguments)) }
+        if lines.count > 10 { StandardError.line("Further files without a tensor table: \(lines.count - 10)") }
+    }
+
     /// Warns of files that run code.
     static func warn(of files: [ModelFile], in model: ModelVersion) {
         let marked = files.filter(\.isMarked)
         guard let file = marked.first(where: \.content.runsCode) ?? marked.first else { return }
         var text = "Warning: '\(file.path)' (\(file.content)) \(danger(of: file)) when it is loaded."
+        if let doubt = file.content.doubt(about: file.path) { text += " " + doubt }
         if marked.count > 1 {
             text += " See all \(marked.count) such files with: holdfast model show \(model.reference)"
         }

@@ -1,5 +1,4 @@
 internal import ArgumentParser
-internal import Foundation
 internal import Holdfast
 
 /// `holdfast tensor …`: single tensors of a model.
@@ -27,25 +26,32 @@ struct TensorListVerb: AsyncParsableCommand {
         var name: String
         var version: String
         var tensors: [TensorDocument]
+        /// Absent if every file of tensors has its table.
+        var unlistedFiles: [[String: String]]?
     }
 
     func run() async throws {
         let reference = try model.reference()
         let found = try await global.withStore { store in try await store.model(reference) }
         if global.json {
+            let unlisted = found.unlistedFiles.map { ["path": $0.path, "reason": $0.reason] }
             StandardOutput.json(
                 Document(
                     name: found.version.name, version: found.version.version,
-                    tensors: found.tensors.map { TensorDocument($0) }))
+                    tensors: found.tensors.map { TensorDocument($0) }, unlistedFiles: unlisted.isEmpty ? nil : unlisted)
+            )
             return
         }
+        defer { FileTable.warnOfUnlistedFiles(in: found) }
         guard !found.tensors.isEmpty else {
+            guard found.unlistedFiles.isEmpty else { return }
             let version = found.version.reference
             return StandardError.line("\(version) has no tensors. List its files with: holdfast model show \(version)")
         }
+        let hasRepeatedName = Set(found.tensors.map(\.name)).count < found.tensors.count
         var table = Table(
             [("TENSOR", .left), ("TYPE", .left), ("SHAPE", .left), ("SIZE", .right), ("FILE", .left)],
-            wideOnly: ["FILE"])
+            wideOnly: hasRepeatedName ? [] : ["FILE"])
         for tensor in found.tensors {
             table.add([
                 tensor.name, tensor.dtype, TensorShape.text(tensor.shape), Units.bytes(tensor.bytes), tensor.file,
@@ -84,10 +90,16 @@ struct TensorRead: AsyncParsableCommand {
 
     func run() async throws {
         let reference = try model.reference()
+        let isPiped = out.map(Output.isStandard) ?? false
+        guard !isPiped || !summary && !global.json else {
+            throw Failure.usage(
+                "The bytes and their description cannot both go to standard output. Name a file with --out.")
+        }
         try await global.withStore { store in
             let found = try await store.model(reference)
             let read = try await found.tensor(tensor, in: file)
-            if let out { try read.withBytes { try Self.save($0, to: out) } }
+            if let out { try read.withBytes { try Output.write($0, to: out) } }
+            if isPiped { return }
             if summary || out != nil || global.json || StandardOutput.isTerminal {
                 show(TensorReport(read, model: found.version))
             } else {
@@ -103,24 +115,6 @@ struct TensorRead: AsyncParsableCommand {
             StandardOutput.line("wrote \(Units.bytes(report.bytes)) to \(out)")
         } else {
             for line in report.lines { StandardOutput.line(line) }
-        }
-    }
-
-    /// Writes beside the file first, so that a failure leaves what was there.
-    private static func save(_ bytes: UnsafeRawBufferPointer, to path: String) throws(Failure) {
-        let temporary = "\(path).part-\(getpid())"
-        let descriptor = open(temporary, O_WRONLY | O_CREAT | O_TRUNC, 0o666)
-        guard descriptor >= 0 else {
-            throw .file("Cannot write '\(path)': \(String(cString: strerror(errno))). Choose another --out.")
-        }
-        let isWritten = Descriptor.writeAll(descriptor, bytes)
-        let reason = String(cString: strerror(errno))
-        let isClosed = close(descriptor) == 0
-        guard isWritten, isClosed, rename(temporary, path) == 0 else {
-            unlink(temporary)
-            throw .file(
-                "Cannot write '\(path)': \(isWritten ? String(cString: strerror(errno)) : reason). Choose another --out."
-            )
         }
     }
 }

@@ -47,6 +47,11 @@ package enum ElementType: String, Sendable, Hashable, CaseIterable {
     case mxfp4 = "MXFP4"
     case nvfp4 = "NVFP4"
     case q1v0 = "Q1_0"
+    case q8v1 = "Q8_1"
+    case q2v0 = "Q2_0"
+
+    /// Whether every release reads this type in a manifest. A type that is added must not be written there.
+    var fitsManifest: Bool { code <= Self.q1v0.code && self != .q8v1 }
 
     /// The byte that stands for the type in a manifest; never reused.
     package var code: UInt8 { layout.code }
@@ -105,6 +110,8 @@ package enum ElementType: String, Sendable, Hashable, CaseIterable {
         case .mxfp4: (103, 32, 136)
         case .nvfp4: (104, 64, 288)
         case .q1v0: (105, 128, 144)
+        case .q8v1: (73, 32, 288)
+        case .q2v0: (106, 64, 144)
         }
     }
 

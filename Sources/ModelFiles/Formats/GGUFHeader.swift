@@ -14,35 +14,65 @@ package struct GGUFHeader: Sendable {
     package var tensors: [Manifest.Tensor]
     /// Whether the metadata has a chat template.
     package var hasTemplate = false
-    /// Whether more than padding follows the last tensor.
+    /// Whether more than padding follows the last tensor, or may follow it.
     package var hasTrailingBytes = false
+    /// Why `tensors` is empty although the metadata was read, as a part of a sentence.
+    package var absence: String?
 
     /// Whether a file of this path is read as GGUF.
     package static func isNamed(_ path: String) -> Bool { path.utf8.suffix(5).elementsEqual(".gguf".utf8) }
 
-    /// Reads the table; throws `invalidArgument` for a damaged file. Returns nil for a version, a byte order or a tensor
-    /// type that Holdfast does not know: new types appear often, and such a file must still be stored.
+    /// Reads the table; throws `invalidArgument` for a damaged file. The format grows often, and a newer file must still
+    /// be stored. So this returns nil if it does not know the version or the metadata, and a header with an `absence` if
+    /// it knows only the metadata.
     package static func read(
         file: String, fileBytes: UInt64, from source: @escaping Source
     ) throws(HoldfastError) -> GGUFHeader? {
         var reader = GGUFReader(file: file, fileBytes: fileBytes, source: source)
         guard try reader.take(4).elementsEqual("GGUF".utf8) else { throw reader.fault("it does not begin with 'GGUF'") }
-        guard (2...3).contains(try reader.number(4)) else { return nil }
-        let count = try reader.number(8)
-        guard count <= ModelLimits.ggufTensorsMax else { throw reader.fault("it claims to have \(count) tensors") }
-        let alignment = try reader.alignmentOfMetadata()
+        let version = UInt32(try reader.number(4))
+        reader.isBigEndian = (2...3).contains(version.byteSwapped)
+        guard reader.isBigEndian || (2...3).contains(version) else { return nil }
+        let count: UInt64
+        let alignment: UInt64
+        do throws(HoldfastError) {
+            count = try reader.number(8)
+            guard count <= ModelLimits.ggufTensorsMax else { throw reader.fault("it claims to have \(count) tensors") }
+            alignment = try reader.alignmentOfMetadata()
+        } catch {
+            guard error.code == .invalidArgument, reader.isBigEndian || reader.hasUnknownValue else { throw error }
+            return nil
+        }
+        // A `Tensor` promises little-endian bytes.
+        if reader.isBigEndian { return reader.header(without: "it is big-endian") }
+        do throws(HoldfastError) {
+            return try table(of: count, alignment: alignment, &reader)
+        } catch {
+            // Forks of ggml give the newest numbers to types of other sizes.
+            guard let type = reader.recentType, let fault = error.details[TensorTable.faultDetail] else { throw error }
+            return reader.header(without: "it is damaged, or its type \(type.rawValue) is not that of ggml (\(fault))")
+        }
+    }
+
+    private static func table(
+        of count: UInt64, alignment: UInt64, _ reader: inout GGUFReader
+    ) throws(HoldfastError) -> GGUFHeader {
+        let fileBytes = reader.fileBytes
         var tensors: [Manifest.Tensor] = []
         for _ in 0..<count {
-            guard let tensor = try reader.tensor() else { return nil }
+            guard let tensor = try reader.tensor() else {
+                return reader.header(
+                    without: "this release of Holdfast does not know the GGUF type \(reader.typeNumber)")
+            }
             tensors.append(tensor)
         }
         tensors.sort { ($0.offset, $0.bytes, $0.name) < ($1.offset, $1.bytes, $1.name) }
         let dataStart = (reader.position + alignment - 1) / alignment * alignment
-        var names: Set<String> = []
+        var names: Set<[UInt8]> = []
         var end: UInt64 = 0
         for (index, tensor) in tensors.enumerated() {  // Keeps (1).
             let what = "tensor '\(tensor.name)'"
-            guard names.insert(tensor.name).inserted else { throw reader.fault("\(what) is there twice") }
+            guard names.insert(Array(tensor.name.utf8)).inserted else { throw reader.fault("\(what) is there twice") }
             guard tensor.offset >= end else { throw reader.fault("\(what) overlaps the tensor before it") }
             guard dataStart <= fileBytes, tensor.offset <= fileBytes - dataStart,
                 tensor.bytes <= fileBytes - dataStart - tensor.offset
@@ -65,6 +95,13 @@ private struct GGUFReader {
     var window: [UInt8] = []
     var windowStart: UInt64 = 0
     var hasTemplate = false
+    var isBigEndian = false
+    /// Whether the metadata has a value of an unknown type.
+    var hasUnknownValue = false
+    /// The type of the last tensor.
+    var typeNumber: UInt64 = 0
+    /// A type in the table that does not fit a manifest.
+    var recentType: ElementType?
 
     /// The window holds the longest key that the format allows.
     private static let windowBytes = 1 << 16
@@ -74,9 +111,12 @@ private struct GGUFReader {
     private static let stringType: UInt64 = 8
 
     func fault(_ reason: String) -> HoldfastError {
-        HoldfastError(
-            .invalidArgument, "'\(file)' is not a valid GGUF file: \(reason). Download or export it again.",
-            details: ["file": file])
+        TensorTable.damage(reason, of: file, format: "GGUF")
+    }
+
+    /// What the metadata says, without a table.
+    func header(without absence: String) -> GGUFHeader {
+        GGUFHeader(tensors: [], hasTemplate: hasTemplate, hasTrailingBytes: true, absence: absence)
     }
 
     /// Passes the metadata, and returns the alignment of the tensors' data.
@@ -106,16 +146,19 @@ private struct GGUFReader {
         guard dimensions <= 8 else { throw fault("tensor '\(name)' claims to have \(dimensions) dimensions") }
         var shape: [UInt64] = []
         for _ in 0..<dimensions { shape.insert(try number(8), at: 0) }
-        guard let type = ElementType(gguf: try number(4)) else { return nil }
+        typeNumber = try number(4)
+        guard let type = ElementType(gguf: typeNumber) else { return nil }
+        if !type.fitsManifest { recentType = type }
         guard case .bytes(let bytes) = type.size(of: shape) else {
             throw fault("tensor '\(name)' of type \(type.rawValue) cannot have the shape \(shape)")
         }
         return Manifest.Tensor(name: name, type: type, shape: shape, file: 0, offset: try number(8), bytes: bytes)
     }
 
-    /// A little-endian number of so many bytes.
+    /// A number of so many bytes.
     mutating func number(_ bytes: Int) throws(HoldfastError) -> UInt64 {
-        try take(bytes).reversed().reduce(0) { $0 << 8 | UInt64($1) }
+        let number: UInt64 = try take(bytes).reversed().reduce(0) { $0 << 8 | UInt64($1) }
+        return isBigEndian ? number.byteSwapped >> (64 - 8 * bytes) : number
     }
 
     mutating func take(_ count: Int) throws(HoldfastError) -> ArraySlice<UInt8> {
@@ -135,7 +178,10 @@ private struct GGUFReader {
     }
 
     private mutating func skipValues(_ count: UInt64, of type: UInt64, depth: Int) throws(HoldfastError) {
-        guard type < Self.widths.count else { throw fault("its metadata has the unknown type \(type)") }
+        guard type < Self.widths.count else {
+            hasUnknownValue = true
+            throw fault("its metadata has the unknown type \(type)")
+        }
         guard depth <= ModelLimits.headerDepthMax else { throw fault("its metadata is nested too deeply") }
         guard count <= ModelLimits.headerBytesMax else { throw fault("a list claims to have \(count) values") }
         if Self.widths[Int(type)] > 0 { return try skip(count * Self.widths[Int(type)]) }

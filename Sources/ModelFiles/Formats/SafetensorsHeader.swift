@@ -26,8 +26,10 @@ package struct SafetensorsHeader: Sendable, Hashable {
         package var value: String
     }
 
-    /// The tensors in order of their data.
+    /// The tensors in order of their data; none if there is an `unknownType`.
     package var tensors: [Tensor]
+    /// A `dtype` in the file that a later release of the format may have added.
+    package var unknownType: String?
     /// `__metadata__` in the order of the file.
     package var notes: [Note]
     /// Where the data begins in the file: 8 and the header's length.
@@ -63,8 +65,8 @@ package struct SafetensorsHeader: Sendable, Hashable {
 
     /// Parses the JSON of a header and holds it against the file's length.
     package init(json: [UInt8], file: String, fileBytes: UInt64) throws(HoldfastError) {
-        guard json.first == UInt8(ascii: "{") else {
-            throw Self.malformed(file, "the header is not a JSON object: its first byte is not '{'")
+        guard json.first(where: { !Self.isSpace($0) }) == UInt8(ascii: "{") else {
+            throw Self.malformed(file, "the header is not a JSON object: it does not begin with '{'")
         }
         var reader = HeaderReader(json)
         do throws(JSONFault) {
@@ -78,11 +80,22 @@ package struct SafetensorsHeader: Sendable, Hashable {
         tensors = []
         tensors.reserveCapacity(reader.tensors.count)
         for raw in reader.tensors {
-            tensors.append(try Self.checked(raw, file: file, dataBytes: fileBytes - dataStart))
+            let type = ElementType(rawValue: raw.type).flatMap { $0.blockElements == 1 ? $0 : nil }
+            if type == nil, unknownType == nil { unknownType = String(raw.type.unicodeScalars.prefix(32)) }
+            tensors.append(try Self.checked(raw, as: type, file: file, dataBytes: fileBytes - dataStart))
         }
         tensors.sort { ($0.begin, $0.end, $0.name) < ($1.begin, $1.end, $1.name) }
         try checkCoverage(file: file, dataBytes: fileBytes - dataStart)
+        if unknownType != nil { tensors = [] }
     }
+
+    /// Whether a file that begins with these bytes may be safetensors.
+    static func begins(_ head: [UInt8]) -> Bool {
+        head.number(8, at: 0) <= ModelLimits.headerBytesMax
+            && head.dropFirst(8).first { !isSpace($0) } == UInt8(ascii: "{")
+    }
+
+    private static func isSpace(_ byte: UInt8) -> Bool { byte == 0x20 || byte == 0x0A || byte == 0x0D || byte == 0x09 }
 
     /// Whether a file of this path is read as safetensors.
     package static func isNamed(_ path: String) -> Bool {
@@ -90,18 +103,14 @@ package struct SafetensorsHeader: Sendable, Hashable {
     }
 
     private static func malformed(_ file: String, _ reason: String) -> HoldfastError {
-        HoldfastError(
-            .invalidArgument, "'\(file)' is not a valid safetensors file: \(reason). Download or export it again.",
-            details: ["file": file])
+        TensorTable.damage(reason, of: file, format: "safetensors")
     }
 
+    /// A tensor of an unknown type counts as a row of bytes.
     private static func checked(
-        _ raw: HeaderReader.RawTensor, file: String, dataBytes: UInt64
+        _ raw: HeaderReader.RawTensor, as type: ElementType?, file: String, dataBytes: UInt64
     ) throws(HoldfastError) -> Tensor {
         let tensor = "tensor '\(raw.name)'"
-        guard let type = ElementType(rawValue: raw.type), type.blockElements == 1 else {
-            throw malformed(file, "\(tensor): field 'dtype' is '\(raw.type)', which is unknown")
-        }
         guard raw.begin <= raw.end else {
             throw malformed(file, "\(tensor): field 'data_offsets' is reversed: [\(raw.begin), \(raw.end)]")
         }
@@ -110,6 +119,9 @@ package struct SafetensorsHeader: Sendable, Hashable {
                 file,
                 "\(tensor): field 'data_offsets' is out of range: it ends at \(raw.end), but the file has "
                     + "\(dataBytes) bytes of data (is the file truncated?)")
+        }
+        guard let type else {
+            return Tensor(name: raw.name, type: .u8, shape: [raw.end - raw.begin], begin: raw.begin, end: raw.end)
         }
         switch type.size(of: raw.shape) {
         case .overflow:
@@ -163,7 +175,8 @@ private struct HeaderReader {
     }
 
     private var scanner: JSONScanner
-    private var names: Set<String> = []
+    /// As bytes, because two strings can be equal and be different names.
+    private var names: Set<[UInt8]> = []
     var tensors: [RawTensor] = []
     var notes: [SafetensorsHeader.Note] = []
 
@@ -173,7 +186,7 @@ private struct HeaderReader {
         var scanner = scanner
         try scanner.object { (key, scanner) throws(JSONFault) in
             let what = key == "__metadata__" ? "field '__metadata__'" : "tensor '\(key)'"
-            guard names.insert(key).inserted else { throw scanner.fault("\(what) is there twice") }
+            guard names.insert(Array(key.utf8)).inserted else { throw scanner.fault("\(what) is there twice") }
             if key == "__metadata__" {
                 try Self.within(what) { () throws(JSONFault) in try readNotes(&scanner) }
             } else {
@@ -198,10 +211,10 @@ private struct HeaderReader {
     private mutating func readNotes(_ scanner: inout JSONScanner) throws(JSONFault) {
         // The format's own reader takes null for an absent map.
         if try scanner.takeNull() { return }
-        var keys: Set<String> = []
+        var keys: Set<[UInt8]> = []
         var notes: [SafetensorsHeader.Note] = []
         try scanner.object { (key, scanner) throws(JSONFault) in
-            guard keys.insert(key).inserted else { throw scanner.fault("key '\(key)' is there twice") }
+            guard keys.insert(Array(key.utf8)).inserted else { throw scanner.fault("key '\(key)' is there twice") }
             var value = ""
             try Self.within("key '\(key)'") { () throws(JSONFault) in value = try scanner.string() }
             notes.append(SafetensorsHeader.Note(key: key, value: value))

@@ -37,6 +37,9 @@ final class FileExaminer {
             {
                 mark = mark.worse(named)
             }
+            if ModelPath.ends(path, in: CodeSettings.yamlEndings), try CodeSettings.areIn(yaml: file) {
+                mark = mark.worse(.remoteCode)
+            }
             let inside = try contents(of: file, head, depth: depth)
             return inside.isCode ? mark.worse(inside) : mark
         } catch {
@@ -64,15 +67,11 @@ final class FileExaminer {
         if programs.contains(where: head.starts) { return .program }
         if head.starts(with: "MZ".utf8), head.number(4, at: Int(head.number(4, at: 60))) == 0x4550 { return .program }
         // The length of a safetensors header can look like a short magic number.
-        if beginsLikeSafetensors(head) { return nil }
+        if SafetensorsHeader.begins(head) { return nil }
         if archives.contains(where: head.starts) { return .archive }
         if head.starts(with: "#!".utf8) { return .script }
         if head.number(2, at: 2) == 0x0A0D, (0x0B...0x0F).contains(head[1]) || head[1] == 0xF3 { return .python }
         return head.starts(with: [0x93] + "NUMPY".utf8) ? mark(ofArray: head) : nil
-    }
-
-    private static func beginsLikeSafetensors(_ head: [UInt8]) -> Bool {
-        head.number(8, at: 0) <= ModelLimits.headerBytesMax && head.number(1, at: 8) == UInt8(ascii: "{")
     }
 
     /// PyTorch tries every file as a tar archive, which needs nothing but the checksum of its first block.
@@ -108,11 +107,11 @@ final class FileExaminer {
     /// The mark of a file that is GGUF, safetensors or JSON.
     private func format(of file: FileBytes, _ head: [UInt8]) throws(HoldfastError) -> FileMark? {
         let isGGUF = head.starts(with: "GGUF".utf8)
-        guard isGGUF || Self.beginsLikeSafetensors(head) else { return try JSONWalk.mark(of: file) }
+        guard isGGUF || SafetensorsHeader.begins(head) else { return try JSONWalk.mark(of: file) }
         do throws(HoldfastError) {
             guard isGGUF else {
-                _ = try TensorTable(path: ".safetensors", fileBytes: file.count, from: file.read)
-                return .safetensors
+                let table = try TensorTable.safetensors("", file.count, file.read)
+                return table.kind == .plain ? .unchecked : CodeSettings.areIn(table.notes) ? .remoteCode : .safetensors
             }
             guard let header = try GGUFHeader.read(file: "", fileBytes: file.count, from: file.read) else {
                 return .unchecked

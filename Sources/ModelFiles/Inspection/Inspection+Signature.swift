@@ -41,10 +41,11 @@ extension Inspection {
             let bundle = try SignatureBundle(signature)
             let endorsement = try bundle.endorsement(by: asked.signers, atMilliseconds: asked.time)
             let own = SHA256.digest(of: signature)
+            let ignored = asked.ignored.map(ModelPath.tidied)
             let optional = zip(manifest.files, marks).map { file, mark in
                 func lies(in path: String) -> Bool { (file.path + "/").utf8.starts(with: (path + "/").utf8) }
                 let isSignature = file.path == SignatureBundle.path || asked.signature != nil && file.sha256 == own
-                return asked.ignored.contains(where: lies)
+                return ignored.contains(where: lies)
                     || !mark.isCode && file.kind == .plain && (isSignature || Self.gitPaths.contains(where: lies))
             }
             let signed = try SignedFiles(bundle.payload)

@@ -53,7 +53,7 @@ package final class Inspection {
             rest = rest.dropFirst(claimed.count)
             var table = try examiner.table(of: bytes(of: file), named: file.path)
             for place in table.tensors.indices { table.tensors[place].file = index }
-            // A client that does not know a type of tensor yet lists none.
+            // A client that does not know a type of tensor lists none.
             if file.kind == .plain, table.kind == .gguf { continue }
             guard file.kind == table.kind, file.notes == table.notes, claimed.elementsEqual(table.tensors) else {
                 throw Self.lie("the tensors of '\(file.path)'")

@@ -25,6 +25,8 @@ package enum InspectionLimits {
     static let headBytes = 64 << 10
     /// The most that is held whole: a header of 130,000 tensors, a signature of 50,000 files, an unpacked file.
     static let wholeBytesMax = 16 << 20
+    /// Files of one version whose headers a reader fetches, because the manifest lacks their tensors.
+    static let headersMax = 1_000
     /// Archives inside each other.
     static let archiveDepthMax = 2
     /// Nesting of a JSON file.

@@ -59,7 +59,7 @@ struct JSONWalk {
     private mutating func note(_ key: String, _ text: String?) {
         switch key {
         case "": break
-        case "auto_map", "custom_pipelines", "trust_remote_code": mark = mark.worse(.remoteCode)
+        case "auto_map", "custom_pipelines", "trust_remote_code", CodeSettings.target: mark = mark.worse(.remoteCode)
         case "attn_implementation", "_attn_implementation", "_attn_implementation_internal":
             // With a slash, it names a repository from which Transformers loads a kernel.
             if text?.utf8.contains(UInt8(ascii: "/")) != false { mark = mark.worse(.remoteCode) }

@@ -28,4 +28,18 @@ public struct ModelSigner: Sendable, Hashable {
         }
         stored = ReplicaCore.ModelPolicy.Signer(id: SHA256.digest(of: der), name: name, der: der)
     }
+
+    /// Reads every block of a PEM text, such as a chain of certificates. Each is a signer of its own, and the second one
+    /// is called `NAME-2`. Throws `invalidArgument` if there is none, or if one is neither a public key nor a certificate.
+    public static func all(name: String, pem: String) throws(HoldfastError) -> [ModelSigner] {
+        let begin = "-----BEGIN"
+        let blocks = pem.split(separator: begin, omittingEmptySubsequences: false).dropFirst()
+        guard blocks.count > 1 else { return [try ModelSigner(name: name, pem: pem)] }
+        var signers: [ModelSigner] = []
+        for block in blocks {
+            let numbered = signers.isEmpty ? name : "\(name.prefix(58))-\(signers.count + 1)"
+            signers.append(try ModelSigner(name: numbered, pem: begin + String(block)))
+        }
+        return signers
+    }
 }

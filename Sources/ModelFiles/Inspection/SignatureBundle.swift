@@ -9,6 +9,9 @@ package struct SignatureFault: Error, Hashable {
 
     package let reason: String
 
+    /// Whether a certificate has ended, in OpenSSL's words.
+    package var isExpiry: Bool { reason.hasSuffix("(certificate has expired)") }
+
     init(_ reason: String) { self.reason = reason }
 }
 
@@ -69,7 +72,10 @@ package struct SignatureBundle {
             if chf_signer_kind(signer.der, signer.der.count) == CHF_SIGNER_KEY { return isMade(by: signer.der) }
             guard !chain.isEmpty else { return false }
             let fault = chf_signer_chain_fault(signer.der, signer.der.count, chain, chain.count, Int64(time / 1_000))
-            if let fault { reason = "the signature's certificate is not trusted (\(String(cString: fault)))" }
+            // Of several authorities, the one that vouches for an ended certificate has the reason that helps.
+            if let fault, !SignatureFault(reason).isExpiry {
+                reason = "the signature's certificate is not trusted (\(String(cString: fault)))"
+            }
             return fault == nil
         }
         guard !found.isEmpty else { throw SignatureFault(reason) }

@@ -32,7 +32,7 @@ enum SourceText {
         let endings: [(String, FileMark)] = [
             (".py", .python), (".sh", .script), (".jinja", .template), (".json", .notJSON),
         ]
-        return endings.first { path.lowercased().utf8.reversed().starts(with: $0.0.utf8.reversed()) }?.1
+        return endings.first { ModelPath.ends(path, in: [$0.0]) }?.1
     }
 
     /// Whether the line imports, defines or calls something.

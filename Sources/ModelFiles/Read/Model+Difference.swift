@@ -25,7 +25,9 @@ extension Model {
         // A tensor is known by its name. Its file counts only where a version has that name more than once.
         let repeated = Set(
             [tensors, other.tensors].flatMap { Dictionary(grouping: $0, by: \.name).filter { $1.count > 1 }.keys })
-        func key(_ tensor: TensorInfo) -> [String] { [tensor.name, repeated.contains(tensor.name) ? tensor.file : ""] }
+        func key(_ tensor: TensorInfo) -> [[UInt8]] {
+            [Array(tensor.name.utf8), repeated.contains(tensor.name) ? Array(tensor.file.utf8) : []]
+        }
         var unmatched = Dictionary(zip(tensors.map(key), tensors.indices)) { first, _ in first }
         let meter = TransferMeter(totalBytes: other.version.bytes, progress: progress)
         var (left, right) = (TensorCursor(model: self), TensorCursor(model: other))
@@ -36,7 +38,7 @@ extension Model {
             if let old, tensors[old].dtype == after.dtype, tensors[old].shape == after.shape {
                 left.move(to: old)
                 right.move(to: index)
-                change.changedBytes = try await left.compare(with: &right, other.manifest.tensors[index], meter)
+                change.changedBytes = try await left.compare(with: &right, other.entries[index], meter)
             } else {
                 meter.add(after.bytes, wasPresent: true)
             }
@@ -56,7 +58,7 @@ private struct TensorCursor {
     var held: (id: ChunkID, bytes: ByteBuffer)?
 
     mutating func move(to index: Int) {
-        let tensor = model.manifest.tensors[index]
+        let tensor = model.entries[index]
         let file = model.manifest.files[tensor.file]
         (path, offset) = (file.path, tensor.offset)
         pieces = model.pieces(of: file, covering: offset..<(offset + tensor.bytes))[...]

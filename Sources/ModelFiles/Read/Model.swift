@@ -12,32 +12,51 @@ public struct Model: Sendable {
     public let files: [ModelFile]
     /// The tensors of its safetensors and GGUF files, in order of files and of their data.
     public let tensors: [TensorInfo]
+    /// The files that should have tensors, but whose tensors Holdfast cannot list. They are stored whole.
+    public let unlistedFiles: [UnlistedFile]
     package let manifest: Manifest
+    /// Where each of `tensors` lies.
+    let entries: [Manifest.Tensor]
     package let chunks: VerifiedChunks
     private let indexes: [String: [Int]]
+
+    /// A file without a tensor table, such as one in a format that is newer than this release.
+    public struct UnlistedFile: Sendable, Hashable {
+        /// Its path in the model.
+        public let path: String
+        /// Why it has no table, as words that can follow "because".
+        public let reason: String
+    }
 
     /// Reads what is in a published version.
     package static func load(_ version: ModelVersion, from source: any ChunkSource) async throws(HoldfastError) -> Model
     {
         let chunks = VerifiedChunks(source.source(for: version))
         do throws(HoldfastError) {
-            return try Model(version, try await chunks.manifest(of: version), chunks)
+            let manifest = try await chunks.manifest(of: version)
+            let files = try version.described(manifest)
+            return Model(version, manifest, files, try await HeaderTables.read(manifest, files, from: chunks), chunks)
         } catch {
             throw ChunkFault.reading(version, error)
         }
     }
 
-    private init(_ version: ModelVersion, _ manifest: Manifest, _ chunks: VerifiedChunks) throws(HoldfastError) {
+    private init(
+        _ version: ModelVersion, _ manifest: Manifest, _ files: [ModelFile], _ tables: HeaderTables,
+        _ chunks: VerifiedChunks
+    ) {
         self.version = version
         self.manifest = manifest
         self.chunks = chunks
-        files = try version.described(manifest)
-        tensors = manifest.tensors.map { tensor in
+        self.files = files
+        unlistedFiles = tables.unlisted
+        entries = tables.tensors
+        tensors = tables.tensors.map { tensor in
             TensorInfo(
                 name: tensor.name, dtype: tensor.type.rawValue, shape: tensor.shape, bytes: tensor.bytes,
                 file: manifest.files[tensor.file].path)
         }
-        indexes = Dictionary(grouping: manifest.tensors.indices) { manifest.tensors[$0].name }
+        indexes = Dictionary(grouping: tables.tensors.indices) { tables.tensors[$0].name }
     }
 
     /// Reads a tensor; its bytes are used without a copy where its chunks are local and raw.
@@ -45,21 +64,26 @@ public struct Model: Sendable {
     /// `file` is needed only where tensors of several files have that name. Throws `notFound` for an unknown name,
     /// `invalidArgument` for an ambiguous one, `corrupted` where a chunk does not match its name.
     public func tensor(_ name: String, in file: String? = nil) async throws(HoldfastError) -> Tensor {
-        let all = indexes[name] ?? []
-        let found = all.filter { file == nil || tensors[$0].file == file }
+        let chosen = file.map { Set(manifest.indexes(ofFilesAt: $0)) }
+        if let file, chosen?.isEmpty == true { throw version.lacks(file: file) }
+        let alike = (indexes[name] ?? []).filter { chosen?.contains(entries[$0].file) ?? true }
+        // Two strings can be equal and be different names.
+        let exact = alike.filter { tensors[$0].name.utf8.elementsEqual(name.utf8) }
+        let found = exact.isEmpty ? alike : exact
         guard let index = found.first else {
             let place = file.map { " in '\($0)'" } ?? ""
+            let doubt = unlistedFiles.first.map { " '\($0.path)' has no tensor table, because \($0.reason)." } ?? ""
             throw HoldfastError(
                 .notFound,
-                "\(version.reference) has no tensor '\(name)'\(place). List its tensors with: holdfast tensor list "
-                    + "\(version.reference)")
+                "\(version.reference) has no tensor '\(name)'\(place).\(doubt) List its tensors with: holdfast "
+                    + "tensor list \(version.reference)")
         }
         guard found.count == 1 else {
             let places = found.map { "'\(tensors[$0].file)'" }.joined(separator: ", ")
             throw HoldfastError(
                 .invalidArgument, "The tensor '\(name)' is in several files: \(places). Choose one with --file.")
         }
-        let entry = manifest.tensors[index]
+        let entry = entries[index]
         let range = entry.offset..<(entry.offset + entry.bytes)
         let pieces = pieces(of: manifest.files[entry.file], covering: range)
         if let tensor = try await mapped(tensors[index], pieces, from: range.lowerBound) { return tensor }
@@ -69,8 +93,12 @@ public struct Model: Sendable {
 
     /// Reads a whole file, checked; meant for the small ones (`config.json`).
     public func data(of path: String) async throws(HoldfastError) -> [UInt8] {
-        guard let file = manifest.files.first(where: { $0.path == path }) else {
+        guard let file = manifest.indexes(ofFilesAt: path).first.map({ manifest.files[$0] }) else {
             throw version.lacks(file: path)
+        }
+        guard ModelPath.tidied(path.replacing("\\", with: "/")) == file.path.replacing("\\", with: "/") else {
+            throw HoldfastError(
+                .notFound, "'\(path)' is a folder of \(version.reference). Name a file, such as '\(file.path)'.")
         }
         let range = 0..<file.bytes
         let memory = try await read(range, pieces(of: file, covering: range), of: path)
