@@ -22,7 +22,7 @@ struct RecoverVerb: AsyncParsableCommand {
 
     @Flag(help: "Accept the loss of writes that only the lost nodes had.")
     var fromSurvivors = false
-    @Option(help: ArgumentHelp("The survivor's directory.", valueName: "dir"))
+    @Option(help: ArgumentHelp("The survivor's directory.", valueName: "dir"), transform: TypedPath.argument)
     var data: String
     @Option(help: ArgumentHelp("The node's new address (default: the old one).", valueName: "host:port"))
     var listen: String?

@@ -9,7 +9,7 @@ enum LinkPaceText {
     /// Bytes a second; the outer nil for text that is no rate.
     static func rate(_ text: String) -> UInt64?? {
         if text == unlimited { return .some(nil) }
-        guard let rate = UInt64(text), rate > 0 else { return nil }
+        guard let rate = Units.bytesPerSecond(in: text), rate > 0 else { return nil }
         return .some(rate)
     }
 

@@ -51,7 +51,7 @@ struct OrphansCommand: ParsableCommand {
             abstract: "Save them to a file, one JSON object a line.",
             discussion: "Example:\n  holdfast site orphans export orphans.jsonl")
 
-        @Argument(help: "The file to make.")
+        @Argument(help: "The file to make.", transform: TypedPath.argument)
         var file: String
         @OptionGroup(title: "Global options")
         var global: GlobalOptions

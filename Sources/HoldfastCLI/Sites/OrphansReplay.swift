@@ -30,7 +30,7 @@ extension OrphansCommand {
         var ifUnchanged = false
         @Option(
             help: ArgumentHelp("Where to keep models meanwhile (default: TMPDIR).", valueName: "dir"),
-            completion: .directory)
+            completion: .directory, transform: TypedPath.argument)
         var directory: String?
         @OptionGroup(title: "Global options")
         var global: GlobalOptions

@@ -55,17 +55,17 @@ extension SiteCommand {
                 does so by itself.
 
                 Example:
-                  holdfast site limit --rate 25000000 --at 22:00-06:00=unlimited
-                  holdfast site limit --keep-bytes 16000000000 --keep-hours 168
+                  holdfast site limit --rate 25MB --at 22:00-06:00=unlimited
+                  holdfast site limit --keep-bytes 16GB --keep-hours 168
                 """)
 
-        @Option(help: ArgumentHelp("Bytes a second, or 'unlimited'.", valueName: "rate"))
+        @Option(help: ArgumentHelp("A rate such as 25MB, or 'unlimited'.", valueName: "rate"))
         var rate: String?
         @Option(
             help: ArgumentHelp(
                 "Another rate for a part of every day. You can repeat it.", valueName: "hh:mm-hh:mm=rate"))
         var at: [String] = []
-        @Option(help: ArgumentHelp("How many bytes of changes to keep for the standby.", valueName: "bytes"))
+        @Option(help: ArgumentHelp("How many bytes of changes to keep for the standby.", valueName: "bytes"), transform: Units.sizeArgument)
         var keepBytes: UInt64?
         @Option(help: ArgumentHelp("How long to keep changes for the standby.", valueName: "hours"))
         var keepHours: UInt64?
@@ -86,7 +86,7 @@ extension SiteCommand {
             guard rate != nil || !at.isEmpty else { return nil }
             guard let rate = LinkPaceText.rate(rate ?? LinkPaceText.unlimited) else {
                 throw ValidationError(
-                    "--rate takes bytes a second (at least 1), or 'unlimited'.")
+                    "--rate takes a rate such as 25MB or 200Mbit/s, or 'unlimited'.")
             }
             let windows = try at.map { text in
                 guard let window = LinkPaceText.window(text) else {

@@ -36,8 +36,8 @@ extension SiteCommand {
 
         func validate() throws {
             guard let acceptLoss, acceptLoss != "unknown" else { return }
-            guard let seconds = Double(acceptLoss), seconds >= 0 else {
-                throw ValidationError("--accept-loss takes a number of seconds, or 'unknown'.")
+            guard let seconds = Units.secondsOrSpan(in: acceptLoss), seconds >= 0 else {
+                throw ValidationError("--accept-loss takes a number of seconds, a time such as 5m, or 'unknown'.")
             }
         }
 
@@ -46,7 +46,8 @@ extension SiteCommand {
             let (back, wasPrimary) = try await global.withStore { store in
                 let status = try await store.siteStatus()
                 if !global.json { for line in Self.risks(status) { StandardError.line(line) } }
-                return (try await store.promoteSite(acceptingLossOf: Double(acceptLoss)), status.role == .primary)
+                let back = try await store.promoteSite(acceptingLossOf: Units.secondsOrSpan(in: acceptLoss))
+                return (back, status.role == .primary)
             }
             guard global.json else {
                 let rescue = "If the old primary made backups, they may hold the lost writes: holdfast backup list"
