@@ -65,7 +65,9 @@ extension SiteCommand {
             help: ArgumentHelp(
                 "Another rate for a part of every day. You can repeat it.", valueName: "hh:mm-hh:mm=rate"))
         var at: [String] = []
-        @Option(help: ArgumentHelp("How many bytes of changes to keep for the standby.", valueName: "bytes"), transform: Units.sizeArgument)
+        @Option(
+            help: ArgumentHelp("How many bytes of changes to keep for the standby.", valueName: "bytes"),
+            transform: Units.sizeArgument)
         var keepBytes: UInt64?
         @Option(help: ArgumentHelp("How long to keep changes for the standby.", valueName: "hours"))
         var keepHours: UInt64?
