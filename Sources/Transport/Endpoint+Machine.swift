@@ -12,6 +12,13 @@ extension Endpoint {
         get async { (try? await Listener.resolve(self))?.isLoopback ?? false }
     }
 
+    /// Whether this has a host name, and stands for the same IP address and port as `other`.
+    package func isHostName(for other: Endpoint) async -> Bool {
+        guard (try? SocketAddress(ipAddress: host, port: port)) == nil, let own = try? await Listener.resolve(self)
+        else { return false }
+        return own == (try? await Listener.resolve(other))
+    }
+
     /// The IP address from which this machine reaches the endpoint; nil if the host is unknown or has no route.
     package var sourceHost: String? {
         get async {

@@ -28,7 +28,10 @@ extension EndToEndTests {
             _ = try await nodes[0].line("with the last command") { $0.contains("--listen 0.0.0.0") }
             #expect(try await Program.run(["key", "put", "k", "v", "--endpoint", address]).status == 0)
             for line in try nodes[0].lines() where line.contains("--join-token") {
-                nodes.append(try RunningProgram(Array(words(line).dropFirst())))
+                // Only a terminal is shown tokens.
+                let made = try await Program.run(["access", "token", "create", "--join", "--endpoint", address])
+                let token = try #require(words(made.text).first { $0.hasPrefix("holdj_") })
+                nodes.append(try RunningProgram(words(line).dropFirst().map { $0 == "TOKEN" ? token : $0 }))
             }
             for node in nodes { _ = try await node.line("of readiness") { $0.hasPrefix("ready ") } }
             #expect(try await voters(at: address) == [1, 2, 3])

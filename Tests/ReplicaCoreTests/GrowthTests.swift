@@ -64,9 +64,23 @@ import Testing
         #expect(steps(.join(endpoint: "h:2", disk: disk, wish: VoteWish(replaces: 2)), view) == [.init(.addLearner, 3)])
     }
 
-    @Test func `only the only member can move`() {
-        #expect(steps(.move(endpoint: "g:1"), view([1], [], wishes: [:])) == [.init(.update, 1)])
-        #expect(steps(.move(endpoint: "g:1"), view([1], [2], wishes: [:])).isEmpty)
+    @Test func `a member that moves keeps its wish to vote`() throws {
+        let view = view([1], [2], wishes: [2: 0])
+        let moved = MemberAddress.encode([MemberAddress(node: 2, endpoint: "g:1", wish: VoteWish())])
+        let change = ConfigurationChange([.init(.update, 2)], context: moved)
+        #expect(MembershipPlan(.move(2, endpoint: "g:1"), view) == .propose(change))
+        #expect(steps(.move(3, endpoint: "g:1"), view).isEmpty)
+    }
+
+    @Test func `a member leaves a silent address only if a process there has no quorum`() {
+        let cases: [(voters: [UInt64], followers: [UInt64], moves: Bool)] = [
+            ([1], [], true), ([1, 2], [], false), ([1, 2], [2], true), ([1, 2, 3], [2], false),
+            ([1, 2, 3], [1, 2, 2, 9], false), ([1, 2, 3], [2, 3], true), ([1, 2, 3, 4, 5], [2, 3], false),
+            ([1, 2, 3, 4, 5], [2, 3, 4], true),
+        ]
+        for (voters, followers, moves) in cases {
+            #expect(Members(voters: voters).letMove(1, followedBy: followers) == moves, "\(voters) \(followers)")
+        }
     }
 
     @Test func `of two nodes that chose the same ID the first keeps it, also after a restart`() throws {

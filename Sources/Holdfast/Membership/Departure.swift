@@ -11,7 +11,7 @@ struct Departure: Sendable {
     /// Most of the other voters refuse this node, for this reason. The node stops only if the reason can never change.
     func refused(_ code: RefusalCode, _ sentence: String) {
         switch code {
-        case .otherIncarnation, .featureVersion:
+        case .otherIncarnation, .featureVersion, .runsElsewhere:
             fault.report(HoldfastError(.incompatible, sentence))
         case .removed:
             do throws(DirectoryError) {

@@ -36,6 +36,16 @@ final class Doorway: Sendable {
     /// Listens for the node of a formatted directory.
     func open(for stores: MemberStores) async throws(HoldfastError) -> Door {
         let identity = stores.directory.identity
+        do throws(HoldfastError) {
+            return try await open(for: identity, stores)
+        } catch {
+            guard error.code == .unavailable, stores.applier.members.everyone != [identity.node] else { throw error }
+            throw HoldfastError(
+                .unavailable, error.message + " A member that moves also needs --join with the others' addresses.")
+        }
+    }
+
+    private func open(for identity: NodeIdentity, _ stores: MemberStores) async throws(HoldfastError) -> Door {
         let kept = stores.directory.address.flatMap { Endpoint($0) }
         if identity.isFounder { return try await openForFounder(kept: kept) }
         let named =
@@ -78,19 +88,6 @@ final class Doorway: Sendable {
         } catch {
             throw HoldfastError(.unavailable, "\(error)")
         }
-    }
-
-    /// The certificates of whoever listens at an address; nil if nobody does.
-    func certificates(at endpoint: Endpoint) async -> [[UInt8]]? {
-        let shown = Mutex<[[UInt8]]?>.Box(nil)
-        // The dial always fails, because this node says no hello.
-        _ = try? await RequestChannel.dial(
-            endpoint, purpose: .request,
-            greeting: { chain in
-                shown.mutex.withLock { $0 = chain }
-                return .failure(.untrusted("This node only wanted to see the certificates."))
-            }, on: loops.request, settings: settings, deadline: .seconds(2))
-        return shown.mutex.withLock { $0 }
     }
 
     /// The addresses that the configuration asks for. With port 0, a node first tries the port that the others know.

@@ -16,20 +16,21 @@ extension Member {
         return now.members.everyone.count == 1 && now.applied.index >= now.startIndex && now.applied.revision == 0
     }
 
-    /// What a node that began alone does between `start` and `open`: it checks that no other cluster was meant, and
-    /// records its address.
-    ///
-    /// - Parameter isNew: the directory was formatted at this start, so the node has listened for claims already.
-    func takePlace(
-        at door: Door, _ doorway: Doorway, _ configuration: NodeConfiguration, isNew: Bool
-    ) async throws(HoldfastError) {
+    /// Whether this node is the only member. Changes of the members may still wait in the log, so it waits for those.
+    func isAloneAfterReplay() async throws(HoldfastError) -> Bool {
+        try await FirstStart.wait(.seconds(30)) {
+            let now = state.now
+            return !isAlone || fault.error != nil || now.quarantine != nil
+                || (now.leadership.role == .leader && now.applied.index >= now.startIndex && now.lineage != nil)
+        }
+        return isAlone
+    }
+
+    /// The part of `takePlace` for a node that began alone: it checks that no other cluster was meant, and records its
+    /// address.
+    func takePlaceAlone(at door: Door, _ configuration: NodeConfiguration, isNew: Bool) async throws(HoldfastError) {
         let directory = stores.directory
         let own = directory.identity
-        defer {
-            if !isAlone, let kept = directory.address, kept != "\(door.address)", !door.listener.endpoint.isWildcard {
-                logger.warning("This node listens on \(door.address), but the others look for it at \(kept).")
-            }
-        }
         // Any other address was given by an operator, and may lead here through a proxy.
         guard own.members.map(\.node) == [own.node], await Endpoint(own.members[0].endpoint)?.isLoopback == true else {
             return
@@ -37,23 +38,17 @@ extension Member {
         let address = "\(door.address)"
         let kept = directory.address ?? own.members[0].endpoint
         guard own.isFounder || kept != address else { return }
-        // Changes of the members may still wait in the log.
-        try await FirstStart.wait(.seconds(30)) {
-            let now = state.now
-            return !isAlone || fault.error != nil || now.quarantine != nil
-                || (now.leadership.role == .leader && now.applied.index >= now.startIndex && now.lineage != nil)
-        }
-        guard isAlone else {
-            guard !door.listener.endpoint.isWildcard, await Endpoint(kept)?.isLoopback == true,
-                await !door.address.isLoopback
+        guard try await isAloneAfterReplay() else {
+            guard configuration.join.isEmpty, !door.listener.endpoint.isWildcard,
+                await Endpoint(kept)?.isLoopback == true, await !door.address.isLoopback
             else { return }
             throw HoldfastError(
                 .preconditionFailed,
-                "The other members know this node at \(kept), so it cannot move to \(address). Start it with --listen "
-                    + "\(kept), and remove the others first.")
+                "The other members know this node at \(kept). To move it to \(address), add --join with their "
+                    + "addresses: --join \(placesToJoin)")
         }
         if own.isFounder, !isNew {
-            try await refuseToJoin(configuration.join, doorway)
+            try await refuseToJoin(configuration.join)
             try await FirstStart.wait(await Claim.patience(at: door.address)) {
                 acquaintances.isEmpty || !holdsNothing || fault.error != nil
             }
@@ -61,23 +56,22 @@ extension Member {
         if let error = fault.error { throw error }
         guard kept != address || state.now.endpoint(of: own.node) != address else { return }
         try await services.answering { () throws(ReplicaCore.Refusal) in
-            try await Reconfiguration.carryOut(.move(endpoint: address), at: services, patience: .seconds(30))
+            try await Reconfiguration.carryOut(
+                .move(own.node, endpoint: address), at: services, patience: .seconds(30))
         }
-        do {
-            try await LaneThread.run("hf-open") { try directory.record(address: address) }
-        } catch {
-            throw HoldfastError(opening: error, at: directory.layout.root)
-        }
+        try await recordAddress()
     }
 
     /// Refuses to serve this cluster of one for an operator who named another cluster. A list that names this node is fine.
-    private func refuseToJoin(_ endpoints: [String], _ doorway: Doorway) async throws(HoldfastError) {
+    private func refuseToJoin(_ endpoints: [String]) async throws(HoldfastError) {
         guard !endpoints.isEmpty else { return }
         var isNamed = false
         var isOtherCluster = false
-        for other in endpoints.compactMap({ Endpoint($0) }) {
+        for other in endpoints {
             // The other nodes may not run yet, or may not have joined yet.
-            guard let chain = await doorway.certificates(at: other), CertificateChain(chain)?.node != 0 else {
+            guard let chain = await peers.probe.look(at: other, patience: .seconds(2)).chain,
+                CertificateChain(chain)?.node != 0
+            else {
                 continue
             }
             let proof = keyring.keys.proof(in: chain, state.now.roster)

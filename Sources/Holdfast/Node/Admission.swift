@@ -47,7 +47,7 @@ struct AdmissionRules: Sendable {
         guard proof != .nothing else { return (.unauthenticated, Self.unproven) }
         if let refusal = refusal(of: hello) { return refusal }
         let (peer, now) = (hello.identity, state.now)
-        if proof.node == peer.nodeID { return nil }
+        if proof.node == peer.nodeID { return twin(peer, now) }
         let isKnownVoter = now.members.voters.contains(peer.nodeID) && keyring.trust[peer.nodeID] != nil
         return isKnownVoter ? (.otherIncarnation, otherDisk(peer, now)) : (.unauthenticated, Self.unproven)
     }
@@ -112,6 +112,17 @@ struct AdmissionRules: Sendable {
         guard now.members.contains(peer.nodeID) else { return stranger(peer, now) }
         guard let known = self.incarnation(of: peer.nodeID, now), known != incarnation else { return nil }
         return (.otherIncarnation, otherDisk(peer, now))
+    }
+
+    /// Refuses a second process of a member while this node is connected to the first. A copy of a directory has the same
+    /// key and the same incarnation, so only its address tells it apart.
+    private func twin(_ peer: PeerIdentity, _ now: MemberState.Values) -> (RefusalCode, String)? {
+        guard let first = now.reached[peer.nodeID], first != peer.endpoint else { return nil }
+        return (
+            .runsElsewhere,
+            "Node \(peer.nodeID) already runs at \(NodeIdentity.Member.isEndpoint(first) ? first : "another address"), "
+                + "so the directory of the node at \(place(of: peer)) is a copy. Only one of the two may run."
+        )
     }
 
     /// The disk that a member has; nil until a node has found it at the member's address.

@@ -1,4 +1,5 @@
 internal import RaftCore
+internal import Storage
 internal import Transport
 
 /// How this node introduces itself to the members that it dials.
@@ -6,6 +7,11 @@ struct Introduction: Sendable {
     let rules: AdmissionRules
     /// The address that this node gives to others.
     let endpoint: String
+
+    /// The address that this node had before this start; nil if it does not know one.
+    var formerEndpoint: String? {
+        rules.directory.address ?? rules.state.now.endpoint(of: rules.directory.identity.node)
+    }
 
     func hello(_ purpose: Purpose, to node: NodeID) -> Hello {
         Hello(purpose: purpose, target: node, identity: rules.identity(endpoint: endpoint))

@@ -21,6 +21,10 @@ final class MemberState: Sendable {
         private let newcomer: NodeID?
         /// What callers have said about the disk that belongs at this address.
         var claims = Claims()
+        /// For each member that a consensus link leads to, the address that the process there states.
+        var reached: [NodeID: String] = [:]
+        /// This node is at an address that the log does not have yet: see `Relocation`.
+        var isMoving = false
         var leadership = Leadership(role: .follower, leader: noNode, term: 0)
         var commit: LogIndex = 0
         /// The index through which consensus holds no entries for followers.

@@ -17,12 +17,16 @@ internal import Transport
 ///   Such a *visitor* is dialled only while its own connection is open, and there are at most
 ///   `visitorsMax` of them.
 ///
+/// A member that has moved is dialled at its new address before the configuration has that address (`follow`).
+///
 /// `@unchecked Sendable`: `remotes` is a Mutex; everything else is touched only on the control loop, after `init`.
 final class Peers: @unchecked Sendable {
     private final class Peer {
         let endpoint: Endpoint
         let link: Link
         var standing: Standing
+        /// The address that the configuration has, while the member is dialled at another one.
+        var logged: Endpoint?
         /// What the other end of the link has proved at the last dial.
         let proof: Mutex<NodeKeys.Proof>.Box
 
@@ -64,6 +68,10 @@ final class Peers: @unchecked Sendable {
     private var nextQuestion = NIODeadline.uptimeNanoseconds(0)
     private var isDirty: Set<NodeID> = []
     private var handler: (any LinkHandler)?
+    /// Whether the links wait for `letGo`, because this node is not where it was before: see `Relocation`.
+    private var isHeld: Bool
+    /// The nodes that have a consensus connection to this one.
+    private var callers: Set<NodeID> = []
 
     init(
         members: [NodeID: Endpoint], self id: NodeID, loops: ClientLoops, settings: TransportSettings,
@@ -76,15 +84,25 @@ final class Peers: @unchecked Sendable {
         loop = loops.request
         self.settings = settings
         isMember = members[id] != nil
+        isHeld = introduction.formerEndpoint.map { $0 != introduction.endpoint } ?? false
         for (node, endpoint) in members where node != id { add(node, endpoint, .configured) }
     }
 
     /// Request and bulk connections by node; from any thread.
     var nodes: [NodeID: RemoteNode] { remotes.withLock { $0 } }
 
-    /// Begins to dial (on the control loop).
+    var probe: AddressProbe { AddressProbe(loop: loop, settings: settings) }
+
+    /// Begins to dial, unless the links are held (on the control loop).
     func start(_ handler: any LinkHandler) {
         self.handler = handler
+        if !isHeld { letGo() }
+    }
+
+    /// Lets links that were held dial (on the control loop).
+    func letGo() {
+        isHeld = false
+        guard let handler else { return }
         for peer in peers.values { peer.link.start(handler) }
     }
 
@@ -105,12 +123,28 @@ final class Peers: @unchecked Sendable {
         return channel.connection.peer
     }
 
+    /// Connections to whichever other member is at an address; from any thread. The caller closes them.
+    func anyMember(at endpoint: Endpoint) -> RemoteNode {
+        RemoteNode(
+            endpoint, loops: loops, settings: settings, check: { _ in nil },
+            greeting: { [introduction, id] purpose, chain in
+                guard introduction.rules.proof(in: chain).node != id else {
+                    return .failure(.untrusted("This address leads to this node itself."))
+                }
+                return introduction.greet(0, purpose, chain)
+            })
+    }
+
     /// The configuration that is applied now: links are made and dropped accordingly. Nodes of a newer one stay unless they were removed.
     func configure(_ members: [NodeID: Endpoint], removed: Set<NodeID>) {
         isMember = members[id] != nil
         for (node, peer) in peers {
             if let endpoint = members[node] {
-                if endpoint == peer.endpoint { peers[node]?.standing = .configured } else { drop(node) }
+                if endpoint == peer.endpoint {
+                    (peer.standing, peer.logged) = (.configured, nil)
+                } else if endpoint != peer.logged {
+                    drop(node)
+                }
             } else if peer.standing == .configured || removed.contains(node) {
                 drop(node)
             }
@@ -120,10 +154,44 @@ final class Peers: @unchecked Sendable {
         }
     }
 
+    /// Dials a member at another address, until the configuration changes its address or a dial fails. Returns false, and
+    /// does nothing, while the member is connected at its present address.
+    @discardableResult
+    func follow(_ node: NodeID, to endpoint: Endpoint) -> Bool {
+        guard let peer = peers[node] else { return false }
+        guard peer.endpoint != endpoint else { return true }
+        guard !peer.link.isUp else { return false }
+        let logged = peer.logged ?? peer.endpoint
+        drop(node)
+        add(node, endpoint, peer.standing)
+        peers[node]?.logged = logged == endpoint ? nil : logged
+        return true
+    }
+
+    /// A dial has failed. A member that is still at a new address says so again.
+    fileprivate func missed(_ node: NodeID) {
+        if let logged = peers[node]?.logged { follow(node, to: logged) }
+    }
+
+    /// Notes which process a link leads to; nil for none.
+    fileprivate func reached(_ node: NodeID, _ peer: PeerIdentity?) {
+        introduction.rules.state.update { $0.reached[node] = peer?.endpoint }
+    }
+
+    /// The members that this node has reached, and that have not dialled it.
+    var unaware: [NodeID] { connected.subtracting(callers).sorted() }
+
+    /// Whether the link to a member leads to another process than this one, which has a copy of its directory.
+    func hasReachedTwin(of peer: PeerIdentity) -> Bool {
+        guard let reached = peers[peer.nodeID]?.link.connection?.peer else { return false }
+        return reached.incarnation == peer.incarnation && reached.endpoint != peer.endpoint
+    }
+
     /// The node has dialled this one, so it is running. This node dials it at once instead of waiting.
     func heard(on accepted: Connection) {
         let peer = accepted.peer
         let node = peer.nodeID
+        callers.insert(node)
         if let known = peers[node] {
             // Each process has its own certificate. With another one, the link may lead to a process that has ended.
             let isSame = known.link.connection?.peerChain.first == accepted.peerChain.first
@@ -180,6 +248,7 @@ final class Peers: @unchecked Sendable {
 
     /// The node's last consensus connection to this one has ended. If it was a visitor, it is forgotten.
     func left(_ node: NodeID) {
+        callers.remove(node)
         if peers[node]?.standing == .visitor { drop(node) }
     }
 
@@ -221,11 +290,12 @@ final class Peers: @unchecked Sendable {
             check: { introduction.rules.check(node, $0).map { .refused(.otherIncarnation, $0.message) } },
             greeting: { introduction.greet(node, $0, $1) })
         remotes.withLock { $0[node] = remote }
-        if let handler { link.start(handler) }
+        if let handler, !isHeld { link.start(handler) }
     }
 
     private func drop(_ node: NodeID) {
         isDirty.remove(node)
+        reached(node, nil)
         peers.removeValue(forKey: node)?.link.close()
         remotes.withLock { $0.removeValue(forKey: node) }?.close()
     }
@@ -320,6 +390,7 @@ final class PeerEvents: LinkHandler {
                 metadata: ["node": "\(node)", "reason": "\(refusal.message)"])
             return connection.close(.local(refusal.message))
         }
+        peers.reached(node, connection.peer)
         dismissals.admitted(by: node)
         recollection.connected(node)
         versions.connected(node, connection)
@@ -330,6 +401,7 @@ final class PeerEvents: LinkHandler {
 
     func linkDown(_ link: Link, _ reason: CloseReason) {
         guard let node = peers.node(of: link) else { return }
+        peers.reached(node, nil)
         versions.disconnected(node)
         recollection.missed(node)
         logger.info("This node lost the connection to node \(node).", metadata: ["reason": "\(reason)"])
@@ -350,6 +422,7 @@ final class PeerEvents: LinkHandler {
         case .connectionRefused: replica.take(.unreachable(node, isGone: true))
         default: replica.take(.unreachable(node, isGone: false))
         }
+        peers.missed(node)
     }
 
     private func refused(by node: NodeID, _ code: RefusalCode, _ sentence: String) {
@@ -357,7 +430,8 @@ final class PeerEvents: LinkHandler {
         let proof = peers.proof(at: node)
         let sentence = proof == .nothing && code != .unavailable ? AdmissionRules.unproven : sentence
         onRefusal(node, code, sentence, refusals.isNews(node, sentence, now: .now()))
-        guard proof.node == node else { return }
+        // A member may not have noticed yet that the machine at the old address is gone.
+        guard proof.node == node, code != .runsElsewhere || !replica.state.now.isMoving else { return }
         if dismissals.refused(by: node, code, of: replica.raft.id, members: members()) { onDismissal(code, sentence) }
     }
 

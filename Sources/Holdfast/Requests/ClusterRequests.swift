@@ -55,7 +55,7 @@ enum ClusterRequests {
                         index: try await LogRepair(node: node).forget(asked.node, patience: call.deadline.patience))
                 }
             },
-        ]
+        ] + AddressRequests.handlers
     }
 
     /// A change of the members. The answer names the members after it.

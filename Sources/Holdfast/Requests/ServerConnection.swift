@@ -171,9 +171,14 @@ final class ServerConnection: ConnectionHandler, @unchecked Sendable {
         for job in late { job.reply.fail(Self.gone) }
     }
 
-    /// Handles the early frames if this node has reached the member.
+    /// Handles the early frames if this node has reached the member. Ends the connection of a second process of the member.
     func recheck() {
-        guard let connection, !isReached, service.replica.peers.hasReached(connection.peer) else { return }
+        guard let connection else { return }
+        guard !service.replica.peers.hasReachedTwin(of: connection.peer) else {
+            (isReached, early) = (false, [])
+            return close("node \(connection.peer.nodeID) runs at another address")
+        }
+        guard !isReached, service.replica.peers.hasReached(connection.peer) else { return }
         isReached = true
         let early = self.early
         self.early = []
@@ -182,6 +187,7 @@ final class ServerConnection: ConnectionHandler, @unchecked Sendable {
 
     private func receivedConsensus(_ connection: Connection, _ header: FrameHeader, _ payload: ByteBuffer) {
         recheck()
+        guard connection.isOpen else { return }
         guard isReached else {
             if early.count < RequestLimits.earlyFrames, payload.readableBytes <= RequestLimits.earlyFrameBytesMax {
                 early.append((header, ByteBuffer(buffer: payload)))

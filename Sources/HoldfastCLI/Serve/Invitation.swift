@@ -5,8 +5,8 @@ struct Invitation {
     let directory: String
     /// Where others reach the node, `HOST:PORT`.
     let address: String
-    /// A join token for each of two more nodes.
-    let tokens: (Token, Token)
+    /// A join token for each of two more nodes. Nil if the output may end up in a log, which many can read.
+    let tokens: (Token, Token)?
 
     var text: String {
         let port = ":\(NodeConfiguration.defaultPort)"
@@ -16,16 +16,18 @@ struct Invitation {
             This cluster has one voter. Look at it with:
               holdfast cluster status --endpoint \(place)
             """
+        let (second, third) = (tokens?.0.text ?? "TOKEN", tokens?.1.text ?? "TOKEN")
         let more = """
-            Each token works once, within an hour. Make another one with:
+            Each token works once, within an hour. Make \(tokens == nil ? "them" : "another one") with:
               holdfast access token create --join --endpoint \(place)
             """
         guard Endpoint.isLoopback(address) else {
             return """
                 \(use)
                 Three nodes survive the loss of one. Run one of these on each of two machines:
-                  \(Self.serve(directory)) --join \(place) --join-token \(tokens.0.text)
-                  \(Self.serve(directory)) --join \(place) --join-token \(tokens.1.text)
+                  \(Self.serve(directory)) --join \(place) --join-token \(second)
+                  \(Self.serve(directory)) --join \(place) --join-token \(third)
+                Add --listen with that machine's host name. Its IP address may then change.
                 \(more)
                 """
         }
@@ -37,8 +39,8 @@ struct Invitation {
         return """
             \(use)
             Three nodes survive the loss of one. Start two more on this machine:
-              \(Self.serve(stem + "-2", like: directory)) --join \(place) --join-token \(tokens.0.text)
-              \(Self.serve(stem + "-3", like: directory)) --join \(place) --join-token \(tokens.1.text)
+              \(Self.serve(stem + "-2", like: directory)) --join \(place) --join-token \(second)
+              \(Self.serve(stem + "-3", like: directory)) --join \(place) --join-token \(third)
             \(more)
             To let other machines connect, restart this node instead:
               \(Self.serve(directory)) --listen 0.0.0.0\(address.hasSuffix(port) ? "" : ":" + ownPort)

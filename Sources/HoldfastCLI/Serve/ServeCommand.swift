@@ -11,7 +11,8 @@ struct ServeCommand: AsyncParsableCommand {
         discussion: """
             On an empty directory, or on one made with --local, the node starts a cluster and prints the command \
             for the next nodes. New nodes become voters by themselves, two at a time. Stop a node with Ctrl-C or \
-            SIGTERM, and start it again with the same command.
+            SIGTERM, and start it again with the same command. To move a member, start it with a new --listen, and \
+            with --join naming the others.
 
             Every option can also stand in the --config file, or in the environment, such as HOLDFAST_JOIN. \
             --help-hidden shows the options for tuning.
@@ -23,7 +24,7 @@ struct ServeCommand: AsyncParsableCommand {
 
     @Option(help: ArgumentHelp("Where the node keeps its data.", valueName: "dir"))
     var data: String?
-    @Option(help: ArgumentHelp("If the directory is empty, join the cluster of these nodes.", valueName: "host,…"))
+    @Option(help: ArgumentHelp("Other nodes of the cluster, for a node that is new or has moved.", valueName: "host,…"))
     var join: String?
     @Option(help: ArgumentHelp("With --join: a token from 'access token create --join'.", valueName: "token"))
     var joinToken: String?
@@ -39,6 +40,8 @@ struct ServeCommand: AsyncParsableCommand {
     var encrypt = false
     @Flag(help: "Suspend tokens that act as if they were stolen.")
     var autoSuspend = false
+    @Flag(inversion: .prefixedNo, exclusivity: .chooseLast, help: .private)
+    var allowPlaintext: Bool?
     @Option(help: DiskKey.help, completion: .file())
     var keyFile: String?
     @Option(help: ArgumentHelp("A YAML file with settings.", valueName: "file"), completion: .file())
@@ -98,6 +101,9 @@ struct ServeCommand: AsyncParsableCommand {
         LoggingSystem.bootstrap { _ in log.handler }
         var logger = Logger(label: "holdfast")
         logger.logLevel = level
+        if allowPlaintext != nil || settings.mentionsPlaintext {
+            logger.notice("The setting allowPlaintext has no effect, because every connection uses TLS. Remove it.")
+        }
         do {
             // By these tokens, a node with an empty disk recognises the members of its old cluster.
             configuration.tokens = try Token.find()
@@ -190,7 +196,9 @@ private struct Daemon {
         StandardOutput.unbroken("ready node=\(id) endpoint=\(endpoint)")
         if invites, let address = node.invitation, case .member(let directory) = configuration.kind {
             do {
-                let tokens = (try await node.store.createJoinToken(), try await node.store.createJoinToken())
+                let tokens =
+                    StandardOutput.isTerminal
+                    ? (try await node.store.createJoinToken(), try await node.store.createJoinToken()) : nil
                 StandardOutput.text(Invitation(directory: directory, address: address, tokens: tokens).text)
             } catch {
                 StandardOutput.line("This node could not make tokens for more nodes. \(error.message)")

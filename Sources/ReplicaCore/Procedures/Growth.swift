@@ -106,15 +106,12 @@ extension MembershipPlan {
         return .propose(change)
     }
 
-    /// Gives the leader another address. Other members could not follow: they would hear of it at the old address.
-    static func moving(to endpoint: String, _ view: MembershipView) -> MembershipPlan {
-        guard view.endpoints[view.node] != endpoint else { return .done }
-        guard view.members.everyone == [view.node] else {
-            return .refuse(
-                Refusal(.preconditionFailed, "A node can change its address only while it is the only member."))
-        }
-        let context = MemberAddress.encode([MemberAddress(node: view.node, endpoint: endpoint)])
-        return .propose(ConfigurationChange([.init(.update, view.node)], context: context))
+    /// Gives a member another address. Another member may still have that address: two nodes can change places.
+    static func moving(_ node: NodeID, to endpoint: String, _ view: MembershipView) -> MembershipPlan {
+        guard view.members.contains(node) else { return .refuse(stranger(node)) }
+        guard view.endpoints[node] != endpoint else { return .done }
+        let address = MemberAddress(node: node, endpoint: endpoint, wish: view.roster[node]?.wish)
+        return .propose(ConfigurationChange([.init(.update, node)], context: MemberAddress.encode([address])))
     }
 
     private var isStep: Bool {

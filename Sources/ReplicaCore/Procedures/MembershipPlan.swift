@@ -11,8 +11,8 @@ package enum MembershipRequest: Sendable, Hashable {
     case join(endpoint: String, disk: Incarnation, wish: VoteWish)
     /// The nodes that joined by themselves become voters.
     case grow
-    /// The only member gets another address.
-    case move(endpoint: String)
+    /// A member gets another address.
+    case move(NodeID, endpoint: String)
 
     /// The node that leaves the cluster.
     package var leaver: NodeID? {
@@ -84,7 +84,7 @@ enum MembershipPlan: Equatable {
         case .replace(let old, let new, let endpoint): self = .replacing(old, new, endpoint, view)
         case .join(let endpoint, let disk, let wish): self = .joining(endpoint, disk, wish, view)
         case .grow: self = .growing(view)
-        case .move(let endpoint): self = .moving(to: endpoint, view)
+        case .move(let node, let endpoint): self = .moving(node, to: endpoint, view)
         }
     }
 

@@ -134,6 +134,8 @@ package struct RefusalCode: RawRepresentable, Sendable, Hashable {
     package static let featureVersion = RefusalCode(rawValue: 11)
     /// The token or the certificate is missing or not valid.
     package static let unauthenticated = RefusalCode(rawValue: 13)
+    /// The node is connected to another process of this member.
+    package static let runsElsewhere = RefusalCode(rawValue: 14)
 }
 
 /// The answer to a hello that is not let in.

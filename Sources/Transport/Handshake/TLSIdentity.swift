@@ -11,8 +11,12 @@ package final class TLSIdentity: Sendable {
     static let protocolName = "holdfast/1"
 
     private let contexts = Mutex<(listening: NIOSSLContext?, dialling: NIOSSLContext?)>((nil, nil))
+    private let shown = Mutex<[UInt8]>([])
 
     package init() {}
+
+    /// The first certificate, as DER; empty while there is none.
+    package var certificate: [UInt8] { shown.withLock { $0 } }
 
     /// Shows `chain` on all later connections; open ones stay open. Everything is DER, and the first certificate belongs
     /// to `key`. May be called from any thread.
@@ -26,6 +30,7 @@ package final class TLSIdentity: Sendable {
             configuration.applicationProtocols.append("http/1.1")
             let listening = try NIOSSLContext(configuration: configuration)
             contexts.withLock { $0 = (listening, dialling) }
+            shown.withLock { $0 = chain.first ?? [] }
         } catch {
             throw .unusableCertificate("\(error)")
         }

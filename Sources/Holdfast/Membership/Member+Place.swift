@@ -1,0 +1,85 @@
+internal import Logging
+internal import NIOCore
+internal import ReplicaCore
+internal import Storage
+internal import Transport
+
+// A member's address at its start: the same as before, a new one, or that of a copy.
+extension Member {
+    /// What a member does between `start` and `open`: it checks that it is no copy of a node that runs, and begins to move
+    /// if its address is new.
+    ///
+    /// - Parameter isNew: the directory was formatted at this start, so the node has listened for claims already.
+    func takePlace(
+        at door: Door, _ doorway: Doorway, _ configuration: NodeConfiguration, isNew: Bool
+    ) async throws(HoldfastError) {
+        let directory = stores.directory
+        let node = directory.identity.node
+        let former = peers.introduction.formerEndpoint
+        var isForwarded = false
+        if !isNew, let former, former != NodeIdentity.noAddress, former != "\(door.listener.endpoint)" {
+            let sight = await peers.probe.look(at: former)
+            isForwarded = sight.mark == peers.probe.ownMark
+            if isTwin(sight) {
+                // A store of one node may be copied to try something out.
+                guard try await isAloneAfterReplay(), configuration.join.isEmpty else {
+                    throw refusal(asCopyOf: former)
+                }
+                logger.warning("This directory is a copy of the node at \(former). The two stores do not share writes.")
+            }
+        }
+        try await takePlaceAlone(at: door, configuration, isNew: isNew)
+        let now = state.now
+        if !isNew, let old = configuration.replace, now.members.contains(old), now.roster[node]?.wish?.replaces != old {
+            logger.warning("This directory belongs to node \(node) already, so the node ignores --replace \(old).")
+        }
+        // Without `join`, or on all addresses, the node may stand behind a proxy that does not run yet.
+        let isWildcard = door.listener.endpoint.isWildcard
+        let isAsked = !configuration.join.isEmpty && !isWildcard
+        let mayMove = (isAsked || directory.address == endpoint) && !door.address.isWildcard
+        if !mayMove, !isForwarded, let known = now.endpoint(of: node), known != endpoint, !isWildcard {
+            logger.warning(
+                """
+                This node listens on \(endpoint), but the others look for it at \(known). To move it, start it with \
+                --listen \(endpoint) --join \(placesToJoin)
+                """)
+        }
+        let isHeld = mayMove && former != nil && former != endpoint
+        state.update { $0.isMoving = isHeld }
+        if !isHeld { await replica.loop.run { [peers] in peers.letGo() } }
+        // A first member that has never moved is where everybody looks for it.
+        guard isHeld || directory.address != nil else { return }
+        let relocation = Relocation(member: self, join: configuration.join, mayMove: mayMove, isHeld: isHeld)
+        jobs.start([MemberJob("relocation", isAwaited: false) { await relocation.run() }])
+    }
+
+    /// Whether this is another process with this node's key.
+    func isTwin(_ sight: AddressProbe.Sight) -> Bool {
+        guard let chain = sight.chain, sight.mark != peers.probe.ownMark else { return false }
+        return rules.proof(in: chain) == .node(stores.directory.identity.node, keyring.key.publicKey)
+    }
+
+    func refusal(asCopyOf other: String) -> HoldfastError {
+        HoldfastError(
+            .preconditionFailed,
+            "Node \(stores.directory.identity.node) already runs at \(other), so \(stores.directory.layout.root) is a "
+                + "copy of its directory. To move the node, stop it there first. An additional node needs an empty "
+                + "directory.")
+    }
+
+    /// Records durably that the node listens at its present address from now on.
+    func recordAddress() async throws(HoldfastError) {
+        let directory = stores.directory
+        do {
+            try await LaneThread.run("hf-open") { [endpoint] in try directory.record(address: endpoint) }
+        } catch {
+            throw HoldfastError(opening: error, at: directory.layout.root)
+        }
+    }
+
+    /// What `--join` must name for this node to move: the other members, or the node itself if it is alone.
+    var placesToJoin: String {
+        let others = state.now.others(than: stores.directory.identity.node)
+        return others.isEmpty ? endpoint : others.map(\.description).joined(separator: ",")
+    }
+}
