@@ -1,0 +1,234 @@
+"""Members get new addresses, and keep their IDs and their data. A copy of a member's directory takes nobody's place."""
+
+import os
+import pty
+import shutil
+import signal
+import socket
+import subprocess
+
+from node import Node, processes, until
+from ports import free_ports
+from sites import follow
+from wire import address
+from world import eventually, expect, same, test
+
+
+def on(host): return f"{host}:{free_ports()[0]}"
+
+
+def said(node, words): return node.log.read_text().count(words)
+
+
+def start(world, node, *arguments):
+    """Starts a node and waits for its ready line."""
+    before = said(node, "ready node=") if node.log.exists() else 0
+    node.start(world.program, arguments=arguments)
+    eventually(f"{node} was ready", lambda: node.ended or said(node, "ready node=") > before)
+    expect(node.runs, node.ended and node.last_words())
+
+
+def move(site, moves):
+    """Kills the nodes in `moves`, and starts them one after the other at their new addresses."""
+    for node, endpoint in moves.items():
+        node.kill()
+        node.endpoint = endpoint
+    for node in moves:
+        start(site.world, node, "--listen", node.endpoint, "--join", ",".join(each.endpoint for each in site.nodes))
+
+
+def listed(site): return {member["id"]: member["endpoint"] for member in site.json("cluster", "members")["members"]}
+
+
+def settled(site):
+    """All nodes answer, and the list of members has their addresses."""
+    site("cluster", "status", "--wait", "ready")
+    same(listed(site), {node.number: node.endpoint for node in site.nodes}, "the members are")
+
+
+def restart(site):
+    for node in site.nodes:
+        node.kill()
+    for node in site.nodes:
+        site.start(node)
+    settled(site)
+
+
+def copy_of(site, node):
+    """A copy of the directory of a node, which is stopped for that."""
+    node.kill()
+    copy = Node(node.number, *free_ports(), site.path("copy"))
+    shutil.copytree(node.directory, copy.directory, ignore=shutil.ignore_patterns("socket", "reserve"))
+    site.start(node)
+    settled(site)
+    return copy
+
+
+def ends(node, words):
+    eventually(f"{node} ended", lambda: node.ended)
+    expect(node.process.returncode == 1 and said(node, words), node.last_words())
+
+
+def silence(endpoint):
+    """Takes connections at an address and never answers, which a node cannot tell from a broken network."""
+    return socket.create_server(address(endpoint), backlog=1000)
+
+
+@test
+def members_move_alone_and_all_at_once(world):
+    """They keep their IDs, their cluster and their data, and a restart without options keeps the addresses."""
+    site = world.site(3)
+    site.publish("model@1")
+    lineage = site.status()["lineage"]
+    one, two, three = site.nodes
+    for step, moves in enumerate([
+        lambda: {site.leader(): on("127.0.0.2")},
+        lambda: {node: on("127.0.0.3") for node in site.nodes},
+        lambda: {one: two.endpoint, two: three.endpoint, three: one.endpoint},
+        lambda: {node: on("127.0.0.1") for node in (one, two)},
+        lambda: {one: one.endpoint.replace("127.0.0.1", "localhost")},
+    ]):
+        move(site, moves())
+        settled(site)
+        site.write(f"step{step}")
+    restart(site)
+    site.holds(site.state)
+    same(site.status()["lineage"], lineage, "the cluster's ID is")
+    site.publish("model@2")
+    site("cluster", "status", "--wait", "complete")
+
+
+@test
+def a_member_that_was_away_finds_those_that_moved(world):
+    """Two of three move while the third is down. It needs no option when it comes back."""
+    site = world.site(3)
+    site.write("before")
+    away = site.nodes[2]
+    away.kill()
+    move(site, {node: on("127.0.0.2") for node in site.nodes[:2]})
+    site.write("meanwhile")
+    eventually("both had moved", lambda: listed(site) == {node.number: node.endpoint for node in site.nodes})
+    site.start(away)
+    settled(site)
+    same(site.keys("--endpoint", away.endpoint, "--stale"), site.state.keys, "the node that was away has")
+
+
+@test
+def a_node_leaves_a_silent_address_only_if_no_quorum_can_be_there(world):
+    """Behind the old address, the original might still form a quorum with the third node."""
+    site = world.site(3)
+    site.write("before")
+    one, two, three = site.nodes
+    for node in site.nodes:
+        node.kill()
+    with silence(one.endpoint), silence(two.endpoint), silence(three.endpoint):
+        three.endpoint = on("127.0.0.2")
+        move(site, {node: on("127.0.0.2") for node in (one, two)})
+        eventually("the node said why it waits", lambda: said(two, "Too few members answer"))
+        site("key", "put", "early", "x", "--timeout", 3, status="failure")
+        move(site, {three: three.endpoint})
+        settled(site)
+    site.holds(site.state)
+
+
+@test
+def a_copy_takes_no_place_while_the_original_runs(world):
+    """It ends and says why, and waits if the original hangs. Once the copy has the place, the original ends."""
+    site = world.site(3)
+    original = site.nodes[2]
+    copy = copy_of(site, original)
+    site.write("after the copy")
+    others = ",".join(node.endpoint for node in site.nodes[:2])
+    for options in (["--listen", copy.endpoint], ["--listen", copy.endpoint, "--join", others]):
+        world("serve", "--data", copy.directory, *options, status=1, says=f"already runs at {original.endpoint}")
+
+    original.process.send_signal(signal.SIGSTOP)
+    start(world, copy, "--listen", copy.endpoint, "--join", others)
+    eventually("the copy said why it waits", lambda: said(copy, "cannot move"))
+    original.process.send_signal(signal.SIGCONT)
+    ends(copy, "is a copy")
+    settled(site)
+
+    original.kill()
+    site.nodes[2] = copy
+    move(site, {copy: copy.endpoint})
+    settled(site)
+    site.start(original)
+    ends(original, f"already runs at {copy.endpoint}")
+    site.holds(site.state)
+
+
+@test
+def a_cluster_that_serve_made_moves_and_logins_follow(world):
+    """A lone node moves, then a learner, which still gets its vote, then all. A node without --join is told to add it."""
+    site = world.site(1)
+    site.nodes[0].kill()
+    first, second, third = nodes = [Node(number, *free_ports(), world.path("node")) for number in (1, 2, 3)]
+    start(world, first, "--listen", first.endpoint)
+    site.nodes, site.token = [first], (first.directory / "admin.token").read_text().strip()
+    site.write("alone")
+    move(site, {first: on("127.0.0.2")})
+    for node in (second, third):
+        token = site("access", "token", "create", "--join").output.decode().strip()
+        start(world, node, "--listen", node.endpoint, "--join", first.endpoint, "--join-token", token)
+        site.nodes.append(node)
+        if node is second:
+            move(site, {second: on("127.0.0.2")})
+            settled(site)
+    eventually("all voted", lambda: all(each["role"] == "voter" for each in site.json("cluster", "members")["members"]))
+    site("login", "add", "prod")
+
+    third.kill()
+    start(world, third, "--listen", on("127.0.0.2"), "--replace", "1", "--join", first.endpoint)
+    expect(said(third, "ignores --replace 1"), "the node did not say that it ignores --replace")
+    third.kill()
+    start(world, third, "--listen", on("127.0.0.2"))
+    expect(said(third, "To move it, start it with --listen"), "the node did not say how to move")
+
+    move(site, {node: on("127.0.0.3") for node in nodes})
+    settled(site)
+    restart(site)
+    world("key", "get", "alone", "--login", "prod", "--endpoint", second.endpoint)
+    second.kill()
+    same(world.keys("--login", "prod"), site.state.keys, "the login finds")
+
+
+@test
+def either_site_moves_and_the_link_goes_on(world):
+    """After all nodes of a site have moved, the two commands that pair sites bring the link back."""
+    primary, standby = world.site(3), world.site(1)
+    follow(standby, primary)
+    primary.publish("model@1")
+    for step, site in enumerate((standby, primary)):
+        move(site, {node: on("127.0.0.2") for node in site.nodes})
+        settled(site)
+        follow(standby, primary)
+        primary.write(f"step{step}")
+        eventually("the standby had the write", lambda: standby.keys("--stale") == primary.state.keys)
+    standby("site", "switchover")
+    standby.holds(primary.state)
+
+
+@test
+def serve_shows_join_tokens_only_on_a_terminal(world):
+    """A log has the commands without tokens, and no token is made for it."""
+    node = Node(1, *free_ports(), world.path("node"))
+    try:
+        start(world, node, "--listen", node.endpoint)
+        until("the node printed the commands", lambda: said(node, "--listen 0.0.0.0"))
+        same((said(node, "--join-token TOKEN"), said(node, "holdj_")), (2, 0), "placeholders and tokens number")
+        tokens = world.json("access", "token", "list", "--endpoint", node.endpoint, "--token-file", node.directory / "admin.token")
+        expect(len(tokens["tokens"]) <= 1, tokens)
+    finally:
+        node.kill()
+    screen, terminal = pty.openpty()
+    process = subprocess.Popen([world.program, "serve", "--data", node.directory], stdin=subprocess.DEVNULL, stdout=terminal,
+                               stderr=subprocess.DEVNULL, env=world.environment)
+    processes.append(process)
+    world.commands.append(process)
+    os.close(terminal)
+    with open(screen, "rb", buffering=0) as output:
+        os.set_blocking(screen, False)
+        shown = bytearray()
+        until("the node printed the commands", lambda: shown.extend(output.read() or b"") or b"0.0.0.0" in shown)
+    same(shown.count(b"holdj_"), 2, "the tokens on the terminal number")
