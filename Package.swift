@@ -8,6 +8,7 @@ let nio: [Target.Dependency] = [
 ]
 let logging: Target.Dependency = .product(name: "Logging", package: "swift-log")
 let metrics: Target.Dependency = .product(name: "CoreMetrics", package: "swift-metrics")
+let lifecycle: Target.Dependency = .product(name: "ServiceLifecycle", package: "swift-service-lifecycle")
 
 let package = Package(
     name: "Holdfast",
@@ -69,12 +70,9 @@ let package = Package(
             name: "Holdfast",
             dependencies: [
                 "HoldfastBase", "ModelFiles", "ChunkReplication", "BackupFormat", "RaftCore", "ReplicaCore",
-                "Certificates", "Storage", "Transport", "ObjectStores", "CHoldfast", logging, metrics,
+                "Certificates", "Storage", "Transport", "ObjectStores", "CHoldfast", logging, metrics, lifecycle,
             ] + nio),
-        // A product of its own, so that only those who use a service group compile that library.
-        .target(
-            name: "HoldfastService",
-            dependencies: ["Holdfast", .product(name: "ServiceLifecycle", package: "swift-service-lifecycle")]),
+        .target(name: "HoldfastService", dependencies: ["Holdfast", lifecycle]),
         .executableTarget(
             name: "HoldfastCLI",
             dependencies: [
@@ -91,10 +89,7 @@ let package = Package(
         // Names every public declaration of each release. It only has to compile.
         .target(
             name: "ReleasedAPI",
-            dependencies: [
-                "Holdfast", "HoldfastService", logging, metrics,
-                .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
-            ], path: "Tests/ReleasedAPI"),
+            dependencies: ["Holdfast", "HoldfastService", logging, metrics, lifecycle], path: "Tests/ReleasedAPI"),
 
         // Judges histories of real processes; used by its tests and by the campaign.
         .target(name: "Linearizability", path: "Tests/Linearizability"),
