@@ -27,6 +27,7 @@ struct HoldfastCommand: AsyncParsableCommand {
             var command = try parseAsRoot(arguments)
             // Every chunk of a push or a pull has a buffer of its own, and the kernel would clear new pages for each.
             if !(command is ServeCommand) { chf_keep_freed_memory(16 << 20, 64 << 20) }
+            let foreign = ForeignDirectory.all(in: arguments)
             try await Screen.$isWide.withValue(arguments.prefix { $0 != "--" }.contains("--wide")) {
                 if var asynchronous = command as? any AsyncParsableCommand {
                     try await asynchronous.run()
@@ -34,6 +35,7 @@ struct HoldfastCommand: AsyncParsableCommand {
                     try command.run()
                 }
             }
+            for directory in foreign { directory.warnIfTaken() }
             if let fault = StandardOutput.fault {
                 throw Failure.file("Some of the output could not be written to standard output: \(fault).")
             }

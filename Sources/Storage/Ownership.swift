@@ -1,11 +1,11 @@
 internal import Glibc
 
 /// Keeps one user's files out of another user's store. They are private, so the owner could not read them.
-enum Ownership {
+package enum Ownership {
     /// Refuses a store in which this process would make files of another user than the store's owner.
     ///
     /// It makes a file to find out: NFS and mounts with `uid=` give even root's files to somebody else.
-    static func requireOwner(of layout: DataLayout) throws(DirectoryError) {
+    package static func requireOwner(of layout: DataLayout) throws(DirectoryError) {
         guard let owner = owner(of: layout.identity), owner != geteuid() else { return }
         let probe = "\(layout.root)/owner-\(UInt64.random(in: 0...UInt64.max))"
         let descriptor = open(probe, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
@@ -56,12 +56,12 @@ enum Ownership {
         return "The user \(name(of: other)) has left files in your store. Take them back with: \(chownCommand(store))"
     }
 
-    /// If this process is root's, gives what it has made at `path` to the owner of the directory above.
-    static func handOver(_ path: String) throws(FileError) {
-        var above = stat()
-        guard geteuid() == 0, stat(FileTree.parent(of: path), &above) == 0, above.st_uid != 0 else { return }
+    /// If this process is root's, gives what it has made at `path` to the owner of `directory`.
+    static func handOver(_ path: String, toOwnerOf directory: String) throws(FileError) {
+        var status = stat()
+        guard geteuid() == 0, stat(directory, &status) == 0, status.st_uid != 0 else { return }
         // Where root may not give files away, the file system chooses their owner.
-        guard lchown(path, above.st_uid, above.st_gid) == 0 || errno == EPERM || errno == EINVAL else {
+        guard lchown(path, status.st_uid, status.st_gid) == 0 || errno == EPERM || errno == EINVAL else {
             throw FileError.now("change the owner of", path)
         }
     }

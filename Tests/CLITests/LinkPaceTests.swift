@@ -7,7 +7,7 @@ import Testing
     @Test func `windows and rates are read as they are written, and nothing else is taken for one`() {
         #expect(LinkPaceText.rate("25000000") == .some(25_000_000))
         #expect(LinkPaceText.rate("unlimited") == .some(nil))
-        for wrong in ["0", "-1", "", "1.5", "25MB"] { #expect(LinkPaceText.rate(wrong) == nil, "\(wrong)") }
+        for wrong in ["0", "-1", "", "1.5", "25Mb/s"] { #expect(LinkPaceText.rate(wrong) == nil, "\(wrong)") }
         let night = LinkPaceText.window("22:00-06:30=unlimited")
         #expect(night == LinkPace.Window(fromMinute: 1_320, belowMinute: 390, bytesPerSecond: nil))
         #expect(LinkPaceText.window("00:00-24:00=1")?.belowMinute == 1_440)

@@ -47,7 +47,7 @@ enum TypedPath {
             return "Both ./\(text) and \(other) exist. Write the one that you mean."
         }
         if text == "-" { return "This cannot be standard input or output. Name a path, or write ./- for that name." }
-        if first == "~", inHome(text) == nil { return "That home directory is unknown. Write the whole path." }
+        if first == "~", inHome(text) == nil { return "That home directory is unknown. Write it out, or begin with ./ if this is the name." }
         // Only the part that is still to be made can be a mistake.
         let parts = text.split(separator: "/")
         let new = parts.drop { exists(String(text[..<$0.endIndex])) }
@@ -60,8 +60,8 @@ enum TypedPath {
         if text.hasPrefix("\\\\") || first.isLetter && [":\\", ":/"].contains(text.dropFirst().prefix(2)) {
             return "It is a path of Windows. Write a path on this machine."
         }
-        if new.contains(where: { $0.hasPrefix("$") || $0.contains("${") }) || first == "%" {
-            return "No shell has replaced the variable in it. Write the whole path."
+        if !text.hasPrefix("./"), first == "%" || new.contains(where: { $0.hasPrefix("$") || $0.contains("${") }) {
+            return "No shell has replaced the variable in it. Write it out, or begin with ./ if this is the name."
         }
         return nil
     }

@@ -39,7 +39,7 @@ package enum PrivateFile {
         guard try OpenLock.lock(directory) else { throw FileError(action: "lock", path: parent, number: EWOULDBLOCK) }
         if let bytes = try content() {
             try FileTree.replace(path, with: bytes)
-            try Ownership.handOver(path)
+            try Ownership.handOver(path, toOwnerOf: parent)
         }
         _ = consume directory
     }
@@ -58,6 +58,6 @@ package enum PrivateFile {
         guard !FileTree.isDirectory(path) else { return }
         if FileTree.parent(of: path) != path { try makeDirectories(FileTree.parent(of: path)) }
         try FileTree.makeDirectories(path)
-        try Ownership.handOver(path)
+        try Ownership.handOver(path, toOwnerOf: FileTree.parent(of: path))
     }
 }
