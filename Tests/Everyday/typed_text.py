@@ -26,18 +26,36 @@ def model(directory):
 
 def run(world, *words, status=0, says="", variables=None, **options):
     """Runs the program with options of `subprocess.run`, and with arguments that may be bytes."""
-    options = {"cwd": world.work, "stdout": subprocess.PIPE} | ({} if "input" in options else {"stdin": subprocess.DEVNULL}) | options
-    done = subprocess.run([world.program, *words], env=world.environment | (variables or {}), stderr=subprocess.PIPE, timeout=90,
-                          check=False, **options)
+    options = (
+        {"cwd": world.work, "stdout": subprocess.PIPE}
+        | ({} if "input" in options else {"stdin": subprocess.DEVNULL})
+        | options
+    )
+    done = subprocess.run(
+        [world.program, *words],
+        env=world.environment | (variables or {}),
+        stderr=subprocess.PIPE,
+        timeout=90,
+        check=False,
+        **options,
+    )
     text = " ".join(((done.stdout or b"") + done.stderr).decode(errors="replace").split())
-    expect(done.returncode == status and says in text, f"{words} ended with {done.returncode}, not {status} with '{says}': {text}")
+    expect(
+        done.returncode == status and says in text,
+        f"{words} ended with {done.returncode}, not {status} with '{says}': {text}",
+    )
     return done.stdout
 
 
 def saved(text):
     """The bytes that Notepad, PowerShell and a copy from a terminal make of a text."""
     windows = "\ufeff" + text.replace("\n", "\r\n")
-    return [windows.encode(), windows.encode("utf-16-le"), windows.encode("utf-16-be"), text.replace("\n", " \n").encode()]
+    return [
+        windows.encode(),
+        windows.encode("utf-16-le"),
+        windows.encode("utf-16-be"),
+        text.replace("\n", " \n").encode(),
+    ]
 
 
 @test
@@ -79,8 +97,15 @@ def no_store_is_made_at_a_path_that_nobody_meant(world):
     world("model", "push", "m", "~/" + model(home / "model").name, "--local=~/store")
     world("model", "pull", "m", "~/pulled", "--local=~/store")
     same(sorted(os.listdir(home)), ["model", "pulled", "restored", "saved", "store"], "the home has")
-    for path, cause in [("s3://bucket/models", "URL"), ("store\r", "invisible"), ('"store"', "quotes"), ("$HOME/store", "variable"),
-                        ("C:\\store", "Windows"), ("store ", "space"), ("~no-such-user/store", "home directory")]:
+    for path, cause in [
+        ("s3://bucket/models", "URL"),
+        ("store\r", "invisible"),
+        ('"store"', "quotes"),
+        ("$HOME/store", "variable"),
+        ("C:\\store", "Windows"),
+        ("store ", "space"),
+        ("~no-such-user/store", "home directory"),
+    ]:
         world("key", "put", "a", "1", "--local", path, status=64, says=cause)
     for words in (["serve"], ["node", "format"], ["node", "upgrade"], ["cluster", "recover"], ["backup", "restore"]):
         world(*words, "--data", "s3://bucket/models", status=64, says="URL")
@@ -101,9 +126,15 @@ def text_that_could_mean_two_things_writes_nothing(world):
     run(world, "key", "put", "mode", status=64, says="value is missing")
     run(world, "key", "put", "mode", input=b"", status=64, says="value is missing")
     put = '"then":[{"op":"put","key":"c","value":"é"}]'
-    for text, says in [('{"compare":[],\n "compare":[{"key":"b","revision":7}],' + put + "}", "line 2, column 2: 'compare' is there twice"),
-                       ('{"then":[{"op":"put","key":"c","k\\u0065y":"d","value":"1"}]}', "'key' is there twice"),
-                       ('{\r\n"compare":[]\r\n' + put + "}", "line 3, column 1: a comma"), ("[" * 99_999, "nested")]:
+    for text, says in [
+        (
+            '{"compare":[],\n "compare":[{"key":"b","revision":7}],' + put + "}",
+            "line 2, column 2: 'compare' is there twice",
+        ),
+        ('{"then":[{"op":"put","key":"c","k\\u0065y":"d","value":"1"}]}', "'key' is there twice"),
+        ('{\r\n"compare":[]\r\n' + put + "}", "line 3, column 1: a comma"),
+        ("[" * 99_999, "nested"),
+    ]:
         run(world, "key", "transaction", "-", input=text.encode(), status=64, says=says)
     same(world.keys(), {"mode": "fast"}, "the keys are")
     run(world, "key", "transaction", "-", input=("{" + put + ",}").encode("utf-16"))
@@ -131,18 +162,44 @@ def secrets_work_as_editors_save_them(world):
     for content in [b"s" * 40, *saved("s" * 40 + "\n")]:
         file.write_bytes(content)
         data = world.path("node")
-        found.add(world.json("node", "format", "--data", data, "--id", 1, "--cluster", "c", "--members", "1=127.0.0.1:1,2=127.0.0.1:2",
-                             "--secret-file", file)["bootstrapID"])
+        found.add(
+            world.json(
+                "node",
+                "format",
+                "--data",
+                data,
+                "--id",
+                1,
+                "--cluster",
+                "c",
+                "--members",
+                "1=127.0.0.1:1,2=127.0.0.1:2",
+                "--secret-file",
+                file,
+            )["bootstrapID"]
+        )
     same(len(found), 1, "the number of bootstrap IDs is")
     token, certificate = (data / "admin.token").read_text(), world.path("certificate")
     for one, other in zip(saved(token), saved((data / "ca.pem").read_text()), strict=True):
         file.write_bytes(one)
         certificate.write_bytes(other)
-        same(world.json("access", "token", "convert", certificate, "--token-file", file)["token"], token.strip(), "the token is")
+        same(
+            world.json("access", "token", "convert", certificate, "--token-file", file)["token"],
+            token.strip(),
+            "the token is",
+        )
         world("access", "token", "convert", certificate, says="hold_", HOLDFAST_TOKEN_FILE=f"{file}\r")
     site = world.site()
-    run(world, "access", "whoami", "--endpoint", site.nodes[0].endpoint, input=site.token.encode(), says="administrator",
-        variables={"HOLDFAST_TOKEN_FILE": "/dev/stdin"})
+    run(
+        world,
+        "access",
+        "whoami",
+        "--endpoint",
+        site.nodes[0].endpoint,
+        input=site.token.encode(),
+        says="administrator",
+        variables={"HOLDFAST_TOKEN_FILE": "/dev/stdin"},
+    )
 
 
 @test
@@ -171,8 +228,17 @@ def root_leaves_no_files_that_the_owner_of_a_store_cannot_read(world):
         world.environment |= {"HOLDFAST_LOCAL": str(store), "XDG_CONFIG_HOME": str(home / "config"), "TMPDIR": name}
 
         def owner(*words, **options):
-            return run(world, *words, cwd=home, user=NOBODY, group=NOBODY, umask=0o22, pass_fds=[program.fileno()],
-                       executable=f"/proc/self/fd/{program.fileno()}", **options)
+            return run(
+                world,
+                *words,
+                cwd=home,
+                user=NOBODY,
+                group=NOBODY,
+                umask=0o22,
+                pass_fds=[program.fileno()],
+                executable=f"/proc/self/fd/{program.fileno()}",
+                **options,
+            )
 
         os.chown(model(home / "model") / "model.safetensors", NOBODY, NOBODY)
         os.chown(home / "model", NOBODY, NOBODY)
@@ -180,7 +246,10 @@ def root_leaves_no_files_that_the_owner_of_a_store_cannot_read(world):
         for words in (["model", "list"], ["serve", "--data", store, "--listen", "127.0.0.1:0"]):
             world(*words, status=1, says="sudo -u nobody")
         same([path for path in home.rglob("*") if path.lstat().st_uid != NOBODY], [], "root has left")
-        for paths in ([path for path in (store / "chunks").rglob("*") if path.is_file()], list(store.glob("rows*/CURRENT"))):
+        for paths in (
+            [path for path in (store / "chunks").rglob("*") if path.is_file()],
+            list(store.glob("rows*/CURRENT")),
+        ):
             for path in paths:
                 os.chown(path, 0, 0)
                 path.chmod(0o400)
@@ -200,16 +269,23 @@ def settings_and_answers_of_the_first_release_stay(world):
     home, file = world.path("home"), world.work / "node.yaml"
     home.mkdir()
     document = {"data": "~/né", "listen": "127.0.0.1:0", "allowPlaintext": True, "rowCacheBytes": "32MiB"}
-    for content, flags in [(json.dumps(document, indent=1).encode("utf-16"), []),
-                           ("{data: ~/né, listen: '127.0.0.1:0'}  # one line".encode(), ["--allow-plaintext"])]:
+    for content, flags in [
+        (json.dumps(document, indent=1).encode("utf-16"), []),
+        ("{data: ~/né, listen: '127.0.0.1:0'}  # one line".encode(), ["--allow-plaintext"]),
+    ]:
         file.write_bytes(content)
         command = world.begin("serve", "--config", file, "--json", *flags, HOME=str(home))
         expect(select.select([command.process.stdout], [], [], 60)[0], "the node did not start")
         command.process.terminate()
         same(command.end(says="ready node=1").text.count("allowPlaintext has no effect"), 1, "the number of notes is")
     expect((home / "né/identity").exists() and not (world.work / "~").exists(), "the node is not in the home directory")
-    for text, says in [('{"data": "a",\n"data": "b"}', ":2: 'data' is set twice"), ('{"data": "a"\n"join": "b"}', ":2: A comma"),
-                       ('{"data": ["a"]}', ":1: This is not"), ("{data: a", "closing brace"), ("data: ~", ":1: This is not")]:
+    for text, says in [
+        ('{"data": "a",\n"data": "b"}', ":2: 'data' is set twice"),
+        ('{"data": "a"\n"join": "b"}', ":2: A comma"),
+        ('{"data": ["a"]}', ":1: This is not"),
+        ("{data: a", "closing brace"),
+        ("data: ~", ":1: This is not"),
+    ]:
         file.write_text(text)
         world("serve", "--config", file, status=64, says=says)
     version = world("--version").output
@@ -219,4 +295,14 @@ def settings_and_answers_of_the_first_release_stay(world):
     world("model", "pull", "m", "--version", status=64)
     endpoint = f"127.0.0.1:{free_ports()[0]}"
     token = (home / "né/admin.token").read_text()
-    world("key", "get", "k", "--json", "--endpoint", endpoint, status=69, says=f'"endpoint":"{endpoint}"', HOLDFAST_TOKEN=token)
+    world(
+        "key",
+        "get",
+        "k",
+        "--json",
+        "--endpoint",
+        endpoint,
+        status=69,
+        says=f'"endpoint":"{endpoint}"',
+        HOLDFAST_TOKEN=token,
+    )
