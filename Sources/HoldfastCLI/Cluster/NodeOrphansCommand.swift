@@ -63,6 +63,12 @@ struct NodeOrphansCommand: ParsableCommand {
         @OptionGroup(title: "Global options")
         var global: GlobalOptions
 
+        private struct Document: Encodable {
+            var file: String
+            var node: UInt64
+            var orphans: Int
+        }
+
         func run() async throws {
             let count = try await global.exportOrphans(of: node, to: file)
             guard count > 0 else {
@@ -73,6 +79,7 @@ struct NodeOrphansCommand: ParsableCommand {
                         + "again in a moment.")
             }
             try await global.withStore { store in try await store.settleNodeOrphans(of: node) }
+            if global.json { return StandardOutput.json(Document(file: file, node: node, orphans: count)) }
             StandardOutput.line("Saved \(Report.count(count, "write")) of node \(node) to \(file).")
             StandardOutput.line("Now restart node \(node). It then copies the data of the other nodes.")
         }
@@ -97,6 +104,7 @@ struct NodeOrphansCommand: ParsableCommand {
 
         func run() async throws {
             try await global.withStore { store in try await store.settleNodeOrphans(of: node) }
+            if global.json { return StandardOutput.json(["node": node]) }
             StandardOutput.line("The writes that only node \(node) had are given up. Restart it, or remove it.")
         }
     }
