@@ -41,7 +41,7 @@ extension GlobalOptions {
     /// Keeps the login that named the cluster up to date. The verb has succeeded, so a failure here is only logged.
     func refreshLogin(using tokens: [Token], at store: Store, logger: Logger) async {
         do {
-            guard let old = try placeLogin(), tokens == [old.token] else { return }
+            guard let old = try login.map(Self.saved) ?? placeLogin(), tokens == [old.token] else { return }
             let new = try await store.withTimeout(milliseconds: 500).refreshed(old)
             guard new != old else { return }
             try Logins.change { if $0.all.contains(old) { $0.set(new) } }
