@@ -27,7 +27,9 @@ package struct FileError: Error, Sendable, Equatable, CustomStringConvertible {
     package func sentence(doing purpose: String) -> String {
         if isNoSpace { return "The disk of \(path) is full. Free some space on it, and try again." }
         let advice =
-            if number == EACCES || number == EPERM {
+            if action == "lock", [ENOLCK, ENOSYS, EOPNOTSUPP, EINVAL].contains(number) {
+                "This file system has no locks, and Holdfast needs them here. Use a directory on a local disk."
+            } else if number == EACCES || number == EPERM {
                 Ownership.advice(about: path)
             } else if number == EROFS {
                 "Mount the disk for writing."
