@@ -32,7 +32,8 @@ import Testing
         let rates = ["50MB", "50 MB/s", "400Mbit/s", "400Mbps", "50Mb/s"].map { Units.bytesPerSecond(in: $0) }
         let spans = ["250ms", "1h30m", "1.5 hours", "1M", "7", "1s1h"].map { Units.milliseconds(in: $0) }
         let wanted: [[UInt64?]] = [
-            [512, 4_200_000, 68_719_476_736, nil, nil, nil, nil], [50_000_000, 50_000_000, 50_000_000, 50_000_000, nil],
+            [512, 4_200_000, 68_719_476_736, nil, nil, nil, nil],
+            [50_000_000, 50_000_000, 50_000_000, 50_000_000, nil],
             [250, 5_400_000, 5_400_000, nil, nil, nil],
         ]
         let found: [[UInt64?]] = [sizes, rates, spans]

@@ -73,7 +73,7 @@ struct ModelPolicyCommand: ParsableCommand {
                 policy.signers.removeAll { keys.contains($0.keyID) }
                 policy.withdrawnKeys += keys
             }
-            for new in try signer.map(ModelSigner.init(file:)) {
+            for new in try ModelSigner.all(inFiles: signer) {
                 policy.withdrawnKeys.removeAll { $0 == new.keyID }
                 if !policy.signers.contains(new) { policy.signers.append(new) }
             }
@@ -196,9 +196,7 @@ extension ModelVersion {
 extension ModelSigner {
     /// Reads a PEM file, and names the signer after it.
     init(file path: String) throws(HoldfastError) {
-        let name = (path.split(separator: "/").last ?? "").drop { !($0.isASCII && ($0.isLetter || $0.isNumber)) }
-            .map { $0.isASCII && ($0.isLetter || $0.isNumber || "._".contains($0)) ? $0 : "-" }
-        try self.init(name: String(name.prefix(64)), pem: String(decoding: try SigningFile.read(path), as: UTF8.self))
+        try self.init(name: Self.name(ofFile: path), pem: String(decoding: try SigningFile.read(path), as: UTF8.self))
     }
 }
 

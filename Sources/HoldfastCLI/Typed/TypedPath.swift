@@ -47,7 +47,9 @@ enum TypedPath {
             return "Both ./\(text) and \(other) exist. Write the one that you mean."
         }
         if text == "-" { return "This cannot be standard input or output. Name a path, or write ./- for that name." }
-        if first == "~", inHome(text) == nil { return "That home directory is unknown. Write it out, or begin with ./ if this is the name." }
+        if first == "~", inHome(text) == nil {
+            return "That home directory is unknown. Write it out, or begin with ./ if this is the name."
+        }
         // Only the part that is still to be made can be a mistake.
         let parts = text.split(separator: "/")
         let new = parts.drop { exists(String(text[..<$0.endIndex])) }

@@ -187,7 +187,8 @@ package final class EncryptedDirectory {
         let fields = [("salt", Hex.encode(salt)), ("key", Hex.encode(wrapped))]
         do {
             try FileTree.replace(keyPath, with: SealedText(kind: Self.kind, version: 1, fields: fields).bytes)
-            try Ownership.handOver(keyPath, toOwnerOf: DataDirectory.lacksIdentity(DataLayout(path)) ? path : DataLayout(path).identity)
+            try Ownership.handOver(
+                keyPath, toOwnerOf: DataDirectory.lacksIdentity(DataLayout(path)) ? path : DataLayout(path).identity)
         } catch {
             throw DirectoryError(error, doing: "write \(keyPath)")
         }
