@@ -1,6 +1,6 @@
-internal import Testing
+import Testing
 
-@testable internal import ReplicaCore
+@testable import ReplicaCore
 
 @Suite struct VersionOrderTests {
     private func isAscending(_ versions: [String], featureVersion: UInt32) -> Bool {

@@ -120,7 +120,8 @@ extension ClusterTests {
                 for (version, code) in [(Self.known, RefusalCode?.none), (1, .featureVersion)] {
                     let peer = PeerIdentity(
                         role: .member, cluster: identity.cluster, bootstrap: identity.bootstrap.bytes, nodeID: 2,
-                        incarnation: identity.incarnation.bytes, featureVersion: version)
+                        incarnation: identity.incarnation.bytes, endpoint: cluster.members[2] ?? "",
+                        featureVersion: version)
                     for purpose in Purpose.allCases {
                         let hello = Hello(purpose: purpose, target: 1, identity: peer)
                         #expect(
