@@ -1,0 +1,127 @@
+"""File systems without locks, hard links or flags of rename. strace injects their errors."""
+
+import hashlib
+import os
+import signal
+import types
+
+from node import until
+from world import Command, expect, files_in, same, test
+
+NO_FLAGS, NO_LINKS, NO_LOCKS = "renameat2:error=EINVAL", "link,linkat:error=EPERM", "flock:error=ENOSYS"
+STOP = "signal=STOP"
+
+
+def injected(world, faults, *arguments, **environment):
+    """Begins a command with these faults. Its `trace` is the path of strace's log."""
+    trace = world.path("trace")
+    calls = ",".join(fault.split(":")[0] for fault in faults)
+    tracer = types.SimpleNamespace(program="strace", environment=world.environment, work=world.work,
+                                   commands=world.commands)
+    # A filter in the kernel is faster, but with it strace delivers no signals.
+    fast = [] if any(STOP in fault for fault in faults) else ["--seccomp-bpf"]
+    options = ["-Df", *fast, "-o", trace, f"--trace={calls}", *(f"--inject={fault}" for fault in faults)]
+    command = Command(tracer, [*options, world.program, *arguments], environment)
+    command.trace = trace
+    return command
+
+
+def stopped_pull(site, faults, *arguments):
+    """A pull that a fault has stopped."""
+    command = injected(site.world, faults, "model", "pull", *arguments, HOLDFAST_TOKEN=site.token,
+                       HOLDFAST_ENDPOINT=site.nodes[0].endpoint)
+    until("the pull stopped", lambda: command.trace.exists() and "stopped by" in command.trace.read_text(), 60)
+    return command
+
+
+def resumed(command):
+    process = command.process
+    until("the pull ended", lambda: process.send_signal(signal.SIGCONT) or process.poll() is not None, 60)
+    return command
+
+
+def store_with_model(world):
+    """Returns the store's options, the model's directory, and the file of its one chunk."""
+    store, model, data = world.path("store"), world.path("model"), os.urandom(5_000)
+    model.mkdir()
+    (model / "a.bin").write_bytes(data)
+    world("model", "push", "m", model, "--local", store)
+    name = hashlib.sha256(data).hexdigest()
+    return ("--local", store), model, store / "chunks" / name[:2] / name[2:]
+
+
+def damage(chunk):
+    chunk.chmod(0o600)
+    chunk.write_bytes(b"rot!" + chunk.read_bytes()[4:])
+
+
+@test
+def a_scrub_counts_damage_whatever_becomes_of_the_file(world):
+    """Without flags of rename the chunk is put aside, and a push mends it. If it cannot be moved, the scrub fails."""
+    local, model, chunk = store_with_model(world)
+    damage(chunk)
+    stuck = injected(world, ["renameat2:error=EROFS"], "cluster", "scrub", *local).end(69, "found 1 damaged part")
+    expect("quarantine" in stuck.text and chunk.exists(), stuck.text)
+    for number, error in enumerate(["EINVAL", "ENOSYS"]):
+        damage(chunk)
+        scrub = injected(world, [f"renameat2:error={error}"], "cluster", "scrub", "--json", *local).end(69)
+        same(scrub.json["badChunks"], 1, "the damaged chunks are")
+        same(len(list((local[1] / "quarantine").iterdir())), number + 1, "the files in the quarantine are")
+        world("model", "push", "m", model, *local)
+        same(world.pull("m", *local), files_in(model), "the files are")
+
+
+@test
+def a_store_needs_locks_but_neither_links_nor_flags(world):
+    """Without locks a store refuses at once. Without the others it takes models, gives them, and makes checkpoints."""
+    local, model, _ = store_with_model(world)
+    for error in ("ENOLCK", "ENOSYS"):
+        injected(world, [f"flock:error={error}"], "key", "put", "a", "b", *local).end("failure", "has no locks")
+    local, target, saved = ("--local", world.path("store")), world.path("pulled"), world.path("saved")
+    for arguments in [("model", "push", "m", model), ("model", "pull", "m", target), ("snapshot", "save", saved)]:
+        injected(world, [NO_FLAGS, NO_LINKS], *arguments, *local).end()
+    same(files_in(target), files_in(model), "the files are")
+    copy = world.path("copy")
+    injected(world, [NO_FLAGS, NO_LINKS], "snapshot", "restore", saved, "--data", copy).end()
+    same(world.pull("m", "--local", copy), files_in(model), "the restored files are")
+
+
+@test
+def pulls_into_one_directory_never_report_a_mix(world):
+    """With locks the second pull waits. Without them, a pull that was disturbed fails, and the next one mends all."""
+    site = world.site()
+    versions = {number: site.publish(f"m@{number}") for number in (1, 2)}
+    # On NFS, the lock of a directory does not reach another machine.
+    for lie in ([], ["flock:retval=0:when=1"]):
+        target = world.path("shared")
+        first = stopped_pull(site, [f"ftruncate:{STOP}", *lie], "m@1", target)
+        second = site.begin("model", "pull", "m@2", target)
+        expect(b"This one waits" in second.process.stderr.readline(), "the second pull did not wait")
+        resumed(first).end()
+        second.end()
+        same(files_in(target), versions[2], "the files are")
+        same(sorted(os.listdir(target)), [".holdfast-pull", "0.bin", "1.bin"], "the names are")
+    for call, other in [("pwrite64", 2), ("pwrite64", 1), ("fsync", 2), ("linkat", 2)]:
+        target = world.path("shared")
+        first = stopped_pull(site, [f"{call}:{STOP}", "flock:retval=0"], "m@1", target)
+        site("model", "pull", f"m@{other}", target)
+        resumed(first).end("failure")
+        expect("nother pull" in first.text or "changed during the pull" in first.text, f"{call}: {first.text}")
+        same(files_in(target), versions[other], f"after a stop at {call} the files are")
+    target = world.path("shared")
+    site("model", "pull", "m@1", target)
+    injected(world, [NO_LOCKS, NO_LINKS], "model", "pull", "m@2", target, HOLDFAST_TOKEN=site.token,
+             HOLDFAST_ENDPOINT=site.nodes[0].endpoint).end()
+    same(files_in(target), versions[2], "without locks the files are")
+
+
+@test
+def a_pull_can_fall_back_to_a_stale_answer(world):
+    """--or-stale warns only if no fresh answer comes."""
+    site = world.site(2)
+    files, target = site.publish("m@1"), world.path("pulled")
+    site("cluster", "status", "--wait", "complete")
+    expect("older version" not in site("model", "pull", "m", world.path("fresh"), "--or-stale").text, "it warned")
+    site.nodes.pop().kill()
+    site("model", "pull", "m", target, "--or-stale", "--timeout", 2, says="may get an older version")
+    same(files_in(target), files, "the files are")
