@@ -47,13 +47,21 @@ package protocol UploadPlane: Sendable {
 
 /// The result of opening an upload.
 package enum UploadOpening: Sendable, Hashable {
-    /// The upload is open. Its number tells it from an earlier upload with the same ID.
-    case open(number: UInt64)
+    /// The upload is open. Its number tells it from an earlier upload with the same ID. `session` is that of the
+    /// client at the time.
+    case open(number: UInt64, session: UInt64? = nil)
     /// The upload was published earlier.
     case published
 
-    /// The epoch in which the upload got its number; 0 if the site never took over from another one.
-    package static func epoch(of number: UInt64) -> UInt64 { number >> 48 }
+    /// Whether the upload was begun anew because a site took over after the `earlier` opening.
+    ///
+    /// The first 16 bits of a number tell the sites apart. After a forced promotion they do not show that a site has
+    /// given up its role and got it back. But that has ended the client's session together with the upload.
+    package func hasSiteChanged(since earlier: UploadOpening) -> Bool {
+        guard case .open(let number, let session) = self, case .open(let old, let oldSession) = earlier, number != old
+        else { return false }
+        return number >> 48 != old >> 48 || session != oldSession
+    }
 }
 
 /// The sizes that a publish states.

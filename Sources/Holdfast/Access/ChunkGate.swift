@@ -144,10 +144,9 @@ struct ChunkGate: Sendable {
 
     /// Takes a chunk of an upload. Keeps (2).
     func accept(_ put: ChunkPut, _ bytes: ByteBuffer, deadline: NIODeadline) async throws(HoldfastError) {
+        if let fence = parts.state.now.fence { throw fence }
         let token = rights.isUnlimited ? nil : sender.token
         if let token {
-            // Of two sites, only the primary knows the upload.
-            guard parts.state.now.fence == nil else { throw ChunkFault.noUpload(put.upload) }
             try await keeper.check(bytes, against: put.id)
             do throws(HoldfastError) {
                 let outcome = try await keeper.commands.propose(

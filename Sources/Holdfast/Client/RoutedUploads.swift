@@ -2,6 +2,7 @@ internal import ChunkReplication
 internal import NIOCore
 internal import ReplicaCore
 internal import Storage
+internal import Synchronization
 
 /// The upload plane over the router: commands to the leader, chunk bytes to the node that answers.
 struct RoutedUploads: UploadPlane {
@@ -26,16 +27,23 @@ struct RoutedUploads: UploadPlane {
     func begin(_ upload: UploadID, name: String, version: String?, bytes: UInt64 = 0) async throws(HoldfastError)
         -> UploadOpening
     {
-        do throws(HoldfastError) {
-            let outcome = try await repeated(.uploadBegin(upload, name: name, version: version))
-            guard case .upload(let info) = outcome else { throw HoldfastError.unexpected(outcome) }
-            if info.statedBytes != bytes { try await reserve(bytes, for: info) }
-            return .open(number: info.number)
-        } catch {
-            // The upload was published, or it is open for another version.
-            guard error.code == .alreadyExists, try await !store.uploads().contains(where: { $0.upload == upload.hex })
-            else { throw error }
-            return .published
+        let deadline = store.deadline
+        while true {
+            do throws(HoldfastError) {
+                let outcome = try await repeated(.uploadBegin(upload, name: name, version: version))
+                guard case .upload(let info) = outcome else { throw HoldfastError.unexpected(outcome) }
+                let session = router.state.withLock { $0.session?.id }
+                if info.statedBytes != bytes { try await reserve(bytes, for: info) }
+                return .open(number: info.number, session: session)
+            } catch {
+                // The other site took over between the two commands.
+                if error.code == .notFound, NIODeadline.now() < deadline { continue }
+                // The upload was published, or it is open for another version.
+                guard error.code == .alreadyExists,
+                    try await !store.uploads().contains(where: { $0.upload == upload.hex })
+                else { throw error }
+                return .published
+            }
         }
     }
 
@@ -68,13 +76,20 @@ struct RoutedUploads: UploadPlane {
             do throws(HoldfastError) {
                 return try await router.command(command, deadline: deadline, in: history)
             } catch {
-                guard error.code == .outcomeUnknown else { throw error }
+                guard error.code == .outcomeUnknown || error.code == .sessionExpired else { throw noted(error) }
                 await pause.wait(until: deadline)
                 guard NIODeadline.now() < deadline, !Task.isCancelled else {
                     throw HoldfastError(.unavailable, error.message, details: error.details)
                 }
             }
         }
+    }
+
+    /// Of two sites, only the nodes of the primary know the upload, and the leader is one of them. A former primary may
+    /// still take chunks, so the bytes follow the leader as soon as anybody does not know the upload.
+    private func noted(_ error: HoldfastError) -> HoldfastError {
+        if error.code == .notFound { router.sendUploadsToLeader() }
+        return error
     }
 
     func have(_ upload: UploadID, firstOrdinal: Int, count: Int) async throws(HoldfastError) -> [Bool] {
@@ -85,10 +100,8 @@ struct RoutedUploads: UploadPlane {
         switch answer {
         case .bitmap(let bitmap): return (0..<count).map { $0 < bitmap.count && bitmap[$0] }
         case .refused(let code, let message, let details):
-            // Of two sites, only the nodes of the primary know the upload. The leader is one of them.
-            if code == .notFound { router.sendUploadsToLeader() }
-            throw HoldfastError(
-                HoldfastError.Code(rawValue: code.rawValue) ?? .unavailable, message, details: details)
+            throw noted(
+                HoldfastError(HoldfastError.Code(rawValue: code.rawValue) ?? .unavailable, message, details: details))
         default:
             throw HoldfastError(.incompatible, "The node gave an unexpected answer. Use the same release as the node.")
         }
@@ -100,8 +113,12 @@ struct RoutedUploads: UploadPlane {
         RequestHead.encode(deadline: .now() + patience, into: &body)
         ChunkPut(upload: upload, ordinal: UInt64(ordinal), id: id).encode(into: &body)
         body.writeImmutableBuffer(bytes)
-        _ = try await router.send(
-            .putChunk, body, to: .uploads, deadline: store.deadline, attempt: patience, in: history)
+        do throws(HoldfastError) {
+            _ = try await router.send(
+                .putChunk, body, to: .uploads, deadline: store.deadline, attempt: patience, in: history)
+        } catch {
+            throw noted(error)
+        }
     }
 
     func newChunks(_ upload: UploadID, count: Int) async throws(HoldfastError) -> [Int] {
@@ -134,7 +151,7 @@ struct RoutedUploads: UploadPlane {
             } catch {
                 router.logger.warning("A refused upload stays open until it expires.", metadata: ["error": "\(error)"])
             }
-            throw failure
+            throw noted(failure)
         }
     }
 }

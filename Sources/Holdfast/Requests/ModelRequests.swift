@@ -104,6 +104,8 @@ enum ModelRequests {
         if case .have(_, _, _, appliedAtLeast: 0) = request {
             // A client cannot say which index its upload has: this node reads on from what the leader has committed now.
             try await call.parts.replica.barrier(deadline: call.deadline)
+            // A standby knows uploads too, but what it holds does not count for a publish.
+            if let fence = call.parts.state.now.fence { throw fence }
         }
         let answer = await call.gate.answer(request, deadline: call.deadline)
         return ByteBuffer(bytes: answer.encoded())

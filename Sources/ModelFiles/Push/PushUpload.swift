@@ -19,6 +19,8 @@ final class PushUpload<Plane: UploadPlane>: Sendable {
         var opening = UploadOpening.published
         /// How often the upload was begun.
         var lives = 0
+        /// How often it was begun again because another site had taken over.
+        var moves = 0
         /// The time at which the push last used the upload. The clock goes on while the machine sleeps.
         var lastUse = ContinuousClock.now
         var renewal: Task<Result<Void, HoldfastError>, Never>?
@@ -42,6 +44,9 @@ final class PushUpload<Plane: UploadPlane>: Sendable {
 
     /// How often the upload was begun. What a node had before the last time no longer counts.
     var lives: Int { state.withLock { $0.lives } }
+
+    /// How often another site has taken over. Each time, every step of the push may try once more.
+    var moves: Int { state.withLock { $0.moves } }
 
     private var isPublished: Bool { state.withLock { $0.opening == .published } }
 
@@ -105,7 +110,7 @@ final class PushUpload<Plane: UploadPlane>: Sendable {
             do throws(HoldfastError) {
                 return try await body()
             } catch {
-                guard error.code == .notFound, renewals < ModelLimits.renewalsMax else { throw error }
+                guard error.code == .notFound, renewals < ModelLimits.renewalsMax + moves else { throw error }
                 renewals += 1
             }
             try await renew(after: lives)
@@ -151,10 +156,10 @@ final class PushUpload<Plane: UploadPlane>: Sendable {
     private func open() async throws(HoldfastError) {
         let before = state.withLock { $0 }
         let opening = try await plane.begin(id, name: name, version: version, bytes: ledger.totalBytes)
-        if case .open(let number) = opening, case .open(let old) = before.opening {
+        if case .open(let number, _) = opening, case .open(let old, _) = before.opening {
             // The upload was open all the time. The node that said otherwise belongs to the other site.
             if number == old { return }
-            let hasSiteChanged = UploadOpening.epoch(of: number) != UploadOpening.epoch(of: old)
+            let hasSiteChanged = opening.hasSiteChanged(since: before.opening)
             guard hasSiteChanged || before.lastUse.duration(to: .now) > ModelLimits.uploadIdleMin else {
                 try await plane.abort(id)  // Keeps (2).
                 throw HoldfastError(
@@ -164,6 +169,7 @@ final class PushUpload<Plane: UploadPlane>: Sendable {
             }
         }
         state.withLock { state in
+            if opening.hasSiteChanged(since: before.opening) { state.moves += 1 }
             state.opening = opening
             state.lastUse = .now
         }

@@ -177,7 +177,7 @@ extension ClusterTests {
                 let (id, inspector) = (UploadID(2, 2), try #require(cluster.node(1).member).chunks.inspector)
                 var model = try await store.resolve(ModelReference(name: "m"))
                 let plane = RoutedUploads(store: store)
-                guard case .open(let number) = try await plane.begin(id, name: "m", version: nil) else {
+                guard case .open(let number, _) = try await plane.begin(id, name: "m", version: nil) else {
                     throw Inspection.lie("its upload")
                 }
                 try await plane.add(id, firstOrdinal: 0, ids: [.zero, #require(ChunkID(hex: model.root))])
