@@ -38,6 +38,11 @@ package enum ModelLimits {
     package static let modelBytesMax = UInt64(manifestBytesMax) * UInt64(chunkBytesMax)
     /// The list of pulled files names those of two versions, each in fewer bytes than its manifest does.
     package static let recordBytesMax = 2 * manifestBytesMax
+    /// A signature, an index of shards or a list of the Hub's files, which a push reads whole. At 100 bytes a line, it names
+    /// 600,000 tensors or files.
+    package static let noteBytesMax = 64 << 20
+    /// The count in a name such as `model-00001-of-00003.gguf`, which has five digits.
+    package static let seriesFilesMax = 99_999
     /// Files of one model.
     package static let filesMax = 1_000_000
     /// A path below the model's directory, in bytes of UTF-8.

@@ -4,8 +4,8 @@ internal import ReplicaCore
 /// Stands in for the cluster to find out whether files are the content of a version that exists. Nothing is sent.
 private struct TakenVersion: UploadPlane {
     let model: ModelVersion
-
-    var refusal: HoldfastError { HoldfastError(Refusal.hasOtherContent(model.name, model.version)) }
+    /// The answer to other content.
+    let refusal: HoldfastError
 
     func begin(_ upload: UploadID, name: String, version: String?, bytes: UInt64) -> UploadOpening { .published }
     func abort(_ upload: UploadID) {}
@@ -24,7 +24,7 @@ private struct TakenVersion: UploadPlane {
 
 extension Store {
     /// Throws before a push begins if the cluster would refuse the name of the version at the end.
-    func checkVersion(_ version: String, of name: String, for path: String) async throws(HoldfastError) {
+    func checkVersion(_ version: String, of name: String, for path: String, _ selection: FileSelection) async throws(HoldfastError) {
         try NameRules.check(name)
         try NameRules.check(version: version)
         let isAlias = HoldfastError(Refusal.isAlias(name, version))
@@ -41,14 +41,25 @@ extension Store {
         guard let model = found else { return }
         guard model.version == version else { throw isAlias }
         guard !model.isDeleted else { throw HoldfastError(Refusal.wasDeleted(name, version)) }
-        let taken = TakenVersion(model: model)
-        let plan = try await WorkThreads.models.run { () throws(HoldfastError) in try PushPlan(path: path) }
+        let plan = try await WorkThreads.models.run { () throws(HoldfastError) in try PushPlan(path: path, selection: selection) }
+        // An earlier release may have pushed the same directory with what is left out now.
+        let taken = TakenVersion(
+            model: model,
+            refusal: HoldfastError(Refusal.hasOtherContent(name, version)).explained(by: plan.warnings, of: .leftOut))
         guard plan.totalBytes == model.bytes, plan.files.count == model.files else { throw taken.refusal }
         do throws(HoldfastError) {
-            _ = try await Pusher.push(path, as: name, version: version, plane: taken)
+            _ = try await Pusher.push(path, as: name, version: version, selection: selection, plane: taken)
         } catch {
             // The cluster has no upload that could be resumed.
             throw HoldfastError(error.code, error.message, details: error.details.filter { $0.key != "upload" })
         }
+    }
+}
+
+extension HoldfastError {
+    /// This error behind those warnings of a push that may be its cause.
+    func explained(by warnings: [PushWarning], of kind: PushWarning.Kind) -> HoldfastError {
+        let causes = warnings.filter { $0.kind == kind }.map(\.message)
+        return HoldfastError(code, (causes + [message]).joined(separator: " "), details: details)
     }
 }

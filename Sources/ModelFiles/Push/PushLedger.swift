@@ -28,6 +28,7 @@ package final class PushLedger: Sendable {
         var pending: [Int: UInt64] = [:]
         var doneBytes: UInt64 = 0
         var newBytes: UInt64 = 0
+        var sentBytes: UInt64 = 0
     }
 
     private let state = Mutex(State())
@@ -45,6 +46,8 @@ package final class PushLedger: Sendable {
     package var count: Int { state.withLock { $0.chunks.count } }
     /// Bytes of file chunks that this push had to send, each counted once.
     package var newBytes: UInt64 { state.withLock { $0.newBytes } }
+    /// The same with the chunks of the manifest.
+    package var sentBytes: UInt64 { state.withLock { $0.sentBytes } }
 
     /// The chunk of an ordinal.
     package subscript(ordinal: Int) -> Chunk { state.withLock { $0.chunks[ordinal] } }
@@ -75,12 +78,13 @@ package final class PushLedger: Sendable {
         }
     }
 
-    /// The chunk of `ordinal` is at the node; `sent` if this push has sent it.
-    package func known(_ ordinal: Int, sent: Bool) {
+    /// The chunk of `ordinal` is at the node; `sent` are its bytes if this push has sent it.
+    package func known(_ ordinal: Int, sent: Int = 0) {
         state.withLock { state in
             // Keeps (2): a chunk that is sent again after a node was lost has no pending bytes any more.
             guard let bytes = state.pending.removeValue(forKey: ordinal) else { return }
-            if sent, case .file(_, _, let count) = state.chunks[ordinal].place { state.newBytes += UInt64(count) }
+            state.sentBytes += UInt64(sent)
+            if case .file = state.chunks[ordinal].place { state.newBytes += UInt64(sent) }
             report(bytes, &state)
         }
     }

@@ -1,5 +1,7 @@
 internal import Glibc
 package import HoldfastBase
+internal import ReplicaCore
+internal import Storage
 
 /// What a push will read: the files of a directory in a fixed order, what each one was when it was looked at, and where
 /// it will be cut. Making it reads directories and headers only.
@@ -21,30 +23,37 @@ package struct PushPlan: Sendable {
         package var chunks: [UInt32]
     }
 
-    /// The directory that the paths are below.
-    package let root: DirectoryHandle
     /// The files.
     package private(set) var files: [File] = []
     /// The bytes of all files.
     package private(set) var totalBytes: UInt64 = 0
+    /// What is left out, and what seems to be wrong with the files.
+    package private(set) var warnings: [PushWarning]
+    /// It has the same files, in the same order.
+    private let listing: FolderListing
+    private let hubNotes: HubNotes
+
+    private var root: DirectoryHandle { listing.root }
 
     /// Plans the push of a directory, or of one file. Blocks on the disk.
-    package init(path: String) throws(HoldfastError) {
-        var status = stat()
-        guard stat(path, &status) == 0 else { throw fileError("push", path, errno) }
-        if DirectoryHandle.isFile(status) {
-            let slash = path.utf8.lastIndex(of: UInt8(ascii: "/"))
-            let parent = slash.map { $0 == path.startIndex ? "/" : String(path[..<$0]) } ?? "."
-            root = try DirectoryHandle(path: parent)
-            try add(slash.map { String(path[path.utf8.index(after: $0)...]) } ?? path, in: root)
-            return
+    package init(path: String, selection: FileSelection = FileSelection()) throws(HoldfastError) {
+        listing = try FolderListing(path: path, selection: selection)
+        hubNotes = HubNotes(of: listing)
+        warnings = listing.warnings
+        guard !listing.files.isEmpty else {
+            let what = selection.include.isEmpty && selection.exclude.isEmpty ? "" : " that the patterns let pass"
+            let sentences = ["There is nothing to push: '\(path)' holds no files\(what)."] + warnings.map(\.message)
+            throw HoldfastError(.invalidArgument, sentences.joined(separator: " "))
         }
-        root = try DirectoryHandle(path: path)
-        try walk(root, prefix: "", depth: 0)
-        files.sort { ModelPath.precedes($0.path, $1.path) }  // Keeps (1).
-        guard !files.isEmpty else {
-            throw HoldfastError(.invalidArgument, "There is nothing to push: '\(path)' holds no files.")
+        var pointers: [(path: String, kind: MissingParts.PointerKind)] = []
+        for entry in listing.files {
+            if let kind = try add(entry) { pointers.append((entry.path, kind)) }
         }
+        if let kind = pointers.first?.kind {
+            let refusal = MissingParts.refusal(of: pointers.filter { $0.kind == kind }.map(\.path), kind)
+            throw listing.isSingle ? refusal : refusal.offeringToExclude
+        }
+        warnings += try MissingParts.warnings(of: listing) + hubNotes.warnings
     }
 
     /// Opens a planned file and checks that it is still the one that was planned. Blocks on the disk.
@@ -60,76 +69,78 @@ package struct PushPlan: Sendable {
         guard FileIdentity(try opened.status()) == file.identity else { throw Self.changed(file) }
         let (directory, name) = try root.parent(of: file.path)
         guard let status = try directory.status(name, following: true) else {
-            throw HoldfastError(
-                .notFound, "'\(file.path)' vanished while it was pushed. Push again when no program writes to it.",
-                details: ["file": file.path])
+            throw Self.fault(file.path, "vanished", .notFound)
         }
         guard FileIdentity(status) == file.identity else { throw Self.changed(file) }
     }
 
     /// The error of a file that is not the one that was planned.
-    package static func changed(_ file: File) -> HoldfastError {
-        HoldfastError(
-            .preconditionFailed, "'\(file.path)' changed while it was pushed. Push again when no program writes to it.",
-            details: ["file": file.path])
-    }
+    package static func changed(_ file: File) -> HoldfastError { fault(file.path, "changed", .preconditionFailed) }
 
-    private mutating func walk(_ directory: DirectoryHandle, prefix: String, depth: Int) throws(HoldfastError) {
-        guard depth < 64 else {
-            throw HoldfastError(.invalidArgument, "'\(directory.path)' lies more than 64 directories deep. Move it up.")
-        }
-        for name in try directory.names() where name != ModelPath.recordName {
-            guard name != ModelPath.stagingName else {
-                throw HoldfastError(
-                    .invalidArgument,
-                    "'\(directory.path)' holds an unfinished pull. Finish that pull, or remove '\(name)' from it.")
+    /// Looks at everything again after all files were read as `manifest`. Throws unless the manifest shows the directory
+    /// as it is now: a program that saves a checkpoint may have been half-way through it. Blocks on the disk.
+    package func check(_ manifest: Manifest) throws(HoldfastError) {
+        let now = try FolderListing(path: listing.path, selection: listing.selection)
+        var places = Dictionary(uniqueKeysWithValues: files.enumerated().map { (Array($1.path.utf8), $0) })
+        for entry in now.files {
+            guard let place = places.removeValue(forKey: Array(entry.path.utf8)) else {
+                throw Self.fault(entry.path, "was added", .preconditionFailed).offeringToExclude
             }
-            guard let status = try directory.status(name) else { continue }
-            if DirectoryHandle.isDirectory(status) {
-                try walk(try directory.directory(name), prefix: "\(prefix)\(name)/", depth: depth + 1)
-            } else {
-                try add(name, in: directory, prefix: prefix)
+            let file = files[place]
+            guard entry.identity == file.identity else { throw Self.changed(file) }
+            // Either only its attributes have changed, or the writer has set the old time again.
+            if entry.touched != listing.files[place].touched, try digest(of: file) != manifest.files[place].sha256 {
+                throw Self.changed(file)
             }
         }
-    }
-
-    private mutating func add(
-        _ name: String, in directory: DirectoryHandle, prefix: String = ""
-    ) throws(HoldfastError) {
-        let path = prefix + name
-        if let fault = ModelPath.fault(in: path) {
-            throw HoldfastError(
-                .invalidArgument, "The file name '\(path)' \(fault). Rename the file.", details: ["file": path])
-        }
-        // Looked at before it is opened, because opening a device can have effects.
-        guard let status = try directory.status(name, following: true) else {
+        if let place = places.values.min() { throw Self.fault(files[place].path, "vanished", .notFound) }
+        if let place = hubNotes.digests.filter({ manifest.files[$0].sha256.hex != $1 }).keys.min() {
             throw HoldfastError(
                 .invalidArgument,
-                "'\(path)' is a symbolic link to a file that does not exist. Repair or remove the link.",
-                details: ["file": path])
+                "'\(files[place].path)' is damaged in the Hugging Face cache: it does not have the SHA-256 that the "
+                    + "cache states. Fetch it again with 'hf download --force-download'.",
+                details: ["file": files[place].path])
         }
-        guard DirectoryHandle.isFile(status) else {
-            let fault =
-                DirectoryHandle.isDirectory(status)
-                ? "is a symbolic link to a directory, and a push follows only links to files. Copy the directory there."
-                : "is neither a file nor a directory. Remove it from the model."
-            throw HoldfastError(.invalidArgument, "'\(path)' \(fault)", details: ["file": path])
-        }
-        let opened = try directory.file(name, flags: O_RDONLY, following: true)
-        guard files.count < ModelLimits.filesMax else {
-            throw HoldfastError(.invalidArgument, "The model has more than \(ModelLimits.filesMax) files. Split it.")
-        }
-        let identity = FileIdentity(status)
-        files.append(try Self.file(opened, path, identity))
-        totalBytes += identity.bytes
     }
 
-    private static func file(_ opened: OpenModelFile, _ path: String, _ identity: FileIdentity) throws(HoldfastError)
-        -> File
-    {
-        let table = try TensorTable(path: path, fileBytes: identity.bytes, from: opened.read(count:at:))
-        return File(
-            path: path, identity: identity, kind: table.kind, tensors: table.tensors, notes: table.notes,
-            chunks: table.cuts())
+    private static func fault(_ path: String, _ event: String, _ code: HoldfastError.Code) -> HoldfastError {
+        HoldfastError(
+            code, "'\(path)' \(event) while it was pushed. Push again when no program writes to it.",
+            details: ["file": path])
+    }
+
+    private func digest(of file: File) throws(HoldfastError) -> Digest {
+        let opened = try open(file)
+        var (whole, offset) = (SHA256(), UInt64(0))
+        for length in file.chunks {
+            try opened.read(count: Int(length), at: offset).withUnsafeBytes { whole.update($0) }
+            offset += UInt64(length)
+        }
+        return whole.finish()
+    }
+
+    /// Plans one file, unless it is only a pointer to the real one.
+    private mutating func add(_ entry: FolderListing.File) throws(HoldfastError) -> MissingParts.PointerKind? {
+        let opened: OpenModelFile
+        do throws(HoldfastError) {
+            let (directory, name) = try root.parent(of: entry.path)
+            opened = try directory.file(name, flags: O_RDONLY, following: true)
+        } catch {
+            throw error.code == .permissionDenied && !listing.isSingle ? error.offeringToExclude : error
+        }
+        let bytes = entry.identity.bytes
+        if bytes < MissingParts.pointerBytesMax,
+            let kind = MissingParts.pointerKind(of: try opened.read(count: Int(bytes), at: 0))
+        {
+            return kind
+        }
+        let table = try TensorTable(path: entry.path, fileBytes: bytes, from: opened.read(count:at:))
+        if let text = table.warning { warnings.append(PushWarning(.noTensorTable, text, paths: [entry.path])) }
+        files.append(
+            File(
+                path: entry.path, identity: entry.identity, kind: table.kind, tensors: table.tensors,
+                notes: table.notes, chunks: table.cuts()))
+        totalBytes += bytes
+        return nil
     }
 }

@@ -40,7 +40,7 @@ extension Pusher {
         let present = try await announce(added.map(\.id), firstOrdinal: first.ordinal)
         for (item, isPresent) in zip(added, present) {
             if isPresent {
-                ledger.known(item.ordinal, sent: false)
+                ledger.known(item.ordinal)
             } else {
                 try await rate?.wait(for: item.bytes.readableBytes)
                 try await sendOne(item.ordinal, item.id, item.bytes)

@@ -139,11 +139,12 @@ extension Pusher {
             let piece = hashed.piece
             chunks.append(Manifest.Chunk(id: hashed.id, bytes: UInt32(piece.bytes)))
             let place = PushLedger.Place.file(index: piece.file, offset: piece.offset, bytes: piece.bytes)
-            guard let ordinal = ledger.enter(hashed.id, at: place) else {
+            if let ordinal = ledger.enter(hashed.id, at: place) {
+                batch.append(Unsent(ordinal: ordinal, id: hashed.id, buffer: piece.buffer))
+            } else {
                 buffers.give(piece.buffer)  // Keeps (2).
-                continue
             }
-            batch.append(Unsent(ordinal: ordinal, id: hashed.id, buffer: piece.buffer))
+            // Repeated bytes count too: they are done only when their first chunk has left the batch.
             batchBytes += piece.bytes
             if batchBytes >= ModelLimits.batchBytesMax || batch.count >= ModelLimits.batchChunksMax {
                 try await announce(batch, into: next)
@@ -160,7 +161,7 @@ extension Pusher {
         let present = try await announce(batch.map(\.id), firstOrdinal: first.ordinal)
         for (item, isPresent) in zip(batch, present) {
             if isPresent {
-                ledger.known(item.ordinal, sent: false)
+                ledger.known(item.ordinal)
                 buffers.give(item.buffer)
             } else {
                 next.push(item)
@@ -191,12 +192,12 @@ extension Pusher {
         for attempt in 1... {
             do throws(HoldfastError) {
                 try await upload.send(ordinal: ordinal, id: id, bytes: bytes)
-                return ledger.known(ordinal, sent: true)
+                return ledger.known(ordinal, sent: bytes.readableBytes)
             } catch {
-                guard error.code == .notFound, attempt < ModelLimits.sendAttemptsMax else { throw error }
+                guard error.code == .notFound, attempt < ModelLimits.sendAttemptsMax + upload.moves else { throw error }
             }
             if try await upload.have(firstOrdinal: ordinal, count: 1) == [true] {
-                return ledger.known(ordinal, sent: false)
+                return ledger.known(ordinal)
             }
         }
     }

@@ -11,7 +11,7 @@ internal import Storage
 ///     read ──► hash ──► announce (add, have) ──► send ──► publish
 ///
 /// Invariants: (1) a chunk's ID is added to the upload before its bytes are sent; (2) an ID is sent once, unless the node
-/// that takes the bytes lost it; (3) publish is called only after every file was found unchanged and the node has said
+/// that takes the bytes lost it; (3) publish is called only after the whole directory was found unchanged and the node has said
 /// that it holds every chunk; (4) no more than `ModelLimits.pushBytesMax` of chunks are held.
 package struct Pusher<Plane: UploadPlane>: Sendable {
     let plan: PushPlan
@@ -27,7 +27,7 @@ package struct Pusher<Plane: UploadPlane>: Sendable {
     /// plane throws; details then hold the `upload` that resumes the push. Cancelling the task ends it with `unavailable`.
     package static func push(
         _ path: String, as name: String, version: String? = nil, upload: String? = nil,
-        rateLimitBytesPerSecond: UInt64? = nil, plane: Plane, buffers: ChunkBuffers? = nil,
+        selection: FileSelection = FileSelection(), rateLimitBytesPerSecond: UInt64? = nil, plane: Plane, buffers: ChunkBuffers? = nil,
         progress: (@Sendable (TransferProgress) -> Void)? = nil, began: (@Sendable (_ upload: String) -> Void)? = nil,
         admit: (PushPlan) async throws(HoldfastError) -> Void = { (_) in }
     ) async throws(HoldfastError) -> PushResult {
@@ -37,7 +37,7 @@ package struct Pusher<Plane: UploadPlane>: Sendable {
             throw HoldfastError(.invalidArgument, "The rate limit must be at least 1 byte per second.")
         }
         let upload = try uploadID(upload)
-        let plan = try await WorkThreads.models.run { () throws(HoldfastError) in try PushPlan(path: path) }
+        let plan = try await WorkThreads.models.run { () throws(HoldfastError) in try PushPlan(path: path, selection: selection) }
         try await admit(plan)
         // Not before: a path that cannot be pushed leaves no upload that could be resumed.
         began?(upload.hex)
@@ -86,6 +86,7 @@ package struct Pusher<Plane: UploadPlane>: Sendable {
         }
         let tail = ManifestChunks(encoded)
         try await place(tail)
+        try await WorkThreads.models.run { () throws(HoldfastError) in try plan.check(manifest) }  // Keeps (3).
         return try await publish(tail)
     }
 
@@ -98,7 +99,9 @@ package struct Pusher<Plane: UploadPlane>: Sendable {
         var refusal: HoldfastError?
         // An earlier publish may have succeeded, and no answer has said whether it did.
         var unknown: HoldfastError?
-        for _ in 0..<ModelLimits.sweepsMax {
+        var sweeps = 0
+        while sweeps < ModelLimits.sweepsMax + upload.moves {
+            sweeps += 1
             let lives = upload.lives
             let lost: Int
             do throws(HoldfastError) {
@@ -111,7 +114,11 @@ package struct Pusher<Plane: UploadPlane>: Sendable {
             if unknown == nil, let refusal, lost == 0, upload.lives == lives { throw refusal }
             do throws(HoldfastError) {
                 let model = try await upload.publish(root: tail.root.id, totals: totals)
-                return PushResult(model: model, newBytes: ledger.newBytes, upload: upload.id.hex)
+                var result = PushResult(model: model, newBytes: ledger.newBytes, upload: upload.id.hex)
+                result.warnings = plan.warnings
+                // Whoever may not see the version must send all of it, and is told that all of it is new.
+                if result.isUnchanged, totals.newBytes == 0 { result.mendedBytes = ledger.sentBytes }
+                return result
             } catch {
                 switch error.code {
                 // This answer also covers every earlier publish.

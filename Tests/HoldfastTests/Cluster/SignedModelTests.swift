@@ -51,7 +51,9 @@ extension TestCluster {
                 at: file.deletingLastPathComponent(), withIntermediateDirectories: true)
             try Data(text.utf8).write(to: file)
         }
-        return try await store.push(directory, as: name)
+        var options = PushOptions()
+        if files[".git/config"] != nil { options.include = ["*", ".git"] }
+        return try await store.push(directory, as: name, options: options)
     }
 }
 

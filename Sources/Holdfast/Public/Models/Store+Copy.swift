@@ -23,28 +23,41 @@ extension Store {
         let ids = (manifest.chunks.map(\.id) + parts + [root]).filter { seen.insert($0).inserted }
 
         // The copy has an upload of its own. So it keeps its chunks itself, and is visible only if a quorum has them.
-        return try await uploading(ids, to: target, bytes: model.bytes, notes: notes) {
+        var result = try await uploading(ids, to: target, bytes: model.bytes, notes: notes) {
             (plane, upload) throws(HoldfastError) in
             let copy = try await plane.publish(
                 upload, name: target.name, version: target.version, root: root,
                 totals: UploadTotals(bytes: model.bytes, files: model.files, chunks: ids.count))
             return PushResult(model: copy, newBytes: 0, upload: upload.hex)
         }
+        if target.version != nil { result.warnings = await warningsIfNotLatest(result) }
+        return result
     }
 
     /// Opens an upload that names these chunks, and lets `publish` finish it. If that fails, the upload is aborted.
+    /// If the other site takes over meanwhile, everything is done again there, under the same ID.
     func uploading<Value>(
         _ ids: [ChunkID], to target: ModelReference, bytes: UInt64, notes: VersionNotes,
         publish: (RoutedUploads, UploadID) async throws(HoldfastError) -> Value
     ) async throws(HoldfastError) -> Value {
         let plane = RoutedUploads(store: self, notes: notes)
         let upload = UploadID(.random(in: 1 ... .max), .random(in: 0 ... .max))
-        try await plane.begin(upload, name: target.name, version: target.version, bytes: bytes)
+        var opening = try await plane.begin(upload, name: target.name, version: target.version, bytes: bytes)
         do throws(HoldfastError) {
-            for first in stride(from: 0, to: ids.count, by: Limits.uploadAddMax) {
-                try await plane.add(upload, firstOrdinal: first, ids: Array(ids[first...].prefix(Limits.uploadAddMax)))
+            while true {
+                do throws(HoldfastError) {
+                    for first in stride(from: 0, to: ids.count, by: Limits.uploadAddMax) {
+                        try await plane.add(
+                            upload, firstOrdinal: first, ids: Array(ids[first...].prefix(Limits.uploadAddMax)))
+                    }
+                    return try await publish(plane, upload)
+                } catch {
+                    guard error.code == .notFound else { throw error }
+                    let earlier = opening
+                    opening = try await plane.begin(upload, name: target.name, version: target.version, bytes: bytes)
+                    guard opening.hasSiteChanged(since: earlier) else { throw error }
+                }
             }
-            return try await publish(plane, upload)
         } catch let failure {
             do throws(HoldfastError) {
                 if failure.code != .outcomeUnknown { try await plane.abort(upload) }

@@ -13,6 +13,12 @@ public struct PushOptions: Sendable {
     public var message: String
     /// Labels of the version: at most 16, with values of at most 128 bytes.
     public var labels: [String: String]
+    /// If there are any, only files that match one of these patterns are pushed: `*.json`, `onnx/`. `*` also matches
+    /// slashes, and a pattern without a slash matches at any depth. What a push leaves out by itself, such as `.git`, is
+    /// taken only by a pattern that spells its name out.
+    public var include: [String] = []
+    /// Files and directories that match one of these patterns are not pushed, whatever `include` says.
+    public var exclude: [String] = []
 
     /// Options for one push.
     public init(
@@ -30,10 +36,13 @@ public struct PushOptions: Sendable {
 extension Store {
     /// Pushes a directory or a file as a new version of a model; returns when a quorum holds every byte and the version is visible.
     ///
+    /// It leaves out what is no part of a model, such as `.git`. The result's `warnings` name that, and all that seems to
+    /// be missing.
+    ///
     /// - Parameters:
     ///   - progress: told of bytes that the cluster has.
     ///   - began: told the upload's ID at once, so that an interrupted push can be resumed with it.
-    /// - Throws: `invalidArgument` for malformed files, `preconditionFailed` for a file that changed meanwhile, `alreadyExists` where the
+    /// - Throws: `invalidArgument` for malformed files, `preconditionFailed` if the directory changed meanwhile, `alreadyExists` where the
     ///   version has another content.
     public func push(
         _ path: String, as name: String, options: PushOptions = PushOptions(),
@@ -41,22 +50,52 @@ extension Store {
     ) async throws(HoldfastError) -> PushResult {
         let notes = VersionNotes(message: options.message, labels: options.labels)
         if let refusal = notes.refusal { throw HoldfastError(refusal) }
-        if let version = options.version { try await checkVersion(version, of: name, for: path) }
-        let result = try await Pusher.push(
-            path, as: name, version: options.version, upload: options.upload,
-            rateLimitBytesPerSecond: options.rateLimitBytesPerSecond, plane: RoutedUploads(store: self, notes: notes),
-            progress: progress, began: began,
-            admit: { (plan) async throws(HoldfastError) in
-                try await checkPolicies(of: name, for: plan)
-                try await checkRoom(for: plan, progress: progress)
-            })
+        let selection = try FileSelection(include: options.include, exclude: options.exclude)
+        if let version = options.version { try await checkVersion(version, of: name, for: path, selection) }
+        var warnings: [PushWarning] = []
+        var result: PushResult
+        do throws(HoldfastError) {
+            result = try await Pusher.push(
+                path, as: name, version: options.version, upload: options.upload, selection: selection,
+                rateLimitBytesPerSecond: options.rateLimitBytesPerSecond,
+                plane: RoutedUploads(store: self, notes: notes), progress: progress, began: began,
+                admit: { (plan) async throws(HoldfastError) in
+                    warnings = plan.warnings
+                    try await checkPolicies(of: name, for: plan)
+                    try await checkRoom(for: plan, progress: progress)
+                })
+        } catch {
+            throw error.details[Self.policyDetail] == nil ? error : error.explained(by: warnings, of: .signedFiles)
+        }
         // An upload that is resumed gets the answer of its first publish, however long ago that was.
         if options.upload != nil, result.model.isDeleted {
             throw HoldfastError(
                 .preconditionFailed,
                 "This upload became \(result.model.reference), which was deleted since. Push again without --upload.")
         }
+        if options.version != nil { result.warnings += await warningsIfNotLatest(result) }
         return result
+    }
+
+    /// Says so if a new version is not the one that readers get by the model's name alone. A version that got the next
+    /// number always is.
+    func warningsIfNotLatest(_ result: PushResult) async -> [PushWarning] {
+        guard !result.isUnchanged else { return [] }
+        let model = result.model
+        do throws(HoldfastError) {
+            let question = ModelLogQuestion(name: model.name, isNewestFirst: false, resolving: AliasTable.latest)
+            guard let latest = try await router.call(ModelLogRequests.log, question, deadline: deadline).resolved,
+                latest.version != model.version
+            else { return [] }
+            let text =
+                "\(latest.reference) stays the latest version, because '\(model.version)' sorts before "
+                + "'\(latest.version)'. Readers get the new one only as \(model.reference)."
+            return [PushWarning(.notLatest, text)]
+        } catch {
+            // A token may be allowed to push, and not to pull.
+            if error.code == .permissionDenied { return [] }
+            return [PushWarning(.notChecked, "It is not known whether this is the latest version. \(error.message)")]
+        }
     }
 
     /// Updates a directory to a version. Files of earlier pulls are replaced or removed, and other files stay. Nothing

@@ -1,0 +1,52 @@
+internal import Glibc
+internal import HoldfastBase
+
+/// What lies in the directory of a model and is no part of the model.
+enum Clutter {
+    /// It may hold passwords or keys.
+    case confidential
+    /// A downloader, an operating system or a file server has added it.
+    case harmless
+
+    /// Where `hf download --local-dir` keeps its notes, below the directory that it fills.
+    static let hubNotes = ".cache/huggingface"
+
+    private static let versionControl: Set<String> = [".git", ".hg", ".svn", ".bzr", ".jj", ".dvc"]
+    /// In lower case, because the disks of macOS and Windows ignore the case.
+    private static let systemNames: Set<String> = [
+        ".ds_store", ".spotlight-v100", ".trashes", ".fseventsd", ".temporaryitems", ".documentrevisions-v100",
+        ".appledouble", ".apdisk", ".localized", ".volumeicon.icns", "__macosx", "icon\r",
+        "thumbs.db", "ehthumbs.db", "desktop.ini", "$recycle.bin", "system volume information",
+        "lost+found", ".trash", ".directory", ".snapshot", ".zfs", "@eadir",
+    ]
+    private static let systemPrefixes = ["._", ".trash-", ".nfs0", ".fuse_hidden"]
+
+    /// What a file or directory is by its name; nil if it may belong to the model.
+    init?(path: String, name: String) {
+        let lower = name.lowercased()
+        if Self.versionControl.contains(lower) {
+            self = .confidential
+        } else if Self.systemNames.contains(lower) || lower.hasSuffix(":zone.identifier")
+            || Self.systemPrefixes.contains(where: { lower.utf8.starts(with: $0.utf8) })
+            || Self.isHubNotes(path) || name == ".huggingface"
+        {
+            self = .harmless
+        } else {
+            return nil
+        }
+    }
+
+    /// Whether this is the path of `hubNotes`, at any depth.
+    static func isHubNotes(_ path: String) -> Bool { path == hubNotes || path.hasSuffix("/" + hubNotes) }
+
+    /// Whether this is the data directory of a node, or a repository of backups. Blocks on the disk.
+    static func isOwn(_ directory: DirectoryHandle) throws(HoldfastError) -> Bool {
+        func head(_ name: String) throws(HoldfastError) -> String {
+            guard let status = try directory.status(name), DirectoryHandle.isFile(status) else { return "" }
+            return String(decoding: try directory.file(name, flags: O_RDONLY).read(count: 256, at: 0), as: UTF8.self)
+        }
+        if try head("identity").hasPrefix("holdfast identity ") { return true }
+        let repository = try head("repository")
+        return ["\"encrypted\":", "\"format\":", "\"id\":"].allSatisfy { repository.firstRange(of: $0) != nil }
+    }
+}
