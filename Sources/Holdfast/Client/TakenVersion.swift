@@ -24,7 +24,9 @@ private struct TakenVersion: UploadPlane {
 
 extension Store {
     /// Throws before a push begins if the cluster would refuse the name of the version at the end.
-    func checkVersion(_ version: String, of name: String, for path: String, _ selection: FileSelection) async throws(HoldfastError) {
+    func checkVersion(_ version: String, of name: String, for path: String, _ selection: FileSelection)
+        async throws(HoldfastError)
+    {
         try NameRules.check(name)
         try NameRules.check(version: version)
         let isAlias = HoldfastError(Refusal.isAlias(name, version))
@@ -41,7 +43,9 @@ extension Store {
         guard let model = found else { return }
         guard model.version == version else { throw isAlias }
         guard !model.isDeleted else { throw HoldfastError(Refusal.wasDeleted(name, version)) }
-        let plan = try await WorkThreads.models.run { () throws(HoldfastError) in try PushPlan(path: path, selection: selection) }
+        let plan = try await WorkThreads.models.run { () throws(HoldfastError) in
+            try PushPlan(path: path, selection: selection)
+        }
         // An earlier release may have pushed the same directory with what is left out now.
         let taken = TakenVersion(
             model: model,

@@ -28,9 +28,8 @@ struct ModelCopy: AsyncParsableCommand {
         let result = try await global.withStore { store in
             try await store.copy(source, to: target, message: notes.message, labels: labels)
         }
-        if global.json { return StandardOutput.json(PublishedDocument(result)) }
-        if result.isUnchanged { return notes.printUnchanged(result.model) }
-        StandardOutput.line(
-            "copied \(source) to \(result.model.reference): \(Units.bytes(result.model.bytes)), 0 B new")
+        PushReport(result: result).print(
+            "copied \(source) to \(result.model.reference): \(Units.bytes(result.model.bytes)), 0 B new",
+            json: global.json, notes: notes)
     }
 }

@@ -7,8 +7,8 @@ struct ModelImport: AsyncParsableCommand {
         commandName: "import",
         abstract: "Push models from your Hugging Face cache.",
         discussion: """
-            Without a name, it lists the models in the cache. A model keeps its name. Nothing is downloaded, and the \
-            cache stays as it is.
+            Without a name, it lists the models in the cache. A model keeps its name, unless --as gives another. Nothing \
+            is downloaded, and the cache stays as it is.
 
             Example:
               holdfast model import
@@ -22,18 +22,27 @@ struct ModelImport: AsyncParsableCommand {
     @Option(
         help: ArgumentHelp(
             "The cache (default: HF_HUB_CACHE, HF_HOME/hub or ~/.cache/huggingface/hub).", valueName: "dir"),
-        completion: .directory)
+        completion: .directory, transform: TypedPath.argument)
     var cache: String?
+    @Option(help: ArgumentHelp("Take this branch, tag or commit of the cache (default: main).", valueName: "revision"))
+    var revision: String?
+    @Option(name: .customLong("as"), help: ArgumentHelp("Publish it as NAME or NAME@VERSION.", valueName: "model"))
+    var target: String?
+    @OptionGroup
+    var selection: SelectionOptions
     @OptionGroup(title: "Global options")
     var global: GlobalOptions
 
     func validate() throws {
         if all, !names.isEmpty { throw ValidationError("Give names or --all, but not both.") }
+        if names.count != 1, revision != nil || target != nil {
+            throw ValidationError("--revision and --as are for one model. Give exactly one name.")
+        }
     }
 
     func run() async throws {
         let hub = HubCache(cache)
-        let models = try hub.models(named: names)
+        let models = try hub.models(named: names, revision: revision)
         if let unknown = names.first(where: { name in !models.contains { $0.name == name } }) {
             let list = Shell.command(["model", "import"] + (cache.map { ["--cache", $0] } ?? []))
             throw HoldfastError(
@@ -58,21 +67,34 @@ struct ModelImport: AsyncParsableCommand {
     }
 
     private func push(_ model: HubCache.Entry, to store: Store) async throws {
-        if model.unfinished, !global.json {
-            StandardError.line("A download of \(model.name) is unfinished, so files may be missing.")
+        let reference = try target.map(ModelReference.init(parsing:)) ?? ModelReference(name: model.name)
+        var options = PushOptions(
+            version: reference.version, message: "Imported from Hugging Face", labels: ["hf-commit": model.commit])
+        (options.include, options.exclude) = (selection.include, selection.exclude)
+        let fuller = try HubCache.fullerSnapshot(than: model)
+        var result: PushResult
+        do {
+            result = try await Progress.showing("import \(model.name)", json: global.json) { progress in
+                try await store.push(
+                    model.path, as: reference.name, options: options, progress: { progress.update($0) })
+            }
+        } catch var error as HoldfastError
+            where target == nil && error.message.hasPrefix("'\(model.name)' is not a model")
+        {
+            error.message += " Give it another name with --as."
+            throw error
         }
-        let options = PushOptions(message: "Imported from Hugging Face", labels: ["hf-commit": model.commit])
-        let result = try await Progress.showing("import \(model.name)", json: global.json) { progress in
-            try await store.push(model.path, as: model.name, options: options, progress: { progress.update($0) })
+        // If the cache lists the files of this commit and has them all, the Hub has removed the others.
+        if let fuller, !fuller.isListed || result.warnings.contains(where: { $0.kind == .missingFiles }) {
+            let others = fuller.paths.count > 1 ? " and \(Report.count(fuller.paths.count - 1, "other file"))" : ""
+            let text =
+                "This version lacks '\(fuller.paths[0])'\(others), which another commit in the cache has. To import "
+                + "that one, add --revision \(fuller.commit)"
+            result.warnings.append(PushWarning(.missingFiles, text, paths: fuller.paths))
         }
         let version = result.model
-        if global.json {
-            StandardOutput.json(PublishedDocument(result))
-        } else if result.isUnchanged {
-            StandardOutput.line("nothing changed since \(version.reference)")
-        } else {
-            StandardOutput.line("imported \(version.reference): \(Units.files(version.files, bytes: version.bytes))")
-        }
+        PushReport(result: result).print(
+            "imported \(version.reference): \(Units.files(version.files, bytes: version.bytes))", json: global.json)
     }
 
     private func list(_ models: [HubCache.Entry]) {

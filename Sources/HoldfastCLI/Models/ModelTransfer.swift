@@ -12,22 +12,30 @@ struct ModelPush: AsyncParsableCommand {
             on disk. Without a version, the next number is used. Links to files are followed. An interrupted push \
             prints the command that resumes it.
 
+            The push leaves out .git, .cache/huggingface, what operating systems add, and the directories of \
+            Holdfast. To push one of them too, spell its name out: --include '*' --include .git
+
             Example:
               holdfast model push all-minilm ./all-minilm
               holdfast model push acme/llm@2026-01 ./llm --message 'More data'
+              holdfast model push all-minilm ./all-minilm --exclude '*.bin'
             """)
 
     @OptionGroup
     var model: ModelArgument
-    @Argument(help: "A directory or one file.", completion: .directory)
+    @Argument(help: "A directory or one file.", completion: .directory, transform: TypedPath.argument)
     var path: String
     @Option(help: ArgumentHelp("Resume this interrupted push.", valueName: "id"))
     var upload: String?
-    @Option(help: ArgumentHelp("Send at most so many bytes a second.", valueName: "bytes"))
+    @Option(
+        help: ArgumentHelp("Send at most so much a second, such as 50MB.", valueName: "size"),
+        transform: Units.rateArgument)
     var rateLimit: UInt64?
     @Option(
         help: ArgumentHelp("Then delete all but the newest N versions. Versions with an alias stay.", valueName: "n"))
     var keep: Int?
+    @OptionGroup
+    var selection: SelectionOptions
     @OptionGroup
     var notes: NoteOptions
     @OptionGroup(title: "Global options")
@@ -41,14 +49,15 @@ struct ModelPush: AsyncParsableCommand {
     func run() async throws {
         let reference = try model.reference()
         let name = reference.name
-        let options = PushOptions(
+        var options = PushOptions(
             version: reference.version, upload: upload, rateLimitBytesPerSecond: rateLimit,
             message: notes.message ?? "",
             labels: try notes.labels())
+        (options.include, options.exclude) = (selection.include, selection.exclude)
         let progress = Progress("push \(name)", style: Progress.style(json: global.json, hasLines: true))
         defer { progress.finish() }
         let begun = BegunUpload(typed: Shell.typed, isResumed: upload != nil)
-        let result = try await Interrupt.guarding {
+        let result = try await Interrupt.guarding { [options] in
             try await global.withStore(creating: true) { store in
                 do throws(HoldfastError) {
                     let result = try await store.push(
@@ -71,19 +80,10 @@ struct ModelPush: AsyncParsableCommand {
             return ExitStatus.interrupted
         }
         let deletion = try await deleteVersions(before: result.model)
-        if global.json {
-            var document = PublishedDocument(result)
-            document.deleted = deletion.map(DeletionDocument.init)
-            return StandardOutput.json(document)
-        } else if result.isUnchanged {
-            notes.printUnchanged(result.model)
-        } else {
-            let model = result.model
-            StandardOutput.line(
-                "published \(model.reference): \(Units.files(model.files, bytes: model.bytes)), "
-                    + "\(Units.bytes(result.newBytes)) new")
-        }
-        deletion?.print()
+        let model = result.model
+        PushReport(result: result, deletion: deletion).print(
+            "published \(model.reference): \(Units.files(model.files, bytes: model.bytes)), "
+                + "\(Units.bytes(result.newBytes)) new", json: global.json, notes: notes)
     }
 
     private func deleteVersions(before model: ModelVersion) async throws -> ModelDeletion? {

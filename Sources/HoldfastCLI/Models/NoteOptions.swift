@@ -24,9 +24,8 @@ struct NoteOptions: ParsableArguments {
         return labels
     }
 
-    /// Says that no version was made, because this one has the same content.
-    func printUnchanged(_ model: ModelVersion) {
-        StandardOutput.line("nothing changed since \(model.reference)")
+    /// No version was made, because this one has the same content. Says so if it has another message or other labels.
+    func warnIfUnsaved(in model: ModelVersion) {
         if message ?? model.message != model.message || !label.allSatisfy(model.labelWords.contains) {
             StandardError.line(
                 "The message and labels were not saved. To save them, name a new version as NAME@VERSION.")

@@ -52,7 +52,8 @@ struct FolderListing: Sendable {
         guard try !Clutter.isOwn(root) else {
             throw HoldfastError(
                 .invalidArgument,
-                "'\(path)' holds a store or backups of Holdfast, with their secrets. Keep the model in another directory.")
+                "'\(path)' holds a store or backups of Holdfast, with their secrets. Keep the model in another directory."
+            )
         }
         signed = try Self.signedPaths(in: root)
         try walk(root, Scope(include: selection.include))

@@ -120,7 +120,8 @@ struct HubNotes: Sendable {
         return nil
     }
 
-    private static func directory(_ name: String, in parent: DirectoryHandle) throws(HoldfastError) -> DirectoryHandle? {
+    private static func directory(_ name: String, in parent: DirectoryHandle) throws(HoldfastError) -> DirectoryHandle?
+    {
         try parent.status(name).map(DirectoryHandle.isDirectory) == true ? try parent.directory(name) : nil
     }
 

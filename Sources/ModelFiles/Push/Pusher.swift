@@ -27,7 +27,8 @@ package struct Pusher<Plane: UploadPlane>: Sendable {
     /// plane throws; details then hold the `upload` that resumes the push. Cancelling the task ends it with `unavailable`.
     package static func push(
         _ path: String, as name: String, version: String? = nil, upload: String? = nil,
-        selection: FileSelection = FileSelection(), rateLimitBytesPerSecond: UInt64? = nil, plane: Plane, buffers: ChunkBuffers? = nil,
+        selection: FileSelection = FileSelection(), rateLimitBytesPerSecond: UInt64? = nil, plane: Plane,
+        buffers: ChunkBuffers? = nil,
         progress: (@Sendable (TransferProgress) -> Void)? = nil, began: (@Sendable (_ upload: String) -> Void)? = nil,
         admit: (PushPlan) async throws(HoldfastError) -> Void = { (_) in }
     ) async throws(HoldfastError) -> PushResult {
@@ -37,7 +38,9 @@ package struct Pusher<Plane: UploadPlane>: Sendable {
             throw HoldfastError(.invalidArgument, "The rate limit must be at least 1 byte per second.")
         }
         let upload = try uploadID(upload)
-        let plan = try await WorkThreads.models.run { () throws(HoldfastError) in try PushPlan(path: path, selection: selection) }
+        let plan = try await WorkThreads.models.run { () throws(HoldfastError) in
+            try PushPlan(path: path, selection: selection)
+        }
         try await admit(plan)
         // Not before: a path that cannot be pushed leaves no upload that could be resumed.
         began?(upload.hex)

@@ -1,0 +1,48 @@
+internal import ArgumentParser
+internal import Holdfast
+
+/// What a push, an import or a copy tells when it has ended. As JSON, it is a `PublishedDocument` with more fields.
+struct PushReport: Encodable {
+    let result: PushResult
+    /// What `--keep` has deleted.
+    var deletion: ModelDeletion?
+
+    private enum CodingKeys: String, CodingKey { case warnings, mendedBytes }
+
+    func encode(to encoder: any Encoder) throws {
+        var document = PublishedDocument(result)
+        document.deleted = deletion.map(DeletionDocument.init)
+        try document.encode(to: encoder)
+        var container = encoder.container(keyedBy: CodingKeys.self)
+        try container.encode(result.warnings, forKey: .warnings)
+        try container.encode(result.mendedBytes, forKey: .mendedBytes)
+    }
+
+    /// - Parameters:
+    ///   - news: the line for people if there is a new version.
+    ///   - notes: what the caller wanted to save with it.
+    func print(_ news: String, json: Bool, notes: NoteOptions? = nil) {
+        if json { return StandardOutput.json(self) }
+        let reference = result.model.reference
+        if !result.isUnchanged {
+            StandardOutput.line(news)
+        } else {
+            let mended = "mended \(reference): sent \(Units.bytes(result.mendedBytes)) that the node lacked"
+            StandardOutput.line(result.mendedBytes > 0 ? mended : "nothing changed since \(reference)")
+            notes?.warnIfUnsaved(in: result.model)
+        }
+        deletion?.print()
+        for warning in result.warnings {
+            let isNote = warning.kind == .leftOut || warning.kind == .noTensorTable
+            StandardError.line("\(isNote ? "Note" : "Warning"): \(warning.message)")
+        }
+    }
+}
+
+/// Which files of a directory are pushed.
+struct SelectionOptions: ParsableArguments {
+    @Option(help: ArgumentHelp("Take only files that match. Repeat it for more patterns.", valueName: "pattern"))
+    var include: [String] = []
+    @Option(help: ArgumentHelp("Leave out files that match, such as '*.bin' or onnx/.", valueName: "pattern"))
+    var exclude: [String] = []
+}
