@@ -19,4 +19,18 @@ package enum NewLineage {
         batch.put(RowKey.lineage, [1] + lineage.bytes)
         if leaps { batch.put(RowKey.leapDue, [1]) } else { batch.delete(RowKey.leapDue) }
     }
+
+    /// Keeps the tokens that only the old cluster's site had, such as that of its first administrator, but none for
+    /// joining. Call it after `begin`.
+    package static func keepTokens(of access: AccessTable, into batch: inout WriteBatch) {
+        for token in access.localClientTokens { batch.put(RowKey.localTokens + token.id.bytes, token.encoded()) }
+    }
+}
+
+extension AccessTable {
+    /// The clients' tokens that make no revision. Only a backup saves them, and the archive does not.
+    package var localClientTokens: [TokenRecord] { tokens.filter { $0.isLocal && $0.kind == .client } }
+
+    /// Changes whenever one of these tokens is made or changes its state.
+    package var localTokenStates: [String] { localClientTokens.map { "\($0.id) \($0.state.rawValue)" } }
 }
