@@ -39,11 +39,21 @@ package struct BackupManifest: Codable, Sendable, Hashable {
     package var release = HoldfastVersion.number
     package var contents = ObjectReference(hash: .zero, name: "")
     package var succeeds: Succession?
+    /// Where its history has left others behind. Nil in a backup of release 0.1.0, as is the next field.
+    var leaps: [Leap]?
+    /// `AccessTable.localTokenStates`.
+    package var localTokens: [String]?
 
     /// Whether this backup is older than the other one of the same owner.
     package func precedes(_ other: BackupManifest) -> Bool {
         (timeline.epoch, number, time, id) < (other.timeline.epoch, other.number, other.time, other.id)
     }
+}
+
+/// The revisions between these two belong to a history that was given up.
+struct Leap: Codable, Sendable, Hashable {
+    var after: UInt64
+    var first: UInt64
 }
 
 /// The clusters whose place a restored cluster has taken in a repository, and since when.
@@ -178,23 +188,6 @@ package struct BackupProof: Codable, Sendable {
     }
 }
 
-/// `marks/TIMELINE-NODE`: how far the archive of a timeline should reach. Only marks are ever overwritten.
-package struct ArchiveMark: Codable, Sendable {
-    var timeline: Timeline
-    /// No write that was acknowledged before this time has a higher revision.
-    package var time: UInt64
-    var revision: UInt64
-    /// The newest revision that had published a version.
-    var published: UInt64
-
-    package init(timeline: Timeline, time: UInt64, revision: UInt64, published: UInt64) {
-        self.timeline = timeline
-        self.time = time
-        self.revision = revision
-        self.published = published
-    }
-}
-
 /// One stored attempt of an object: `NAME.ATTEMPT.SIZE`.
 package struct StoredCopy: Sendable, Hashable {
     /// With attempt and size.
@@ -204,6 +197,8 @@ package struct StoredCopy: Sendable, Hashable {
     package var bytes: UInt64
     /// Whether it has the size that its name states, and no verification has found wrong bytes in it.
     package var isSound: Bool
+    /// Whether the bucket has moved it to a class from which it must be thawed before anybody can read it.
+    package var isArchived = false
 
     /// Nil for a name that is not ours.
     init?(_ storedName: String, bytes: UInt64, damaged: Set<String> = []) {

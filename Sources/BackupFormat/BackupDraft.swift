@@ -44,6 +44,10 @@ package struct BackupDraft: Sendable {
             cluster: state.cluster, timeline: timeline, time: time,
             lastWrite: try FeedReader.time(of: applied.revision, rows: rows) ?? 0, revision: applied.revision,
             hash: applied.feedHash, exclude: Set(options.exclude).sorted())
+        manifest.leaps = try Leaps.newest(at: ReadPoint(applied), rows: rows).map {
+            Leap(after: $0.after, first: $0.first)
+        }
+        manifest.localTokens = try AccessTable(at: ReadPoint(applied), rows: rows).localTokenStates
         for file in state.files { self.rows[file.name] = try add(path(file)) }
         program = try options.program.map { try add($0) } ?? []
         let excluded = try options.exclude.map { try NamePattern($0) }

@@ -22,6 +22,8 @@ package enum BackupLimits {
     static let joinedBytesMax: UInt64 = 16 << 20
     /// Pieces are joined by the hour.
     package static let joinedMilliseconds: UInt64 = 3_600_000
+    /// A quiet cluster writes a mark in one of so many rounds of the archive: by default, every five minutes.
+    package static let quietRoundsMax: UInt64 = 30
     /// Requests to a store that are under way at once.
     package static let window = 8
     /// After each write of the node, its backups use only one thread for this long.

@@ -9,9 +9,13 @@ package struct Catalog: Sendable {
     package var unreadable: [String] = []
     /// Oldest first.
     package var proofs: [BackupProof] = []
-    /// By their names.
+    /// Those that count, by their names.
     package var marks: [String: ArchiveMark] = [:]
+    /// The names of all marks.
+    package var markNames: Set<String> = []
     package var pieces: [ArchivePiece] = []
+    /// Timelines as a recovered cluster has stored them, with the owner that they have in this catalog.
+    package var separated: [Timeline: Lineage] = [:]
 
     package func backups(of owner: Lineage) -> [BackupManifest] { backups.filter { $0.timeline.owner == owner } }
 
@@ -98,27 +102,47 @@ package struct Catalog: Sendable {
         return chain
     }
 
-    /// The stretches of time in which every moment can be restored, for each timeline the oldest first.
+    /// The stretches of time in which every moment can be restored, the oldest first. One goes on into a later epoch
+    /// if its archive reaches a backup of that epoch.
     package var ranges: [MomentRange] {
-        var ranges: [MomentRange] = []
-        var last: [Timeline: Int] = [:]
+        var ranges: [(range: MomentRange, last: BackupManifest)] = []
+        var open: [Timeline: (place: Int, reach: UInt64)] = [:]
         let verdicts = verdicts
         for backup in backups.filter({ verdicts[$0.id]?.damage == nil }).sorted(by: {
             $0.revision < $1.revision || ($0.revision == $1.revision && $0.precedes($1))
         }) {
-            if last[backup.timeline].map({ backup.revision > ranges[$0].throughRevision }) ?? true {
-                last[backup.timeline] = ranges.count
-                ranges.append(range(from: backup))
+            let timeline = backup.timeline
+            if open[timeline].map({ backup.revision > $0.reach }) ?? true {
+                var own = range(from: backup)
+                let place = ranges.lastIndex {
+                    $0.last.timeline.owner == timeline.owner && $0.last.timeline.epoch < timeline.epoch
+                        && backup.revision <= $0.range.throughRevision
+                }
+                open[timeline] = (place ?? ranges.count, own.throughRevision)
+                if let place {
+                    own.fromMilliseconds = ranges[place].range.fromMilliseconds
+                    own.fromRevision = ranges[place].range.fromRevision
+                    ranges[place] = (own, backup)
+                } else {
+                    ranges.append((own, backup))
+                }
             }
-            guard let place = last[backup.timeline] else { continue }
-            let marked = lastMarks(in: backup.timeline, through: ranges[place].throughRevision).filter {
-                $0.published <= backup.revision
-            }
+            guard let (place, reach) = open[timeline], ranges[place].last.timeline == timeline else { continue }
+            let marked = lastMarks(in: timeline, through: reach).filter { $0.published <= backup.revision }
             let until = marked.map(\.time).reduce(backup.time, max)
-            ranges[place].keysUntilMilliseconds = max(ranges[place].keysUntilMilliseconds, until)
-            ranges[place].modelsUntilMilliseconds = max(ranges[place].modelsUntilMilliseconds, until)
+            var range = ranges[place].range
+            range.keysUntilMilliseconds = max(range.keysUntilMilliseconds, until)
+            range.modelsUntilMilliseconds = max(range.modelsUntilMilliseconds, until)
+            ranges[place] = (range, backup)
         }
-        return ranges.sorted { $0.fromMilliseconds < $1.fromMilliseconds }
+        return ranges.map { range, last in
+            var range = range
+            range.lastBackup = last.id
+            range.givenUpFromRevision = givenUp(range.throughRevision, in: last.timeline).map {
+                max($0 + 1, range.fromRevision)
+            }
+            return range
+        }.sorted { $0.fromMilliseconds < $1.fromMilliseconds }
     }
 
     /// How far the archive leads on from a backup.
@@ -157,7 +181,9 @@ package struct Catalog: Sendable {
         let proven = newestProven(among: own.filter { $0.exclude.allSatisfy(allowed.contains) })
         return BackupCatalog(
             backups: backups.sorted { $0.time < $1.time }.map {
-                BackupSummary($0, proven: verdicts[$0.id]?.level, damage: verdicts[$0.id]?.damage)
+                var summary = BackupSummary($0, proven: verdicts[$0.id]?.level, damage: verdicts[$0.id]?.damage)
+                if givenUp($0.revision, in: $0.timeline) != nil { summary.isGivenUp = true }
+                return summary
             },
             unreadable: unreadable, ranges: ranges,
             provenMilliseconds: Dictionary(uniqueKeysWithValues: proven.map { ($0.key.rawValue, $0.value.time) }))

@@ -95,6 +95,8 @@ extension Repository {
         let name = "backups/" + manifest.id
         for tries in 1... {
             do throws(HoldfastError) {
+                // A locked bucket refuses to overwrite a first attempt that has arrived. The write reports other errors.
+                if tries > 1, (try? await vault.read(BackupManifest.self, at: name)) == manifest { break }
                 try await vault.write(manifest, at: name, replacing: tries > 1)
                 break
             } catch {

@@ -102,20 +102,38 @@ package final class Repository: Sendable {
             try await vault.names(in: "proofs/"), in: "proofs/", known: memory.withLock { $0.proofs })
         memory.withLock { ($0.manifests, $0.proofs) = (manifests.found, proofs.found) }
         // The marks come first, so that the pieces reach at least as far.
-        let marks = try await documents(
-            try await vault.names(in: "marks/"), in: "marks/", known: [String: ArchiveMark]())
-        // A mark from the future was written with a wrong clock. Numbers are added to, so they must leave room.
-        let soon = WallClock.milliseconds + 60_000
+        let (markNames, marks) = try await marks()
+        // Numbers are added to, so they must leave room.
         let absurd = manifests.found.filter { max($1.number, $1.time, $1.revision) >= 1 << 62 }.keys
-        return Catalog(
+        var catalog = Catalog(
             backups: manifests.found.filter { !absurd.contains($0.key) }.values.sorted { $0.precedes($1) },
             unreadable: (manifests.damaged + absurd).sorted(),
             proofs: proofs.found.values.filter { $0.number < 1 << 62 }.sorted {
                 ($0.number, $0.time) < ($1.number, $1.time)
             },
-            marks: marks.found.filter { $0.value.time < soon },
+            marks: marks, markNames: Set(markNames),
             pieces: try await inventory(of: "feed/").all.filter { vault.isSealed(name: $0.name) }.compactMap(
                 ArchivePiece.init))
+        catalog.separateRecovered()
+        return catalog
+    }
+
+    /// The names of all marks, without their folder.
+    package func markNames() async throws(HoldfastError) -> [String] { try await vault.names(in: "marks/") }
+
+    /// These names, and the marks that count.
+    private func marks() async throws(HoldfastError) -> (names: [String], marks: [String: ArchiveMark]) {
+        var tries = 0
+        while true {
+            // A mark from the future was written with a wrong clock.
+            let (names, soon) = (try await markNames(), WallClock.milliseconds + 60_000)
+            let newest = ArchiveMark.newest(of: names, before: soon)
+            let (found, damaged) = try await documents(newest, in: "marks/", known: [String: ArchiveMark]())
+            tries += 1
+            // A mark that is gone has a newer one.
+            guard found.count + damaged.count == newest.count || tries == BackupLimits.triesMax else { continue }
+            return (names, found.filter { $0.value.time < soon })
+        }
     }
 
     private func documents<Document: Decodable & Sendable>(
@@ -203,8 +221,9 @@ extension Repository: BackupReader {
                 do throws(HoldfastError) {
                     if let bytes = try await read(copy, bytesMax: bytesMax) { return bytes }
                 } catch {
-                    guard error.code == .corrupted else { throw error }
-                    failure = Vault.damaged(copy.storedName)
+                    // An archived copy is not lost, so its error must not pass for damage.
+                    guard error.code == .corrupted || error.code == .preconditionFailed else { throw error }
+                    if failure.isDamage { failure = error.code == .corrupted ? Vault.damaged(copy.storedName) : error }
                 }
             }
         }

@@ -14,6 +14,8 @@ package struct RestorePlan: Codable, Sendable {
     package var shortfall: String?
     /// The claim that protects all of this; nil if the repository took none.
     package var claim: String?
+    /// A forced promotion has given up the revisions above this one; nil if it has given up none that are read.
+    var givenUpAbove: UInt64?
 
     /// Exactly one backup.
     package init(_ base: BackupManifest) { self.base = base }
@@ -44,10 +46,12 @@ package struct RestorePlan: Codable, Sendable {
             }
             base = reaches == true ? sound ?? newest : newest
         }
+        givenUpAbove = catalog.givenUp(base.revision, in: base.timeline)
         guard point.backup == nil || point.hasMoment else { return }
         try followArchive(in: catalog)
         let own = catalog.backups(of: base.timeline.owner)
         let end = catalog.pieces.first { $0.copy.name == pieces.last }?.through ?? base.revision
+        givenUpAbove = givenUpAbove ?? catalog.givenUp(end, in: base.timeline)
         // Backups that leave models out must not push aside those that have them.
         let patterns = Set(own.map(\.exclude)).sorted { ($0.count, $0.joined()) < ($1.count, $1.joined()) }
         for exclude in patterns.prefix(4) {
@@ -60,10 +64,19 @@ package struct RestorePlan: Codable, Sendable {
         donors += own.filter { $0.timeline != base.timeline && base.precedes($0) }.prefix(1)
     }
 
+    /// What the caller must know about the state that this plan has led to; nil for nothing.
+    package func warning(at revision: UInt64) -> String? {
+        guard let givenUpAbove, revision > givenUpAbove else { return nil }
+        return
+            "This is from a history that was given up: the other site was promoted by force, and went on without its "
+            + "last writes."
+    }
+
     private mutating func followArchive(in catalog: Catalog) throws(HoldfastError) {
         let range = catalog.range(from: base)
         // A later backup with the same revision shows that nothing was written until then.
-        let until = catalog.backups.filter { $0.timeline == base.timeline && $0.revision <= range.throughRevision }
+        let until = catalog.backups(of: base.timeline.owner)
+            .filter { (base.revision...range.throughRevision).contains($0.revision) }
             .map(\.time).reduce(range.keysUntilMilliseconds, max)
         let reach = "revision \(range.throughRevision), as of \(WallClock.text(until))"
         guard untilMilliseconds ?? 0 <= until, untilRevision ?? 0 <= range.throughRevision else {
@@ -102,7 +115,7 @@ extension Catalog {
                     + "holdfast backup list")
         }
         let fitting = backups.filter(fits)
-        guard let newest = fitting.max(by: { $0.time < $1.time }) else {
+        guard !fitting.isEmpty else {
             throw HoldfastError(
                 .notFound,
                 backups.isEmpty
@@ -110,21 +123,7 @@ extension Catalog {
                     : "All backups are newer than that moment, and times are in UTC. See them with: holdfast backup list"
             )
         }
-        if let owner, fitting.contains(where: { $0.timeline.owner == owner }) {
-            return fitting.filter { $0.timeline.owner == owner }
-        }
-        // A restored cluster takes the place of those that had ended before. Any other two clusters may be anything.
-        let owners = Set(fitting.map(\.timeline.owner)).subtracting([newest.timeline.owner])
-        let succession = backups(of: newest.timeline.owner).compactMap(\.succeeds).first
-        let times =
-            backups.filter { owners.contains($0.timeline.owner) }.map(\.time)
-            + marks.values.filter { owners.contains($0.timeline.owner) }.map(\.time)
-        guard owners.isSubset(of: succession?.owners ?? []), times.allSatisfy({ $0 < succession?.since ?? 0 }) else {
-            throw HoldfastError(
-                .invalidArgument,
-                "Several clusters have backups in this repository. Name the ID of a backup from: holdfast backup list")
-        }
-        return fitting.filter { $0.timeline.owner == newest.timeline.owner }
+        return try oneHistory(among: fitting, owner: owner)
     }
 }
 
@@ -136,6 +135,7 @@ extension Repository {
             var catalog = try await catalog()
             catalog.pieces.removeAll { doomedBefore.contains($0.copy.name) }
             var plan = try RestorePlan(try await withModel(point, in: catalog, owner: owner), in: catalog, owner: owner)
+            if point.backup == nil { try await requireAgreement(with: plan.base, in: catalog) }
             let ids = ([plan.base] + plan.donors).map(\.id)
             var own = BackupClaim(time: WallClock.milliseconds, objects: plan.pieces)
             for id in ids {

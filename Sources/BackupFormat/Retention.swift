@@ -63,8 +63,8 @@ package struct Retention: Sendable {
         }
     }
 
-    /// The marks of timelines that have nothing left, and the proofs that say nothing about a kept backup that a newer
-    /// proof of the same level does not say.
+    /// The marks that newer ones have replaced or whose timelines have nothing left, and the proofs that say nothing
+    /// about a kept backup that a newer proof of the same level does not say.
     package var obsoleteDocuments: [String] {
         let (gone, used) = (Set(forgotten.map(\.id)), Set(catalog.pieces.map(\.timeline)))
         let kept = catalog.backups.filter { !gone.contains($0.id) }
@@ -82,7 +82,11 @@ package struct Retention: Sendable {
             return !named.contains { open[proof.level]?.contains($0) == true }
                 && !kept.contains { proof.failed[$0.id] != nil && catalog.isLastFailure(proof, of: $0.id) }
         }
-        return marks.keys.sorted().map { "marks/" + $0 } + proofs.map { "proofs/" + $0.id }
+        let writers = timelines.map { $0.name + "-" }
+        let superseded = catalog.markNames.filter { name in
+            catalog.marks[name] == nil && writers.contains { name.hasPrefix($0) }
+        }
+        return superseded.union(marks.keys).sorted().map { "marks/" + $0 } + proofs.map { "proofs/" + $0.id }
     }
 
     private var timelines: Set<Timeline> {

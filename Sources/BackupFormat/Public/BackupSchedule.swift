@@ -142,7 +142,7 @@ public struct BackupRepository: Codable, Sendable {
     public var url: String
     /// What the cluster does there by itself.
     public var schedule: BackupSchedule
-    /// False in a cluster that was restored or recovered: it writes nothing there until somebody says so.
+    /// False in a cluster that was restored, recovered or copied: it writes nothing there until somebody says so.
     public var isOwn: Bool
     /// False if the repository refuses deletions. The cluster then frees no space there.
     public var deletes: Bool

@@ -143,6 +143,8 @@ public struct BackupSummary: Codable, Sendable, Hashable {
     public var proven: BackupLevel?
     /// Why it has failed a verification; nil if it has not.
     public var damage: String?
+    /// True if it has writes that a forced promotion has given up; nil if the repository does not show that.
+    public var isGivenUp: Bool?
 
     package init(_ backup: BackupManifest, proven: BackupLevel? = nil, damage: String? = nil) {
         (id, cluster, clusterID, kind) = (backup.id, backup.cluster, backup.timeline.owner.hex, backup.kind)
@@ -157,7 +159,7 @@ public struct BackupSummary: Codable, Sendable, Hashable {
 public struct MomentRange: Codable, Sendable, Hashable {
     /// As in `BackupSummary`.
     public var clusterID: String
-    /// Tells the sites and epochs of one cluster apart.
+    /// Tells the sites and epochs of one cluster apart. It is the one in which the range ends.
     public var timeline: String
     /// The time of its first backup.
     public var fromMilliseconds: UInt64
@@ -169,6 +171,10 @@ public struct MomentRange: Codable, Sendable, Hashable {
     public var fromRevision: Revision
     /// Its last revision.
     public var throughRevision: Revision
+    /// The ID of its newest backup.
+    public var lastBackup: String?
+    /// The first of its revisions that a forced promotion has given up; nil for none.
+    public var givenUpFromRevision: Revision?
 }
 
 /// What a repository holds.
@@ -323,6 +329,8 @@ public struct RestoreResult: Codable, Sendable {
     public var lastWriteMilliseconds: UInt64
     /// Why the state is older than the one that was asked for; nil if it is not.
     public var shortfall: String?
+    /// Says that the state has writes which a forced promotion has given up; nil if it has none.
+    public var warning: String?
     /// Whether a claim kept others from deleting what the restore was reading.
     public var isProtected: Bool
     /// How many versions can be pulled.

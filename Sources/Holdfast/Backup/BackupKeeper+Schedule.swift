@@ -44,7 +44,7 @@ extension BackupKeeper {
     }
 
     /// The last reading, unless that is old.
-    private func recentCatalog() async throws(HoldfastError) -> Catalog {
+    func recentCatalog() async throws(HoldfastError) -> Catalog {
         let (known, readAt, now) = state.withLock { ($0.catalog, $0.readAt, WallClock.milliseconds) }
         if let known, (readAt...readAt + BackupLimits.retryMillisecondsMax).contains(now) { return known }
         return try await catalog()
@@ -54,8 +54,11 @@ extension BackupKeeper {
         func due(in catalog: Catalog) -> BackupKind? {
             let (replicated, now) = (node.state, WallClock.milliseconds)
             let hasGap = standing.hasGap && Self.hasGap(catalog, timeline, floor: replicated.applied.feedFloor)
+            // The archive lacks these too, and a restore must not bring a revoked token back to life.
+            let tokens = catalog.backups.last { $0.timeline == timeline }?.localTokens
+            let lacksTokens = tokens != nil && tokens != replicated.access.localTokenStates
             return schedule.dueBackup(
-                in: catalog, timeline, published: replicated.publishedRevision, hasGap: hasGap, now: now)
+                in: catalog, timeline, published: replicated.publishedRevision, hasGap: hasGap || lacksTokens, now: now)
         }
         let hour = BackupLimits.joinedMilliseconds
         let isNewHour = state.withLock { $0.joinedAt / hour != WallClock.milliseconds / hour }
@@ -93,80 +96,5 @@ extension BackupKeeper {
                     .corrupted, "A repository that keeps damaging backups gets longer and longer pauses.")
             }
         }
-    }
-
-    // MARK: The archive
-
-    /// Whether the feed has lost revisions that follow the newest backup, before the archive had them.
-    private static func hasGap(_ catalog: Catalog, _ timeline: Timeline, floor: UInt64) -> Bool {
-        catalog.backups.last { $0.timeline == timeline }.map { catalog.range(from: $0).throughRevision + 1 < floor }
-            ?? false
-    }
-
-    /// Stores all revisions that the archive lacks, and then the mark.
-    private func archive(_ schedule: BackupSchedule, _ timeline: Timeline) async throws(HoldfastError) {
-        // The gap shows also while the repository is away.
-        if let known = state.withLock({ $0.catalog }) { noteGap(in: known, timeline) }
-        let markName = "\(timeline.name)-\(node.commands.node)"
-        var catalog = try await recentCatalog()
-        try await requireRepository()
-        if try await !endsAsKnown(catalog, timeline, markName: markName) { catalog = try await self.catalog() }
-        let time = try await confirmedTime()
-        let replicated = node.state
-        let applied = replicated.applied
-        func end(from revision: UInt64) -> UInt64? {
-            let end = catalog.chain(in: timeline, from: revision).last?.through ?? revision
-            return end + 1 >= applied.feedFloor ? end : nil
-        }
-        // The archive mends every stretch after a kept backup that the feed still has. Else it begins anew, for the next backup.
-        var position = state.withLock { state in
-            var reached: UInt64?
-            for base in Retention(schedule, catalog, current: timeline, now: time).bases where base.timeline == timeline
-            {
-                reached = reached ?? end(from: base.revision)
-            }
-            if end(from: state.archiveStart) == nil { state.archiveStart = applied.revision }
-            return reached ?? end(from: state.archiveStart) ?? applied.revision
-        }
-        let archive = FeedArchive(repository: repository, timeline: timeline)
-        while position < applied.revision {
-            guard let piece = try await archive.store(after: position, of: applied, at: time, rows: service.rows) else {
-                break
-            }
-            state.withLock { $0.catalog?.pieces.append(piece) }
-            position =
-                state.withLock { $0.catalog }?.chain(in: timeline, from: piece.through).last?.through ?? piece.through
-        }
-        let mark = ArchiveMark(
-            timeline: timeline, time: time, revision: applied.revision, published: replicated.publishedRevision)
-        try await repository.vault.write(mark, at: "marks/" + markName, replacing: true)
-        let known = state.withLock { state in
-            state.catalog?.marks[markName] = mark
-            if let catalog = state.catalog { state.standing.takeRange(in: catalog) }
-            return state.catalog
-        }
-        if let known { noteGap(in: known, timeline) }
-    }
-
-    /// Whether the repository still has this node's last mark and the last piece. Somebody may have emptied it, or put an
-    /// older copy in its place.
-    private func endsAsKnown(_ catalog: Catalog, _ timeline: Timeline, markName: String) async throws(HoldfastError)
-        -> Bool
-    {
-        // If the mark cannot be read, the new reading tells why.
-        let mark = try? await repository.vault.read(ArchiveMark.self, at: "marks/" + markName)
-        guard mark?.time == catalog.marks[markName]?.time else { return false }
-        let name = timeline.name
-        let own = catalog.pieces.filter { $0.timeline == name && $0.copy.isSound }
-        guard let last = own.max(by: { $0.through < $1.through })?.copy else { return true }
-        return try await repository.vault.list(last.storedName).first?.bytes == last.bytes
-    }
-
-    private func noteGap(in catalog: Catalog, _ timeline: Timeline) {
-        let hasGap = Self.hasGap(catalog, timeline, floor: node.state.applied.feedFloor)
-        guard state.withLock({ exchange(&$0.standing.hasGap, with: hasGap) }) != hasGap, hasGap else { return }
-        node.log(
-            .warning, "The archive has a gap, because the cluster forgot history that it lacked. A new backup follows.",
-            ["repository": name])
     }
 }

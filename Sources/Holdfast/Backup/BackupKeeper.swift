@@ -30,6 +30,11 @@ final class BackupKeeper: Sendable {
         var joinedAt = WallClock.milliseconds
         /// Where the archive goes on if it leads on from no backup.
         var archiveStart: UInt64 = 0
+        /// The mark that this node wrote last, and since when its revision is the newest one.
+        var lastMark: ArchiveMark?
+        var quietSince: UInt64 = 0
+        /// A later mark with the same revision, which is not written yet.
+        var heldMark: ArchiveMark?
         /// The schedule's tasks. Each set waits for the one before it.
         var tasks: Task<Void, Never>?
     }
@@ -87,6 +92,7 @@ final class BackupKeeper: Sendable {
             state.noted = noted
             if duty == nil || duty != state.duty {
                 (state.standing, state.catalog, state.archiveStart) = (noted, nil, revision)
+                (state.lastMark, state.heldMark) = (nil, nil)
             }
             guard duty != state.duty || settings != state.settings else { return }
             (state.duty, state.settings) = (duty, settings)
@@ -116,13 +122,13 @@ final class BackupKeeper: Sendable {
     /// The timeline that this node may write to now.
     func requireDuty() throws(HoldfastError) -> Timeline {
         if let duty = state.withLock({ $0.duty }) { return duty.timeline }
-        guard settings.owner != service.timeline?.owner else {
+        guard settings.owner != service.owner else {
             throw HoldfastError(.unavailable, "This node no longer leads. Try again.")
         }
         throw HoldfastError(
             .preconditionFailed,
-            "This cluster was restored or recovered, so it writes nothing to '\(name)' until you allow it: holdfast "
-                + "backup schedule resume --repository \(name)")
+            "This cluster was restored, recovered or copied, so it writes nothing to '\(name)' until you allow it: "
+                + "holdfast backup schedule resume --repository \(name)")
     }
 
     // MARK: Looking
@@ -143,10 +149,12 @@ final class BackupKeeper: Sendable {
             try await recording("listing") { () throws(HoldfastError) in
                 try await requireRepository()
                 let catalog = try await repository.catalog()
+                try await compareHistory(with: catalog)
                 state.withLock { state in
                     guard let duty = state.duty else { return }
                     (state.catalog, state.readAt) = (catalog, WallClock.milliseconds)
                     state.standing.take(catalog, of: duty.timeline.owner, state.settings.schedule)
+                    state.takeRange()
                 }
                 return catalog
             }
@@ -164,7 +172,9 @@ final class BackupKeeper: Sendable {
             }
             return value
         } catch {
-            guard !Task.isCancelled, service.isInCharge, ![.notFound, .invalidArgument].contains(error.code) else {
+            guard !Task.isCancelled, service.isInCharge, service.owner != nil,
+                ![.notFound, .invalidArgument].contains(error.code)
+            else {
                 throw error
             }
             let reason = String(error.message.prefix(1_000))
@@ -226,6 +236,8 @@ final class BackupKeeper: Sendable {
         let directory = node.directory.layout.backupWork + "/" + Repository.newRun()
         let backup = try await recording("backup") { () throws(HoldfastError) in
             try await requireRepository()
+            try await compareHistory(with: try await repository.catalog())
+            _ = try requireDuty()
             return try await Backups.working(in: directory) { () throws(HoldfastError) in
                 let draft = try await draft(options, in: directory)
                 guard draft.manifest.timeline == timeline else {
@@ -234,6 +246,8 @@ final class BackupKeeper: Sendable {
                 // A version that is freed meanwhile keeps its chunks until the backup has them.
                 let pin = node.chunks.pin(draft.versions.flatMap { $0.chunks ?? [] })
                 defer { pin.release() }
+                // So no reader sees a gap before this backup. If it fails, the archive tries again and reports it.
+                if !schedule.isPaused { try? await completeEarlierTimelines(schedule, timeline) }
                 return try await repository.backUp(draft, options, progress: meter)
             }
         }
@@ -365,7 +379,6 @@ extension BackupRepository.Standing {
             last?.id, last?.time, last?.milliseconds, last?.bytes
         )
         provenMilliseconds = catalog.summary(for: owner, exclude: schedule.exclude).provenMilliseconds
-        takeRange(in: catalog)
         hasDamagedArchive =
             catalog.proofs.last { $0.passed.contains { id in own.contains { $0.id == id } } }?.damagedArchive == true
         damaged = catalog.unreadable.count + own.count { verdicts[$0.id]?.damage != nil }

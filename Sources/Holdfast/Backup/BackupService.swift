@@ -51,6 +51,7 @@ final class BackupService: Sendable {
     let configuration: NodeConfiguration
     let secrets: BackupSecrets
     let jobs = BackupJobs()
+    let naming = Mutex(Naming())
     /// Held while the settings change.
     let changing = ByteBudget(bytes: 1)
     private let refreshing = ByteBudget(bytes: 1)
@@ -68,8 +69,11 @@ final class BackupService: Sendable {
 
     var timeline: Timeline? {
         let state = node.state
-        return state.lineage.map { Timeline(site: $0, state.site) }
+        return state.lineage.map { Timeline(site: $0, state.site, name: naming.withLock { $0.name }) }
     }
+
+    /// The name under which this cluster may write; nil while it waits for one of its own.
+    var owner: Lineage? { naming.withLock { $0.isSettled } ? timeline?.owner : nil }
 
     /// Whether this node is the one that writes backups now.
     var isInCharge: Bool { node.leads && node.state.site.acknowledges && !node.commands.isQuarantined }
@@ -122,13 +126,20 @@ final class BackupService: Sendable {
     func refresh(isUrgent: Bool = false) async throws(HoldfastError) {
         try await refreshing.take(1)
         defer { refreshing.give(1) }
-        let documents = try await node.answering { () throws(Refusal) in
-            try await node.read { try BackupCommand.documents(rows: $0) }
+        // A site that takes over meanwhile may have newer rows than those that are read here.
+        let wasInCharge = isInCharge
+        var stored = try await readSettings()
+        do throws(HoldfastError) {
+            if try await settleName(owners: stored.map(\.settings.owner)) {
+                stored = try await readSettings()
+                naming.withLock { $0.isSettled = true }
+            }
+        } catch {
+            node.log(.debug, "This node could not settle the name of its backups.", ["reason": error.message])
         }
         let old = entries.withLock { $0 }
         var new: [String: Entry] = [:]
-        for (name, document, noted) in documents {
-            let settings = try Vault.decode(RepositorySettings.self, from: ByteBuffer(bytes: document))
+        for (name, settings, noted) in stored {
             let note = noted.flatMap { try? Vault.decode(RepositoryNote.self, from: ByteBuffer(bytes: $0)) }
             let isCurrent = note?.id == settings.id && note?.timeline.owner == timeline?.owner
             var entry = Entry(settings: settings, standing: (isCurrent ? note?.standing : nil) ?? .init())
@@ -150,11 +161,27 @@ final class BackupService: Sendable {
             pruneAt.withLock { $0 = $0 ?? .now() }
             Task { await entry.keeper?.stop() }
         }
-        let term = isInCharge ? node.ledTerm : nil
+        let term = wasInCharge && isInCharge && owner != nil ? node.ledTerm : nil
         for entry in new.values {
             let duty = term.flatMap { term in timeline.map { BackupKeeper.Duty(term: term, timeline: $0) } }
             entry.keeper?.take(
                 entry.settings, noted: entry.standing, duty: duty?.timeline.owner == entry.settings.owner ? duty : nil)
+        }
+    }
+
+    /// Reads the settings of all repositories, and takes the cluster's name from the same rows.
+    private func readSettings() async throws(HoldfastError) -> [(
+        name: String, settings: RepositorySettings, note: [UInt8]?
+    )] {
+        let (documents, history) = try await node.answering { () throws(Refusal) in
+            try await node.read { (try BackupCommand.documents(rows: $0), try HistoryName.read(rows: $0)) }
+        }
+        naming.withLock { $0.name = history }
+        return try documents.map { (document) throws(HoldfastError) in
+            (
+                document.name, try Vault.decode(RepositorySettings.self, from: ByteBuffer(bytes: document.settings)),
+                document.note
+            )
         }
     }
 
@@ -215,7 +242,7 @@ final class BackupService: Sendable {
     }
 
     var repositories: [BackupRepository] {
-        let owner = timeline?.owner
+        let owner = owner
         return entries.withLock { $0 }.sorted { $0.key < $1.key }.map { name, entry in
             BackupRepository(
                 name: name, url: entry.settings.url, schedule: entry.settings.schedule,

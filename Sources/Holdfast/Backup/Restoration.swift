@@ -47,23 +47,33 @@ struct Restoration: Sendable {
                 let time = try FeedReader.time(of: head.state.revision, rows: rows) ?? 0
                 var batch = WriteBatch()
                 NewLineage.begin(lineage, member: options.node, leaps: true, into: &batch)
+                NewLineage.keepTokens(of: try AccessTable(at: ReadPoint(head.state), rows: rows), into: &batch)
+                let published = try ModelReader.list(at: ReadPoint(head.state), rows: rows).map {
+                    (label: "\($0.name)@\($0.version)", revision: $0.publishedRevision)
+                }
                 try rows.write(batch)
                 try rows.flush()
-                return (head: head, versions: versions, time: time, path: rows.path)
+                return (head: head, versions: versions, published: published, time: time, path: rows.path)
             }
         }
         var result = RestoreResult(
             backup: BackupSummary(plan.base), cluster: request.cluster, clusterID: lineage.hex,
             revision: found.head.state.revision, hash: found.head.state.feedHash.hex, lastWriteMilliseconds: found.time,
             shortfall: plan.shortfall, isProtected: plan.claim != nil)
+        result.warning = plan.warning(at: result.revision)
         try await fetch(found.versions, contents, into: directory, isDrill: isDrill, &result)
         let lacking = result.damagedVersions + result.unsavedVersions
         guard lacking.isEmpty || options.allowsMissing else {
+            let first = found.published.filter { lacking.contains($0.label) }.map(\.revision).min() ?? 0
+            let older =
+                first > plan.base.revision
+                ? " Or restore the newest moment that has all its models: --revision \(first - 1)"
+                : " Or name backup \(plan.base.id), which is older."
             throw HoldfastError(
                 .corrupted,
                 "The repository lacks \(result.damagedVersions.isEmpty ? "" : "parts of ")\(lacking.inWords). The keys and "
                     + "\(result.versions) other versions can be restored: add --allow-missing."
-                    + (result.damagedVersions.isEmpty ? " Or name backup \(plan.base.id), which is older." : ""),
+                    + (result.damagedVersions.isEmpty ? older : ""),
                 details: ["missing": lacking.prefix(1_000).joined(separator: ",")])
         }
         guard !options.isForJoining else { return result }
@@ -168,8 +178,8 @@ struct Restoration: Sendable {
                 let reached = applier.state.revision
                 throw HoldfastError(
                     .corrupted,
-                    "The archive is damaged after revision \(reached), in \(name). Restore what comes before with "
-                        + "--revision \(reached), or name a newer backup.")
+                    "The archive is damaged after revision \(reached), or a copy of the cluster wrote \(name). Restore "
+                        + "what comes before with --revision \(reached), or name a newer backup.")
             }
         }
         guard plan.untilRevision ?? applier.state.revision == applier.state.revision else {

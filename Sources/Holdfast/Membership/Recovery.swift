@@ -74,7 +74,8 @@ struct Recovery {
             lastTerm: state.term, unconfirmedEntries: state.index - min(state.index, committed),
             revision: gap?.withoutLeap(state.revision) ?? state.revision, confirmedRevision: confirmed,
             unconfirmedModels: unconfirmed.map { "\($0.name)@\($0.version)" },
-            lackingModels: try ModelReader.lacking(at: ReadPoint(state), rows: rows, holds: stores.chunks.contains))
+            lackingModels: try ModelReader.lacking(at: ReadPoint(state), rows: rows, holds: stores.chunks.contains),
+            otherSite: try SiteView(loading: rows).record.peer?.endpoints ?? [])
     }
 
     /// Carries the recovery out and returns the new lineage and bootstrap ID.

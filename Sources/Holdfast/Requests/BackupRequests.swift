@@ -36,10 +36,12 @@ enum BackupRequests {
     static var handlers: [Handler] {
         [
             handler(add) { (job, service, _) throws(HoldfastError) in
-                try await service.add(job.input, named: job.repository)
+                try await service.requireName()
+                return try await service.add(job.input, named: job.repository)
             },
             handler(schedule) { (job, service, _) throws(HoldfastError) in
-                BackupList(backups: try await service.schedule(job.input, of: job.repository))
+                if job.input.resumes { try await service.requireName() }
+                return BackupList(backups: try await service.schedule(job.input, of: job.repository))
             },
             handler(remove) { (job, service, _) throws(HoldfastError) in
                 try await service.remove(job.repository)
@@ -49,6 +51,7 @@ enum BackupRequests {
                 FreedBytes(bytes: try await keeper.forget(asked.id))
             },
             work(list, isLogged: false) { (_, keeper, _) throws(HoldfastError) in
+                await keeper.writeHeldMark()
                 let (catalog, settings) = (try await keeper.catalog(), keeper.settings)
                 return catalog.summary(for: keeper.service.timeline?.owner, exclude: settings.schedule.exclude)
             },
@@ -63,6 +66,7 @@ enum BackupRequests {
             },
             work(plan) { (point, keeper, _) throws(HoldfastError) in
                 try await keeper.requireRepository()
+                await keeper.writeHeldMark()
                 return try await keeper.repository.plan(point, owner: keeper.service.timeline?.owner)
             },
             work(release, isLogged: false) { (asked, keeper, _) throws(HoldfastError) in
@@ -80,7 +84,11 @@ enum BackupRequests {
                 return RepositoryList(repositories: call.parts.backups.repositories)
             },
             .shared(nodes) { MemberSettings(time: WallClock.milliseconds, nodes: await $0.backups.memberSettings()) },
-            .task(node) { _, call in NodeSettings(settings: call.parts.backups.configuration.settings) },
+            .task(node) { _, call in
+                let service = call.parts.backups
+                return NodeSettings(
+                    settings: service.configuration.settings, isCopy: service.naming.withLock { $0.isCopy })
+            },
             .task(secrets) { (asked, call) async throws(HoldfastError) in
                 SecretsAnswer(location: try await call.parts.backups.secrets.all()[asked.id])
             },
@@ -188,6 +196,8 @@ struct MemberSettings: Codable, Sendable {
 
 struct NodeSettings: Codable, Sendable {
     var settings: [String: String]
+    /// Whether the node's directory is a copy; nil if the node does not know.
+    var isCopy: Bool?
 }
 
 struct SecretsAnswer: Codable, Sendable {

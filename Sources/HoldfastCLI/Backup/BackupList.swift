@@ -63,7 +63,7 @@ struct BackupList: AsyncParsableCommand {
                 backup.id, Units.time(milliseconds: backup.timeMilliseconds), String(backup.clusterID.prefix(8)),
                 backup.kind.rawValue, String(backup.revision), Units.bytes(backup.bytes), Units.bytes(backup.sentBytes),
                 (backup.damage != nil ? "DAMAGED" : backup.proven?.rawValue ?? "-")
-                    + (backup.exclude.isEmpty ? "" : " *"),
+                    + (backup.exclude.isEmpty ? "" : " *") + (backup.isGivenUp == true ? " !" : ""),
             ])
         }
         table.print()
@@ -71,10 +71,15 @@ struct BackupList: AsyncParsableCommand {
             shown.count < catalog.backups.count
             ? ["Add --wide to see the \(catalog.backups.count - shown.count) older ones."] : []
         if shown.contains(where: { !$0.exclude.isEmpty }) { lines.append("* This backup leaves out some models.") }
+        if shown.contains(where: { $0.isGivenUp == true }) {
+            lines.append("! This backup has writes that were given up in a forced promotion.")
+        }
         let ranges = catalog.ranges.filter { $0.keysUntilMilliseconds / 1_000 >= ($0.fromMilliseconds + 999) / 1_000 }
         if !ranges.isEmpty { lines += ["", "Every moment can be restored:"] }
+        var reached: UInt64?
         for range in ranges.suffix(Screen.isWide ? .max : 8) {
-            if lines.last?.hasPrefix("  ") == true, !hasSeveral { lines.append("  (a gap)") }
+            if let reached, reached < range.fromMilliseconds, !hasSeveral { lines.append("  (a gap)") }
+            reached = max(reached ?? 0, range.keysUntilMilliseconds)
             lines.append(
                 "  from \(Units.time(milliseconds: range.fromMilliseconds + 999)) until \(Units.time(milliseconds: range.keysUntilMilliseconds))"
                     + (hasSeveral ? " of \(range.clusterID.prefix(8))" : ""))
@@ -82,6 +87,14 @@ struct BackupList: AsyncParsableCommand {
                 lines.append(
                     "    with all models only until \(Units.time(milliseconds: range.modelsUntilMilliseconds))")
             }
+        }
+        for range in catalog.ranges.suffix(Screen.isWide ? .max : 8) {
+            guard let first = range.givenUpFromRevision, let backup = range.lastBackup else { continue }
+            lines.append(
+                "Revisions \(first) to \(range.throughRevision), archived until "
+                    + "\(Units.time(milliseconds: range.keysUntilMilliseconds)), were given up in a forced promotion. To "
+                    + "get their keys: holdfast backup extract \(backup) --revision \(range.throughRevision) --keys PREFIX --dry-run"
+            )
         }
         Report.print(lines + [""] + Self.proofs(catalog.provenMilliseconds))
     }
@@ -131,8 +144,9 @@ extension BackupRepository {
         }
         if !isOwn {
             lines.append(
-                "WARNING: This cluster was restored or recovered, so it writes nothing here. If it takes the place of "
-                    + "the old one, give it the key: holdfast backup init '\(url)' --key FILE")
+                "WARNING: This cluster was restored, recovered or copied, so it writes nothing here. If it takes the "
+                    + "place of the old one, resume the schedule. A restored cluster needs the key instead: holdfast "
+                    + "backup init '\(url)' --key FILE")
         } else if schedule.isPaused {
             lines.append("The schedule is paused. Start it with: holdfast backup schedule resume --repository \(name)")
         }
@@ -177,6 +191,7 @@ struct BackupShow: AsyncParsableCommand {
                 "release   \(backup.release)\(details.hasProgram ? ", with its program" : "")",
                 "proven    " + (backup.damage.map { "DAMAGED. \($0)" } ?? backup.proven?.rawValue ?? "not yet"),
             ]
+            if backup.isGivenUp == true { lines.append("history   given up in a forced promotion") }
             for (id, settings) in nodes {
                 lines.append(
                     "node \(id)\(String(repeating: " ", count: max(1, 5 - id.count)))\(settings["listen", default: ""])"

@@ -18,7 +18,9 @@ struct BackupRestore: AsyncParsableCommand {
     @Argument(help: "The backup.")
     var id: String?
 
-    @Option(help: ArgumentHelp("The directory to make.", valueName: "dir"), completion: .directory)
+    @Option(
+        help: ArgumentHelp("The directory to make.", valueName: "dir"), completion: .directory,
+        transform: TypedPath.argument)
     var data: String
 
     @OptionGroup
@@ -62,12 +64,25 @@ struct BackupRestore: AsyncParsableCommand {
                 StandardError.line(
                     "The repository took no write, so nothing kept others from deleting what was being read.")
             }
-            if let shortfall = result.shortfall { StandardError.line("WARNING: \(shortfall)") }
+            for case let text? in [result.warning, result.shortfall] { StandardError.line("WARNING: \(text)") }
             SnapshotCommand.warn(result.excludedVersions, "These versions were left out of the backup. Push them again")
             SnapshotCommand.warn(result.unsavedVersions, "No backup has saved these versions. Push them again")
             SnapshotCommand.warn(
                 result.damagedVersions, "The repository has lost parts of these versions. Push them again")
+            advise(on: result.unsavedVersions + result.damagedVersions + result.excludedVersions)
         }
+    }
+
+    /// Says what versions without bytes hold up, and how to end that.
+    private func advise(on lacking: [String]) {
+        guard let first = lacking.first, let at = first.lastIndex(of: "@"), !forJoining else { return }
+        StandardError.text(
+            """
+            Until you have pushed or deleted each of them, the node is not complete, no backup has all models, and \
+            no new node votes. When the node runs, type one of these:
+              holdfast model push \(first[..<at]) DIR --version \(first[at...].dropFirst())
+              holdfast model delete \(first) --now
+            """)
     }
 
     private func lines(of result: RestoreResult) -> [String] {
@@ -151,6 +166,7 @@ struct BackupExtract: AsyncParsableCommand {
                         keys: Key(keys ?? ""), from: backups, at: point, options, progress: progress)
                 }
                 if global.json { StandardOutput.json(result) } else { Report.print(lines(of: result)) }
+                if let warning = result.warning { StandardError.line("WARNING: \(warning)") }
                 guard result.added + result.replaced + result.unchanged > 0 else {
                     throw HoldfastError(
                         .notFound, "No key had this prefix then. Name an older backup, or a moment with --at.")

@@ -81,7 +81,7 @@ struct BackupScheduleCommand: ParsableCommand {
         var verifyEvery: UInt64?
 
         @Option(
-            help: ArgumentHelp("How much is read then, such as 10GB.", valueName: "size"), transform: BackupCommand.rate
+            help: ArgumentHelp("How much is read then, such as 10GB.", valueName: "size"), transform: Units.sizeArgument
         )
         var sample: UInt64?
 
@@ -200,7 +200,7 @@ struct BackupScheduleCommand: ParsableCommand {
     /// `backup schedule resume`.
     struct Resume: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "resume", abstract: "Go on after a pause, or after a recovery of the cluster.",
+            commandName: "resume", abstract: "Go on after a pause, or in a recovered or copied cluster.",
             discussion: "What is overdue starts at once.\n\nExample:\n  holdfast backup schedule resume")
 
         @OptionGroup

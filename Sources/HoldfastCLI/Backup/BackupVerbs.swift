@@ -150,7 +150,11 @@ struct BackupForget: AsyncParsableCommand {
                 try await backups.forget(id)
             }
             if global.json { return StandardOutput.json(["freedBytes": freed]) }
-            Report.print(["Forgot backup \(id). This has freed \(Units.bytes(freed))."])
+            let space =
+                freed > 0
+                ? "This has freed \(Units.bytes(freed))."
+                : "This has freed no space. A bucket with versions frees it when a rule removes the old ones."
+            Report.print(["Forgot backup \(id). \(space)"])
         }
     }
 }

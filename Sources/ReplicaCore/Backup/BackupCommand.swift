@@ -7,14 +7,17 @@ package enum BackupCommand: Sendable, Hashable {
     /// Replaces what this site last saw in the repository. This makes no revision, so a backup does not change what it
     /// has saved.
     case note(name: String, document: Bytes)
+    /// Gives the cluster a `HistoryName`. It needs `FeatureVersion.fourth`.
+    case rename(Lineage)
 
     var access: Access { if case .settings = self { .everything } else { .members } }
 
-    var isWrite: Bool { if case .settings = self { true } else { false } }
+    var isWrite: Bool { if case .note = self { false } else { true } }
 
     var refusal: Refusal? {
         switch self {
         case .settings(let name, _, _, _), .note(let name, _): .ofName(name, of: "repository")
+        case .rename: nil
         }
     }
 
@@ -47,6 +50,15 @@ extension Applier {
         case .note(let name, let document):
             group.overlay.put(RowKey.backupNote(name), Array(document))
             return .done(revision: state.revision)
+        case .rename(let owner):
+            guard let lineage else {
+                return .refused(Refusal(.unavailable, "The cluster is still starting. Try again."))
+            }
+            let name = HistoryName(replaces: site.role == .alone ? lineage : site.lineage, owner: owner, site: lineage)
+            group.action = AuditAction("backup.rename", owner.hex)
+            begin(&group)
+            try put(HistoryName.key, name.bytes[...], lease: 0, in: .system, &group)
+            return .done(revision: commit(&group))
         }
     }
 }
@@ -66,6 +78,9 @@ extension BackupCommand: Coded {
             writer.byte(2)
             writer.text(name)
             writer.string(document)
+        case .rename(let owner):
+            writer.byte(100)
+            writer.identifier(owner)
         }
     }
 
@@ -76,6 +91,7 @@ extension BackupCommand: Coded {
                 name: try reader.text(), document: try reader.string(), action: try reader.text(),
                 detail: try reader.text())
         case 2: .note(name: try reader.text(), document: try reader.string())
+        case 100: .rename(try reader.identifier())
         case let tag: throw .unknownTag(what: codedName, tag)
         }
     }

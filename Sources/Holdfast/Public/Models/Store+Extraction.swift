@@ -34,6 +34,8 @@ public struct ExtractResult: Codable, Sendable {
     public var unchanged = 0
     /// Up to 20 of the keys that were added or replaced, for people to read.
     public var keys: [String] = []
+    /// Says that this is from a history which a forced promotion has given up; nil if it is not.
+    public var warning: String?
 }
 
 // Taking a part of a backup into a cluster that runs.
@@ -58,6 +60,7 @@ extension Store {
             }
             var target = renamed ?? ModelReference(name: version.name, version: version.version)
             var result = ExtractResult(backup: id, source: version.label, aliases: version.aliases)
+            result.warning = restoration.plan.warning(at: restoration.plan.base.revision)
             let present = try await versions(of: target.name)
             let same = present.last { $0.root == version.root.hex && (renamed?.version ?? $0.version) == $0.version }
             let named = present.last { (target.version ?? $0.version) == $0.version }
@@ -140,7 +143,9 @@ extension Store {
     private func write(
         _ prefix: Key, from rows: RowStore, _ restoration: Restoration, _ options: ExtractOptions
     ) async throws(HoldfastError) -> ExtractResult {
-        let result = Mutex(ExtractResult(backup: restoration.plan.base.id))
+        let revision = try await restoration.threads.run { try AppliedState(loading: rows).revision }
+        let result = Mutex(
+            ExtractResult(backup: restoration.plan.base.id, warning: restoration.plan.warning(at: revision)))
         let newPrefix = options.newName.map { Array($0.utf8) } ?? prefix.bytes
         var next = prefix.bytes
         while true {
