@@ -216,24 +216,23 @@ import Testing
     @Test func `a directory that was sealed is refused by builds that know less, and not touched`() throws {
         let identity = try format()
         do {
-            // A later release, which knows version 2.
-            let opened = try open(formatVersionMax: 2)
+            let opened = try open(formatVersionMax: 4)
             #expect(opened.formatVersion == 1)
             try opened.seal(1)
             #expect(opened.formatVersion == 1)
-            try opened.seal(2)
+            try opened.seal(4)
             try opened.seal(1)
-            #expect(opened.formatVersion == 2)
-            #expect(refusal { try opened.seal(3) }?.cause == .version(found: 3, reads: 2))
+            #expect(opened.formatVersion == 4)
+            #expect(refusal { try opened.seal(5) }?.cause == .version(found: 5, reads: 4))
             #expect(opened.identity == identity)
         }
         let before = try directory.tree()
-        let error = refusal { _ = try open() }
-        #expect(error?.cause == .version(found: 2, reads: 1))
+        let error = refusal { _ = try open(formatVersionMax: 1) }
+        #expect(error?.cause == .version(found: 4, reads: 1))
         #expect(error?.message.contains("may not go back") == true)
         #expect(try directory.tree() == before)
-        let opened = try open(formatVersionMax: 2)
-        #expect(opened.identity == identity && opened.formatVersion == 2)
+        let opened = try open(formatVersionMax: 4)
+        #expect(opened.identity == identity && opened.formatVersion == 4)
     }
 
     @Test func `a lineage is recorded once and for ever`() throws {

@@ -35,6 +35,8 @@ extension NodeConfiguration {
     /// The newest feature version that a node of this configuration takes part in.
     var featureVersionKnown: UInt32 {
         guard let most = featureVersionMax else { return buildFeatureVersion }
+        // A directory that was sealed at such a version would pass for one of the early release.
+        guard !EarlyFormat.featureVersions.contains(most) else { return FeatureVersion.first }
         return min(UInt32(clamping: most), buildFeatureVersion)
     }
 }

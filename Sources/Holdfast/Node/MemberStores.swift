@@ -23,6 +23,8 @@ struct MemberStores: Sendable {
         at path: String, configuration: NodeConfiguration, budget: ResourceBudget, logger: Logger,
         recovers: Bool = false
     ) throws(HoldfastError) -> MemberStores {
+        let isLocal = if case .local = configuration.kind { true } else { false }
+        try Upgrade.prepare(path, isLocal: isLocal, logger: logger)
         do {
             return try open(path, configuration, budget, logger, recovers)
         } catch let error as DirectoryError {

@@ -91,6 +91,8 @@ final class NodeOrphans: Sendable {
         guard own.revision > 0 else { return true }
         let isContinued = await LaneThread.run("hf-compare") { (try? Self.continues(own, staged)) ?? true }
         if isContinued { return true }
+        // Right after an upgrade, the same history has another chain hash at a member that has compacted it.
+        if await read({ rows throws(RowError) in try EarlyRows.isUpgrading(rows) }) == true { return true }
         logger.critical(
             "Another node offers a state snapshot that lacks revisions of this node. This node now asks all members who is right.",
             metadata: [

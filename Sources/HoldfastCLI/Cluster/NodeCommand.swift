@@ -10,7 +10,13 @@ struct NodeCommand: ParsableCommand {
             Example:
               holdfast node metrics --endpoint 127.0.0.1
             """,
-        subcommands: [Format.self, Secret.self, Unlock.self, MetricsVerb.self])
+        subcommands: [Format.self, Secret.self, Unlock.self, NodeUpgrade.self, MetricsVerb.self])
+
+    /// Reads the file that --secret-file names.
+    static func secret(in path: String) throws -> FoundingSecret {
+        let bytes = try Input.file(path, limit: 4_096, what: "the secret")
+        return try FoundingSecret(String(validating: bytes, as: UTF8.self) ?? "")
+    }
 
     /// `node format`.
     struct Format: AsyncParsableCommand {
@@ -31,7 +37,7 @@ struct NodeCommand: ParsableCommand {
                   holdfast node format --data ./n4 --join 127.0.0.1 --listen 127.0.0.1:7004
                 """)
 
-        @Option(help: ArgumentHelp("The directory to make.", valueName: "dir"))
+        @Option(help: ArgumentHelp("The directory to make.", valueName: "dir"), transform: TypedPath.argument)
         var data: String
         @Option(
             name: [.customLong("id"), .customLong("node")],
@@ -51,6 +57,8 @@ struct NodeCommand: ParsableCommand {
         var secretFile: String?
         @Option(help: ArgumentHelp("With --join: a join token, instead of your login.", valueName: "token"))
         var joinToken: String?
+        @Option(help: .private)
+        var token: String?
         @OptionGroup(title: "Global options")
         var global: GlobalOptions
 
@@ -86,12 +94,9 @@ struct NodeCommand: ParsableCommand {
                 throw Failure.usage(
                     "All first members need the same --secret-file FILE. Make one: holdfast node secret FILE")
             }
-            let secret = try secretFile.map { path in
-                let bytes = try Input.file(path, limit: 4_096, what: "the secret")
-                return try FoundingSecret(String(validating: bytes, as: UTF8.self) ?? "")
-            }
+            let secret = try secretFile.map(NodeCommand.secret(in:))
             let bootstrapID = try HoldfastNode.format(
-                directory: data, id: id, cluster: cluster, members: members, secret: secret)
+                directory: data, id: id, cluster: cluster, members: members, secret: secret, label: token ?? "")
             if global.json {
                 StandardOutput.json(Document(data: data, id: id, cluster: cluster, bootstrapID: bootstrapID))
             } else {
@@ -105,6 +110,7 @@ struct NodeCommand: ParsableCommand {
             guard cluster == nil, members == nil, secretFile == nil else {
                 throw Failure.usage("With --join, leave out --cluster, --members and --secret-file.")
             }
+            guard token == nil else { throw Failure.usage("With --join, give a join token as --join-token TOKEN.") }
             let endpoints = try Place.list([text])
             let listen = try listen.map { try Endpoint.check($0, portZero: false) }
             let tokens = try joinToken.map { [try Token($0)] } ?? global.tokens()
@@ -146,7 +152,7 @@ struct NodeCommand: ParsableCommand {
                   holdfast node secret secret
                 """)
 
-        @Argument(help: "The file to make. Only you can read it.", completion: .file())
+        @Argument(help: "The file to make. Only you can read it.", completion: .file(), transform: TypedPath.argument)
         var file: String
         @OptionGroup(title: "Global options")
         var global: GlobalOptions

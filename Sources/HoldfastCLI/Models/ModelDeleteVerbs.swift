@@ -63,15 +63,33 @@ struct ModelUndelete: AsyncParsableCommand {
     }
 }
 
-/// `model retire`: says which verb to use instead, and changes nothing.
-struct ModelRetire: ParsableCommand {
-    private static let advice = "The verb 'retire' was replaced. Use: holdfast model delete NAME@VERSION"
-    static let configuration = CommandConfiguration(commandName: "retire", discussion: advice, shouldDisplay: false)
+/// `model retire NAME@VERSION`.
+struct ModelRetire: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "retire",
+        abstract: "Keep a version, but never take it for the latest.",
+        discussion: """
+            The version stays listed, and you can pull it by its name. To free its bytes, use 'holdfast model delete'.
 
-    @Argument(parsing: .allUnrecognized, help: .private)
-    var words: [String] = []
+            Example:
+              holdfast model retire all-minilm@1
+            """, shouldDisplay: false)
 
-    func run() throws { throw Failure.usage(Self.advice) }
+    @OptionGroup
+    var model: ModelArgument
+    @OptionGroup(title: "Global options")
+    var global: GlobalOptions
+
+    func run() async throws {
+        let reference = try model.reference()
+        guard let version = reference.version else {
+            throw Failure.usage(
+                "Name the version to retire: \(reference.name)@VERSION. To free bytes, use: holdfast model delete")
+        }
+        try await global.withStore { try await $0.retire(reference) }
+        if global.json { return StandardOutput.json(["name": reference.name, "version": version, "state": "retired"]) }
+        StandardOutput.line("Retired \(reference). It keeps its bytes until you delete it.")
+    }
 }
 
 /// The document of `model delete --json`.

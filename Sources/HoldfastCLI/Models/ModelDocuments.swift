@@ -78,6 +78,7 @@ struct VersionDocument: Encodable {
     var files: Int
     var chunks: Int
     var publishedMilliseconds: UInt64
+    var retired: Bool
     var freedAfterMilliseconds: UInt64?
     var signers: [String]?
     var ownBytes: UInt64?
@@ -96,6 +97,7 @@ struct VersionDocument: Encodable {
         files = model.files
         chunks = model.chunks
         publishedMilliseconds = model.publishedMilliseconds
+        retired = model.retired
         freedAfterMilliseconds = model.freedAfterMilliseconds
         self.ownBytes = ownBytes
     }
@@ -131,6 +133,7 @@ struct ModelDocument: Encodable {
     var newBytes: UInt64
     var chunks: Int
     var publishedMilliseconds: UInt64
+    var retired: Bool
     var ownBytes: UInt64?
     var files: [FileDocument]
     var tensors: Int
@@ -150,6 +153,7 @@ struct ModelDocument: Encodable {
         bytes = version.bytes
         chunks = version.chunks
         publishedMilliseconds = version.publishedMilliseconds
+        retired = version.retired
         self.ownBytes = ownBytes
         files = model.files.map { FileDocument($0) }
         tensors = model.tensors.count

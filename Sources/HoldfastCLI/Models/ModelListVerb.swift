@@ -44,7 +44,7 @@ struct ModelListVerb: AsyncParsableCommand {
             var all = try await store.models(
                 named: reference?.name, includingDeleted: true, consistency: read.consistency)
             if let word = reference?.version {
-                let wanted = word == "latest" ? all.last { !$0.isDeleted }?.version : word
+                let wanted = word == "latest" && !all.contains { $0.version == word } ? all.latest?.version : word
                 all = all.filter { $0.version == wanted || $0.aliases.contains(word) }
             }
             let models = all.filter { model in
@@ -72,7 +72,7 @@ struct ModelListVerb: AsyncParsableCommand {
             ], wideOnly: ["FILES", "REVISION", "LABELS", "MESSAGE"])
         for (model, own) in zip(models, own) {
             table.add([
-                model.name, model.version, model.aliases.joined(separator: ","),
+                model.name, model.version + (model.retired ? " (retired)" : ""), model.aliases.joined(separator: ","),
                 Units.bytes(model.bytes), own.map(Units.bytes) ?? "?",
                 "\(model.files)", "\(model.revision)",
                 Units.time(milliseconds: model.freedAfterMilliseconds ?? model.publishedMilliseconds),

@@ -42,6 +42,8 @@ package struct Applier: Sendable {
     var leapsTo: UInt64?
     /// Set only while a recovery applies unconfirmed entries.
     var renumbering: Renumbering?
+    /// Set only while entries of the early release may follow (`EarlyLog`).
+    var early: EarlySite?
     var uploads: [UploadRecord] = []
     var sessions: SessionTable
     var deferred: DeferredEvents
@@ -85,6 +87,7 @@ package struct Applier: Sendable {
         siteProgress = try rows.value(SiteProgress.self, at: RowKey.siteProgress) ?? SiteProgress()
         seed = try rows.value(SeedRecord.self, at: RowKey.seed)
         leapDue = try rows.get(RowKey.leapDue).map { $0.first.flatMap(Leaps.Due.init) ?? .overLostWrites }
+        early = try rows.value(EarlySite.self, at: EarlySite.key)
         publishedRevision = try ModelReader.lastPublish(at: state, rows: rows)
         access = try AccessTable(at: ReadPoint(state), rows: rows)
         self.sessions = sessions
@@ -143,8 +146,10 @@ package struct Applier: Sendable {
             precondition(entry.index == state.index + 1, "entry \(entry.index) applied after \(state.index)")
             group.index = entry.index
             switch entry.content {
-            case .normal(let payload): try apply(payload: payload, &group)
-            case .configuration(let change): try configure(change, &group)
+            case .normal(let payload): if try !applyIfEarly(payload, &group) { try apply(payload: payload, &group) }
+            case .configuration(let change):
+                try configure(change, &group)
+                if early != nil { makeFounders(&group) }
             }
             state.index = entry.index
             state.term = entry.term
@@ -340,7 +345,7 @@ package struct Applier: Sendable {
         return .done(revision: state.revision)
     }
 
-    private mutating func name(_ lineage: Lineage, _ group: inout ApplyGroup) -> Outcome {
+    mutating func name(_ lineage: Lineage, _ group: inout ApplyGroup) -> Outcome {
         if let existing = self.lineage {
             return existing == lineage
                 ? .done(revision: state.revision)
@@ -363,7 +368,7 @@ package struct Applier: Sendable {
         return .done(revision: state.revision)
     }
 
-    private mutating func complete(
+    mutating func complete(
         _ report: Completeness, rewound: UInt64, _ group: inout ApplyGroup
     ) -> Outcome {
         guard rewound == site.rewoundIndex else {

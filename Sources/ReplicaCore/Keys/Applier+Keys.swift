@@ -272,7 +272,7 @@ extension Applier {
         return .success(results)
     }
 
-    private mutating func holds(
+    mutating func holds(
         _ compare: Compare, _ allowance: inout RowAllowance, _ group: inout ApplyGroup
     ) throws(RowError) -> Bool {
         if case .value(let wanted) = compare.operand {

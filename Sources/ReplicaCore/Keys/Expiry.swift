@@ -41,9 +41,10 @@ package struct Expiry: Sendable {
         return confirmed
     }
 
-    /// Whether the span has passed since a revision, which has this time.
+    /// Whether the span has passed since a revision, which has this time. Revisions of the early release have the time
+    /// 0, which says nothing about their age.
     package func isOld(_ revision: UInt64, time: UInt64) -> Bool {
-        revision <= oldThrough || (revision <= start.revision && now >= span && time <= now - span)
+        revision <= oldThrough || (revision <= start.revision && now >= span && time > 0 && time <= now - span)
     }
 
     /// The newest old revision at or below `limit`; nil if history is compacted that far already.

@@ -97,7 +97,8 @@ extension Applier {
 
     /// The version that has this name or this alias.
     func find(_ name: String, _ word: String, _ group: inout ApplyGroup) throws(RowError) -> StoredVersion? {
-        if word == AliasTable.latest { return try latest(of: name, &group) }
+        // The early release allowed a version of this name.
+        if word == AliasTable.latest, try model(name, word, &group) == nil { return try latest(of: name, &group) }
         return try model(name, try aliases(of: name, &group)[word]?.version ?? word, &group)
     }
 

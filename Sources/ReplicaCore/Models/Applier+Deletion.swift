@@ -2,6 +2,7 @@
 // either before the command that frees the version, and finds every chunk, or after it, and is refused.
 extension Applier {
     mutating func perform(_ deletion: Deletion, _ group: inout ApplyGroup) throws(RowError) -> Outcome {
+        guard !deletion.retires else { return try retire(deletion.versions, of: deletion.name, &group) }
         let (name, hides) = (deletion.name, deletion.state != .undeleted)
         let table = try aliases(of: name, &group)
         var changing: [StoredVersion] = []
@@ -47,6 +48,30 @@ extension Applier {
         _ = commit(&group)
         raiseFeedFloor(&group)
         return outcome
+    }
+
+    /// Marks versions that are not deleted as retired.
+    private mutating func retire(
+        _ versions: [String], of name: String, _ group: inout ApplyGroup
+    ) throws(RowError) -> Outcome {
+        var changing: [StoredVersion] = []
+        for version in versions {
+            guard let model = try model(name, version, &group) else { return .refused(.noVersion(name, version)) }
+            if model.record.isRetired { continue }
+            if model.record.isDeleted {
+                return .refused(.isDeleted(name, version, isFreed: model.record.state == .freed))
+            }
+            changing.append(model)
+        }
+        begin(&group)
+        for var model in changing {
+            model.record.retire()
+            (model.modRevision, model.modTime) = (nextRevision, group.time)
+            group.effects.actions.append(AuditAction("model.retire", "\(name)@\(model.version)"))
+            try put(ModelName.key(name, model.version), model.record.encoded()[...], lease: 0, in: .system, &group)
+            tell(of: model, &group)
+        }
+        return .done(revision: commit(&group))
     }
 
     /// Frees a deleted version, unless somebody has changed it since the proposer looked. Answers with the version.

@@ -153,7 +153,7 @@ extension Applier {
     /// The number for the next version of a name: one above the highest number that was ever published, deleted
     /// versions included. The first version in a new history takes the number of its revision instead (`Leaps`),
     /// because the lost history may have used the next numbers already.
-    private func nextWholeNumber(of name: String, _ group: inout ApplyGroup) throws(RowError) -> UInt64 {
+    func nextWholeNumber(of name: String, _ group: inout ApplyGroup) throws(RowError) -> UInt64 {
         let query = RangeQuery(
             .prefix(ModelName.wholeNumberKeys(of: name)), space: .system, limit: 1, order: .descending, keysOnly: true)
         var all = RowAllowance(.max, at: readPoint)

@@ -1,4 +1,4 @@
-/// The command that deletes, undeletes or frees versions of one model: all of them, or none.
+/// The command that deletes, undeletes, frees or retires versions of one model: all of them, or none.
 package struct Deletion: Sendable, Hashable {
     package var name: String
     /// Versions, not aliases.
@@ -7,6 +7,17 @@ package struct Deletion: Sendable, Hashable {
     package var state: ModelRecord.State
     /// Whether their aliases are deleted with them. Otherwise an alias makes the command fail.
     package var isForced: Bool
+    /// Whether the command retires the versions instead. It then needs `FeatureVersion.fourth`.
+    package private(set) var retires = false
+
+    /// Stands in the place of the state.
+    private static let retirementTag: UInt8 = 120
+
+    /// The command that retires versions.
+    package init(retiring versions: [String], of name: String) {
+        self.init(name, versions, to: .undeleted)
+        retires = true
+    }
 
     package init(_ name: String, _ versions: [String], to state: ModelRecord.State, isForced: Bool = false) {
         self.name = name
@@ -33,7 +44,7 @@ extension Deletion: Coded {
         writer.text(name)
         writer.varint(versions.count)
         for version in versions { writer.text(version) }
-        writer.byte(state.rawValue)
+        writer.byte(retires ? Self.retirementTag : state.rawValue)
         writer.bool(isForced)
     }
 
@@ -43,6 +54,11 @@ extension Deletion: Coded {
         guard count <= Limits.deletionVersionsMax else { throw .invalid(what: "number of versions in a deletion") }
         var versions: [String] = []
         for _ in 0..<count { versions.append(try reader.text()) }
+        var ahead = reader
+        if try ahead.byte() == retirementTag, try !ahead.bool() {
+            reader = ahead
+            return Deletion(retiring: versions, of: name)
+        }
         return Deletion(name, versions, to: try .decode(from: &reader), isForced: try reader.bool())
     }
 }

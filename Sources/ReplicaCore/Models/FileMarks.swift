@@ -43,6 +43,22 @@ package struct FileMarks: Sendable, Hashable {
         return known + repeatElement(.unchecked, count: files - known.count)
     }
 
+    /// Whether the version is retired. A last run of no files says so, because every release reads such a run and
+    /// ignores it. So the version can go to a site, a client or a backup of a release without retired versions.
+    package var isRetired: Bool {
+        get { runs.last?.count == 0 }
+        set {
+            guard newValue != isRetired else { return }
+            guard newValue else { return runs.removeLast(1) }
+            // Keeps (1) and (2).
+            if runs.count == Self.runsMax, let last = runs.popLast(), let before = runs.popLast() {
+                let both: FileMark = last.mark.worse(before.mark).isCode ? .unchecked : .unknown
+                runs.append(Run(mark: both, count: before.count &+ last.count))
+            }
+            runs.append(Run(mark: worst, count: 0))
+        }
+    }
+
     /// The most dangerous mark.
     package var worst: FileMark { runs.reduce(runs.isEmpty ? .unchecked : .unknown) { $0.worse($1.mark) } }
 }

@@ -60,6 +60,12 @@ package struct ModelRecord: Sendable, Hashable {
     /// Whether the version is hidden.
     package var isDeleted: Bool { state == .deleted || state == .freed }
 
+    /// Whether `latest` passes over the version. Nothing else depends on it.
+    package var isRetired: Bool { marks.isRetired }
+
+    /// Retires a visible version. Its state then says that this revision did not bring the chunks.
+    mutating func retire() { (state, marks.isRetired) = (.undeleted, true) }
+
     package init(
         root: ChunkID,
         bytes: UInt64,

@@ -41,6 +41,8 @@ package struct DataLayout: Sendable, Equatable {
     package var backupWork: String { root + "/backup" }
     /// What a restore has fetched: see `RestoreDirectory`.
     var restoring: String { root + "/" + RestoreDirectory.name }
+    /// The new files of an upgrade: see `UpgradeDirectory`.
+    var upgrading: String { root + "/upgrading" }
     /// This node's log of reads and refusals.
     package var audit: String { root + "/audit" }
     package var chunks: String { root + "/chunks" }

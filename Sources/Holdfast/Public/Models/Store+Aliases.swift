@@ -57,8 +57,10 @@ extension Store {
         of name: String? = nil, consistency: ReadConsistency = .linearizable
     ) async throws(HoldfastError) -> [ModelAlias] {
         var aliases: [ModelAlias] = []
-        for model in try await models(named: name, consistency: consistency).reversed() {
-            let words = model.aliases + (aliases.last?.name == model.name ? [] : [AliasTable.latest])
+        let all = try await models(named: name, consistency: consistency)
+        let latest = Dictionary(grouping: all, by: \.name).compactMapValues(\.latest?.version)
+        for model in all {
+            let words = model.aliases + (latest[model.name] == model.version ? [AliasTable.latest] : [])
             aliases += words.map { ModelAlias(name: model.name, alias: $0, version: model.version) }
         }
         return aliases.sorted { ($0.name, $0.alias) < ($1.name, $1.alias) }

@@ -52,8 +52,9 @@ extension Store {
     ) async throws(HoldfastError) -> ModelDeletion? {
         guard count > 0 else { throw HoldfastError(.invalidArgument, "Keep 1 version or more.") }
         let all = try await models(named: newest.name)
+        let latest = all.latest?.version
         let old = all.filter { $0.revision <= newest.revision }.sorted { $0.revision < $1.revision }.dropLast(count)
-            .filter { $0.aliases.isEmpty && $0.version != all.last?.version }
+            .filter { $0.aliases.isEmpty && $0.version != latest }
         return old.isEmpty ? nil : try await delete(old, of: newest.name, now: false, force: false)
     }
 
@@ -76,6 +77,17 @@ extension Store {
         }
         _ = try await change(versions, of: reference.name, to: .undeleted, force: false)
         return versions
+    }
+
+    /// Retires a version: `latest` passes over it from now on. It stays listed and readable, and keeps its bytes and its
+    /// aliases, until somebody deletes it.
+    ///
+    /// - Throws: `invalidArgument` if the reference names no version; `notFound`.
+    public func retire(_ reference: ModelReference) async throws(HoldfastError) {
+        guard let version = reference.version else {
+            throw HoldfastError(.invalidArgument, "Name the version to retire: \(reference.name)@VERSION")
+        }
+        _ = try await router.command(.deletion(Deletion(retiring: [version], of: reference.name)), deadline: deadline)
     }
 
     /// For each version, the bytes that it takes on each node beyond what it shares with versions that are not deleted.
