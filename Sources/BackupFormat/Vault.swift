@@ -12,6 +12,9 @@ internal import Synchronization
 /// 2. A document ends with a seal over its name and its bytes, so nobody without the key can write or move one.
 /// 3. No object is sent twice under the same stored name: a late first attempt could outlive a sweep.
 package final class Vault: Sendable {
+    /// The pauses between so many attempts last about eight seconds.
+    private static let writesMax = 10
+
     package let store: any ObjectStore
     package let threads: BackupThreads
     private let key: AgeKey?
@@ -48,7 +51,11 @@ package final class Vault: Sendable {
     package func list(_ prefix: String) async throws(HoldfastError) -> [StoredObject] {
         // Callers add the sizes up, and a store may state any size.
         try await asking { () throws(Refusal) in try await store.list(prefix) }
-            .map { StoredObject(name: $0.name, bytes: min($0.bytes, 1 << 40)) }
+            .map { object in
+                var object = object
+                object.bytes = min(object.bytes, 1 << 40)
+                return object
+            }
     }
 
     /// The names in a folder, without the folder.
@@ -72,6 +79,49 @@ package final class Vault: Sendable {
     package func delete(_ names: [String]) async throws(HoldfastError) {
         guard !names.isEmpty else { return }
         try await asking { () throws(Refusal) in try await store.delete(names) }
+    }
+
+    /// Stores bytes whose late arrival can harm nobody, and so tries again under the same name if no answer comes.
+    func putUntilAnswered(_ name: String, _ bytes: ByteBuffer, replacing: Bool = false) async throws(HoldfastError) {
+        var isRepeated = false
+        try await untilAnswered { () throws(HoldfastError) in
+            defer { isRepeated = true }
+            do throws(HoldfastError) {
+                try await put(name, bytes, replacing: replacing)
+            } catch {
+                guard isRepeated, error.code == .alreadyExists else { throw error }
+            }
+        }
+    }
+
+    /// Calls `write` again while the store gives it no clear answer, with growing pauses.
+    package func untilAnswered<Value>(
+        _ write: () async throws(HoldfastError) -> Value
+    ) async throws(HoldfastError) -> Value {
+        var (tries, pause) = (0, RetryPause())
+        while true {
+            do throws(HoldfastError) {
+                return try await write()
+            } catch {
+                tries += 1
+                guard error.code == .outcomeUnknown else { throw error }
+                guard tries < Self.writesMax else { throw HoldfastError(.unavailable, error.message) }
+                await pause.wait()
+            }
+        }
+    }
+
+    /// Whether the last write has shown that the store keeps what is deleted or overwritten.
+    var keepsVersions: Bool { (store as? S3Store)?.keepsVersions ?? false }
+
+    /// What to add to a message about a repository that is gone or damaged.
+    package var wayBack: String {
+        store is S3Store ? " If the bucket keeps versions, add as-of=TIME to the URL to read it as it was before." : ""
+    }
+
+    /// Throws unless this process may write to the directory of a store that is one.
+    package func requireWritable() async throws(HoldfastError) {
+        try await asking { () throws(Refusal) in try await (store as? DirectoryStore)?.requireWritable() }
     }
 
     /// Makes the directory of a store that is one.
@@ -101,18 +151,10 @@ package final class Vault: Sendable {
     @discardableResult
     func upload(_ plain: ByteBuffer, as name: String) async throws(HoldfastError) -> StoredCopy? {
         let bytes = try await encrypted(plain)
-        var (tries, pause) = (0, RetryPause())
-        while true {
+        return try await untilAnswered { () throws(HoldfastError) in
             let stored = "\(name).\(attempts.add(1, ordering: .relaxed).oldValue).\(bytes.readableBytes)"
-            do throws(HoldfastError) {
-                try await put(stored, bytes)
-                return StoredCopy(stored, bytes: UInt64(bytes.readableBytes))
-            } catch {
-                tries += 1
-                guard error.code == .outcomeUnknown else { throw error }
-                guard tries < BackupLimits.triesMax else { throw HoldfastError(.unavailable, error.message) }
-                await pause.wait()
-            }
+            try await put(stored, bytes)
+            return StoredCopy(stored, bytes: UInt64(bytes.readableBytes))
         }
     }
 

@@ -24,6 +24,12 @@ package struct AgeKey: Sendable, Hashable, CustomStringConvertible, CustomReflec
         let lines = text.split(whereSeparator: \.isNewline).map { $0.drop(while: \.isWhitespace) }
             .filter { !$0.isEmpty && !$0.hasPrefix("#") }
         let words = lines.flatMap { $0.split(whereSeparator: \.isWhitespace) }
+        guard !words.contains(where: { $0.hasPrefix(Self.prefix + "PQ-") || $0.hasPrefix("AGE-PLUGIN-") }) else {
+            throw Refusal(
+                .invalidArgument,
+                "Holdfast does not support this kind of age key: post-quantum keys and those of plugins. Make a key "
+                    + "with age-keygen, without -pq.")
+        }
         guard words.count == 1, let word = words.first, word.hasPrefix(Self.prefix) else {
             throw Refusal(
                 .invalidArgument, "This is not a backup key. Use a file with one line that begins with \(Self.prefix)1."

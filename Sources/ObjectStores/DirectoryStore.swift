@@ -25,7 +25,12 @@ package final class DirectoryStore: ObjectStore {
 
     /// Makes the root and the directories above it, if they are missing.
     package func makeRoot() async throws(Refusal) {
-        try await threads.perform { try FileTree.makeDirectories(self.path) }
+        try await changing { try FileTree.makeDirectories(self.path) }
+    }
+
+    /// Throws unless this process may write to the root.
+    package func requireWritable() async throws(Refusal) {
+        try await changing { if access(self.path, W_OK) != 0 { throw FileError.now("write to", self.path) } }
     }
 
     package func list(_ prefix: String) async throws(Refusal) -> [StoredObject] {
@@ -59,7 +64,7 @@ package final class DirectoryStore: ObjectStore {
 
     package func put(_ name: String, _ bytes: ByteBuffer, replacing: Bool) async throws(Refusal) {
         try ObjectName.check(name)
-        try await threads.perform {
+        try await changing {
             let (folders, last) = ObjectName.split(name)
             let folder = try self.make(folders)
             let draft = Self.draftPrefix + Hex.encode([UInt8].random(count: 12))
@@ -101,6 +106,27 @@ package final class DirectoryStore: ObjectStore {
     }
 
     package func close() async {}
+
+    /// Runs work that writes. Under the unit of systemd, a disk that everybody else can write is read-only for a node.
+    private func changing(_ work: @escaping @Sendable () throws -> Void) async throws(Refusal) {
+        try await threads.perform { [path] in
+            do {
+                try work()
+            } catch let error as FileError where error.number == EROFS {
+                throw Refusal(
+                    .permissionDenied,
+                    "Cannot write to \(path): Read-only file system. If the node runs under systemd, make the directory, "
+                        + "run 'systemctl edit holdfast.service', add the lines '[Service]' and 'ReadWritePaths=-\(path)', "
+                        + "and restart the node. Otherwise, mount the disk for writing.")
+            } catch let error as FileError
+                where error.number == EACCES && ["/home/", "/root/"].contains(where: path.hasPrefix)
+            {
+                throw Refusal(
+                    .permissionDenied,
+                    Refusal(file: error).message + " Under systemd, a node cannot see home directories at all.")
+            }
+        }
+    }
 
     // MARK: Folders
 

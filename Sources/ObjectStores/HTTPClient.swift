@@ -28,8 +28,8 @@ final class HTTPClient: Sendable {
 
     deinit { closeIdle() }
 
-    /// Sends a request, through TLS if `tls` is given. Cancelling the task ends it at once.
-    func send(_ request: HTTPRequest, tls: NIOSSLContext?) async throws(HTTPFailure) -> HTTPAnswer {
+    /// Sends a request. Cancelling the task ends it at once.
+    func send(_ request: HTTPRequest, by route: S3Route) async throws(HTTPFailure) -> HTTPAnswer {
         do {
             try await waitForTurn()
             defer { endTurn() }
@@ -37,7 +37,7 @@ final class HTTPClient: Sendable {
             // An empty upload is complete with its head, so it cannot find out safely that a connection is stale.
             if request.head.method == .PUT && request.body.readableBytes == 0 { exchange.take()?.cancel() }
             if let exchange { return try await run(request, on: exchange, wasIdle: true) }
-            return try await run(request, on: connect(tls: tls), wasIdle: false)
+            return try await run(request, on: connect(by: route), wasIdle: false)
         } catch {
             throw error as? HTTPFailure ?? HTTPFailure(cause: .cancelled)
         }
@@ -78,12 +78,13 @@ final class HTTPClient: Sendable {
         }
     }
 
-    private func connect(tls: NIOSSLContext?) async throws -> HTTPExchange {
+    private func connect(by route: S3Route) async throws -> HTTPExchange {
         let loop = MultiThreadedEventLoopGroup.singleton.next()
         // Without a name, NIOSSL compares the certificate with the IP address.
         let name = (try? SocketAddress(ipAddress: origin.host, port: origin.port)) == nil ? origin.host : nil
+        let (nearest, time) = (route.proxy?.origin ?? origin, min(patience.silence, patience.retries))
         let connecting = ClientBootstrap(group: loop)
-            .connectTimeout(TimeAmount(min(patience.silence, patience.retries)))
+            .connectTimeout(TimeAmount(time))
             .channelOption(.tcpOption(.tcp_nodelay), value: 1)
             // Else the kernel takes a whole upload at once, and a slow link looks like a silent server.
             .channelOption(.tcpOption(.init(rawValue: TCP_NOTSENT_LOWAT)), value: 2 * StoreLimits.sliceBytes)
@@ -91,18 +92,28 @@ final class HTTPClient: Sendable {
                 .recvAllocator,
                 value: AdaptiveRecvByteBufferAllocator(minimum: 2048, initial: 16384, maximum: 256 << 10)
             )
-            .channelInitializer { [patience] channel in
-                channel.eventLoop.makeCompletedFuture {
-                    let pipeline = channel.pipeline.syncOperations
-                    if let tls { try pipeline.addHandler(NIOSSLClientHandler(context: tls, serverHostname: name)) }
+            .connect(host: nearest.host, port: nearest.port)
+            .flatMap { [origin] (channel: any Channel) -> EventLoopFuture<any Channel> in
+                let tunnel = route.proxy?.openTunnel(to: origin, on: channel, within: time)
+                return (tunnel ?? loop.makeSucceededVoidFuture()).map { channel }
+            }
+            .flatMapThrowing { [patience] (channel: any Channel) -> HTTPExchange in
+                let (pipeline, exchange) = (
+                    channel.pipeline.syncOperations, HTTPExchange(channel: channel, patience: patience)
+                )
+                do {
+                    if let tls = route.tls {
+                        try pipeline.addHandler(NIOSSLClientHandler(context: tls, serverHostname: name))
+                    }
                     try pipeline.addHandlers(
                         HTTPRequestEncoder(),
-                        ByteToMessageHandler(HTTPResponseDecoder(informationalResponseStrategy: .forward)),
-                        HTTPExchange(channel: channel, patience: patience))
+                        ByteToMessageHandler(HTTPResponseDecoder(informationalResponseStrategy: .forward)), exchange)
+                } catch {
+                    channel.close(promise: nil)
+                    throw error
                 }
+                return exchange
             }
-            .connect(host: origin.host, port: origin.port)
-            .flatMapThrowing { try $0.pipeline.syncOperations.handler(type: HTTPExchange.self) }
         let first = loop.makePromise(of: HTTPExchange.self)
         connecting.cascade(to: first)
         do {
@@ -113,6 +124,7 @@ final class HTTPClient: Sendable {
             }
         } catch {
             connecting.whenSuccess { $0.cancel() }
+            if error is HTTPFailure { throw error }
             throw HTTPFailure(cause: error is CancellationError ? .cancelled : .unreachable(Self.reason(error)))
         }
     }

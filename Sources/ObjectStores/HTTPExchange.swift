@@ -23,6 +23,8 @@ struct HTTPFailure: Error, Sendable {
     enum Cause: Sendable, Equatable {
         case cancelled, silent, broken, tooLarge, untrusted
         case unreachable(String)
+        /// The proxy has answered with an error.
+        case noTunnel(status: UInt)
     }
 
     var cause: Cause

@@ -9,6 +9,7 @@ package import ReplicaCore
 /// | Code | Meaning |
 /// |---|---|
 /// | `permissionDenied` | The store refuses these credentials, or this operation. |
+/// | `preconditionFailed` | The object is archived. It is not lost, but cannot be read now. |
 /// | `resourceExhausted` | The store is full. |
 /// | `unavailable` | The store cannot be reached, or the task was cancelled. Nothing has changed. |
 /// | `outcomeUnknown` | A write got no clear answer. It may have happened, or may happen later. |
@@ -34,6 +35,8 @@ package protocol ObjectStore: Sendable {
 package struct StoredObject: Sendable, Hashable {
     package var name: String
     package var bytes: UInt64
+    /// Whether a bucket has moved it to a class from which it must be thawed before anybody can read it.
+    package var isArchived = false
 
     package init(name: String, bytes: UInt64) {
         self.name = name

@@ -45,7 +45,7 @@ extension OpenFile {
     func renameExclusive(_ draft: String, to name: String) throws(FileError) -> Bool {
         if linkat(descriptor, draft, descriptor, name, 0) != 0 {
             let error = FileError.now("write", path + "/" + name)
-            if [EPERM, EOPNOTSUPP, ENOSYS].contains(error.number) {
+            if [EPERM, EOPNOTSUPP, ENOSYS, EINVAL, EMLINK, EXDEV].contains(error.number) {
                 return try FileTree.renameExclusive(path + "/" + draft, to: path + "/" + name)
             }
             // NFS repeats a request whose answer was lost, and then reports our own link as an error (open(2)).

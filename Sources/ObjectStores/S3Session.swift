@@ -2,7 +2,6 @@ internal import Glibc
 internal import NIOCore
 internal import NIOHTTP1
 internal import NIOPosix
-internal import NIOSSL
 internal import ReplicaCore
 internal import Synchronization
 
@@ -24,41 +23,47 @@ final class S3Session: Sendable {
     }
 
     private let address: S3Address
-    private let signer: S3Signer
+    private let source: any S3CredentialSource
     private let threads: NIOThreadPool
     private let patience: S3Patience
     private let client: HTTPClient
-    private let tls = Mutex<NIOSSLContext?>(nil)
+    private let knownRoute = Mutex<S3Route?>(nil)
+    /// Whether the server has ever given a final answer.
+    private let hasServed = Atomic(false)
     /// How far the server's clock is ahead of ours.
     private let skewSeconds = Atomic(0)
 
-    init(_ address: S3Address, credentials: S3Credentials, threads: NIOThreadPool, patience: S3Patience) {
+    init(_ address: S3Address, credentials: any S3CredentialSource, threads: NIOThreadPool, patience: S3Patience) {
         self.address = address
         self.threads = threads
         self.patience = patience
-        signer = S3Signer(credentials: credentials, region: address.region)
+        source = credentials
         client = HTTPClient(origin: address.origin, patience: patience)
     }
 
     /// The first answer that `isFinal` accepts, given its status and its error code. Other answers are errors.
     func send(_ request: Request, isFinal: (UInt, String) -> Bool) async throws(Refusal) -> HTTPAnswer {
-        guard signer.credentials.fitsInHeaders else {
-            throw Refusal(.permissionDenied, "The S3 credentials have a space or an odd character. Copy them again.")
+        guard request.method == .GET || address.asOf == nil else {
+            throw Refusal(.permissionDenied, "An address with as-of can only be read. Leave as-of out to write.")
         }
-        let tls = try await tlsContext()
-        let deadline = ContinuousClock.now + patience.retries
-        var mayHaveChanged = false
+        var credentials = try await self.credentials(insteadOf: nil)
+        let route = try await self.route()
+        let begun = ContinuousClock.now
+        var (mayHaveChanged, hasRenewed) = (false, false)
         var attempts = 0
         while true {
             attempts += 1
             var attemptsMax = StoreLimits.attemptsMax
             var trouble: S3Trouble
             do throws(HTTPFailure) {
-                let answer = try await client.send(signed(request), tls: tls)
+                let answer = try await client.send(signed(request, with: credentials), by: route)
                 let status = answer.head.status.code
                 let isContent = status == 200 && request.method != .PUT
                 let code = isContent ? "" : S3Document(answer.body)["Code"]?.text ?? ""
-                if isFinal(status, code) && (answer.followsRequest || status >= 300) { return answer }
+                if isFinal(status, code) && (answer.followsRequest || status >= 300) {
+                    hasServed.store(true, ordering: .relaxed)
+                    return answer
+                }
                 if code == "RequestTimeTooSkewed" { adoptTime(of: answer) }
                 let region = answer.head.headers.first(name: "x-amz-bucket-region")
                 trouble = S3Trouble(status: status, code: code, region: region, at: address)
@@ -67,15 +72,22 @@ final class S3Session: Sendable {
                     throw .tooLarge(name, in: address.description, bytesMax: request.answerBytesMax)
                 }
                 if case .unreachable = error.cause { attemptsMax = StoreLimits.connectAttemptsMax }
-                trouble = S3Trouble(error, at: address)
+                trouble = S3Trouble(error, at: address, by: route)
+            }
+            if trouble.blamesCredentials, !hasRenewed {
+                let refused = credentials
+                (credentials, hasRenewed) = (try await self.credentials(insteadOf: refused), true)
+                if credentials != refused { continue }
             }
             if trouble.mayHaveHappened && request.method != .GET { mayHaveChanged = true }
             if mayHaveChanged && trouble.refusal.code == .unavailable {
                 trouble.refusal = Refusal(
                     .outcomeUnknown, "A write may or may not have happened. " + trouble.refusal.message)
             }
-            let pause = patience.firstPause * (1 << (attempts - 1)) * Double.random(in: 0.5...1)
-            guard trouble.isTransient, !(mayHaveChanged && request.method == .PUT), attempts < attemptsMax,
+            let waitsLong = trouble.isBusy && hasServed.load(ordering: .relaxed)
+            let deadline = begun + (waitsLong ? patience.busy : patience.retries)
+            let pause = patience.firstPause * (1 << min(attempts - 1, 7)) * Double.random(in: 0.5...1)
+            guard trouble.isTransient, !(mayHaveChanged && request.method == .PUT), waitsLong || attempts < attemptsMax,
                 .now + pause < deadline, (try? await Task.sleep(for: pause)) != nil
             else { throw trouble.refusal }
         }
@@ -83,12 +95,20 @@ final class S3Session: Sendable {
 
     func close() { client.closeIdle() }
 
-    private func signed(_ request: Request) -> HTTPRequest {
+    private func credentials(insteadOf refused: S3Credentials?) async throws(Refusal) -> S3Credentials {
+        let credentials = try await source.credentials(insteadOf: refused)
+        guard credentials.fitsInHeaders else {
+            throw Refusal(.permissionDenied, "The S3 credentials have a space or an odd character. Copy them again.")
+        }
+        return credentials
+    }
+
+    private func signed(_ request: Request, with credentials: S3Credentials) -> HTTPRequest {
         let path = address.path(ofKey: request.name.map(address.key) ?? "")
         let query = S3Signer.query(request.query)
         var headers = request.headers
         headers["host"] = address.origin.authority
-        headers = signer.sign(
+        headers = S3Signer(credentials: credentials, region: address.region).sign(
             method: request.method.rawValue, path: path, query: query, headers: headers, bodyHash: request.bodyHash,
             seconds: time(nil) + skewSeconds.load(ordering: .relaxed))
         headers["user-agent"] = "holdfast"
@@ -104,26 +124,11 @@ final class S3Session: Sendable {
         skewSeconds.store(seconds - time(nil), ordering: .relaxed)
     }
 
-    /// Reads the trusted certificates once, on a thread that may block.
-    private func tlsContext() async throws(Refusal) -> NIOSSLContext? {
-        guard address.origin.usesTLS else { return nil }
-        if let context = tls.withLock({ $0 }) { return context }
-        return try await threads.perform { [self] in
-            var configuration = TLSConfiguration.makeClientConfiguration()
-            configuration.minimumTLSVersion = .tlsv12
-            configuration.certificateVerification = .fullVerification
-            configuration.shutdownTimeout = .seconds(1)
-            do {
-                if let path = address.authorityPath {
-                    configuration.trustRoots = .certificates(try NIOSSLCertificate.fromPEMFile(path))
-                }
-                let context = try NIOSSLContext(configuration: configuration)
-                tls.withLock { $0 = context }
-                return context
-            } catch {
-                let place = address.authorityPath ?? "the system"
-                throw Refusal(.unavailable, "Cannot read the certificates of \(place). Name a PEM file with ca=PATH.")
-            }
-        }
+    /// Finds the route once, on a thread that may block.
+    private func route() async throws(Refusal) -> S3Route {
+        if let route = knownRoute.withLock({ $0 }) { return route }
+        let route = try await threads.perform { [address] in try S3Route(to: address, in: .process) }
+        knownRoute.withLock { $0 = route }
+        return route
     }
 }

@@ -1,25 +1,6 @@
 internal import Glibc
 internal import ReplicaCore
 
-/// What proves to an S3 server who asks. Printing it shows none of its parts.
-package struct S3Credentials: Codable, Sendable, Hashable, CustomStringConvertible, CustomReflectable {
-    package var accessKey: String
-    package var secretKey: String
-    package var sessionToken: String?
-
-    package init(accessKey: String, secretKey: String, sessionToken: String? = nil) {
-        self.accessKey = accessKey
-        self.secretKey = secretKey
-        self.sessionToken = sessionToken
-    }
-
-    package var description: String { "S3 credentials" }
-    package var customMirror: Mirror { Mirror(self, children: []) }
-
-    /// Whether the parts that are sent can stand in a header.
-    var fitsInHeaders: Bool { (accessKey + (sessionToken ?? "")).utf8.allSatisfy { $0 > 0x20 && $0 < 0x7f } }
-}
-
 /// Signs requests with AWS Signature Version 4.
 struct S3Signer: Sendable {
     var credentials: S3Credentials

@@ -15,50 +15,66 @@ package final class S3Store: ObjectStore {
     private let session: S3Session
     /// False once the server has said that it does not know `If-None-Match`.
     private let knowsConditions = Atomic(true)
+    private let hasSeenVersion = Atomic(false)
+    /// With `as-of`: the version that each listed object had at that time.
+    private let versions = Mutex<[String: String]>([:])
+    /// Whether the credentials will expire, with no way to renew them.
+    package let hasPassingCredentials: Bool
+    /// Whether this process gets the credentials by itself.
+    package let renewsCredentials: Bool
 
     /// Makes a store without asking the server. Hashing and parsing run on `threads`.
-    package convenience init(_ address: S3Address, credentials: S3Credentials, threads: NIOThreadPool) {
+    package convenience init(_ address: S3Address, credentials: any S3CredentialSource, threads: NIOThreadPool) {
         self.init(address, credentials: credentials, threads: threads, patience: S3Patience())
     }
 
-    init(_ address: S3Address, credentials: S3Credentials, threads: NIOThreadPool, patience: S3Patience) {
+    init(_ address: S3Address, credentials: any S3CredentialSource, threads: NIOThreadPool, patience: S3Patience) {
         self.address = address
         self.threads = threads
+        hasPassingCredentials = (credentials as? S3Credentials)?.sessionToken?.isEmpty == false
+        renewsCredentials = !(credentials is S3Credentials)
         session = S3Session(address, credentials: credentials, threads: threads, patience: patience)
     }
 
+    /// Whether the answer to an upload has shown that the bucket keeps what is deleted or overwritten.
+    package var keepsVersions: Bool { hasSeenVersion.load(ordering: .relaxed) }
+
     package func list(_ prefix: String) async throws(Refusal) -> [StoredObject] {
         try ObjectName.check(prefix: prefix)
-        var request = S3Session.Request(method: .GET, query: ["list-type": "2", "prefix": address.key(prefix)])
-        var found: [StoredObject] = []
+        let query = S3Listing.query(prefix: prefix, at: address)
+        var request = S3Session.Request(method: .GET, query: query)
+        var found: [S3Listing.Entry] = []
         var nameBytes = 0
         var tokens: Set<[UInt8]> = []
         while true {
             let answer = try await session.send(request) { status, _ in status == 200 }
-            let (objects, token) = try await threads.perform { try self.page(S3Document(answer.body), prefix: prefix) }
-            found += objects
-            nameBytes += objects.reduce(0) { $0 + $1.name.utf8.count }
+            let page = try await threads.perform { [address] in
+                S3Listing(S3Document(answer.body), prefix: prefix, at: address)
+            }
+            guard let page else { throw nonsense(.unavailable) }
+            found += page.entries
+            nameBytes += page.entries.reduce(0) { $0 + $1.object.name.utf8.count + ($1.version?.utf8.count ?? 0) }
             guard found.count <= StoreLimits.listedNamesMax, nameBytes <= StoreLimits.listedBytesMax else { break }
-            guard let token else {
-                return try await threads.perform { [found] in
-                    found.sorted { $0.name < $1.name }.reduce(into: []) {
-                        if $0.last?.name != $1.name { $0.append($1) }
-                    }
-                }
-            }
-            guard tokens.insert(Array(token.utf8).sha256).inserted, tokens.count < StoreLimits.listedPagesMax else {
-                break
-            }
-            request.query["continuation-token"] = token
+            guard let next = page.next else { return try await threads.perform { [found] in self.objects(in: found) } }
+            guard tokens.insert(Array(S3Signer.query(next).utf8).sha256).inserted,
+                tokens.count < StoreLimits.listedPagesMax
+            else { break }
+            request.query = query.merging(next) { $1 }
         }
         throw .tooManyObjects(in: address.description)
     }
 
     package func get(_ name: String, bytesMax: Int) async throws(Refusal) -> ByteBuffer? {
         try ObjectName.check(name)
+        var request = S3Session.Request(method: .GET, name: name, answerBytesMax: bytesMax)
+        if address.asOf != nil {
+            if versions.withLock({ $0[name] }) == nil { _ = try await list(name) }
+            guard let version = versions.withLock({ $0[name] }) else { return nil }
+            request.query["versionId"] = version
+        }
         // Any other 404 comes from a missing bucket or from a wrong server, and says nothing about the object.
-        let answer = try await session.send(S3Session.Request(method: .GET, name: name, answerBytesMax: bytesMax)) {
-            $0 == 200 || ($0 == 404 && $1 == "NoSuchKey")
+        let answer = try await session.send(request) {
+            $0 == 200 || ($0 == 404 && ($1 == "NoSuchKey" || $1 == "NoSuchVersion"))
         }
         return answer.head.status == .ok ? answer.body : nil
     }
@@ -72,11 +88,11 @@ package final class S3Store: ObjectStore {
         if isConditional {
             request.headers["if-none-match"] = "*"
             let answer = try await session.send(request) { ($0 == 200 && $1.isEmpty) || $0 == 412 || $0 == 501 }
-            if answer.head.status == .ok { return }
+            if answer.head.status == .ok { return noteVersion(in: answer) }
             if answer.head.status == .preconditionFailed { throw .taken(name, in: address.description) }
             request.headers["if-none-match"] = nil
         }
-        _ = try await session.send(request) { $0 == 200 && $1.isEmpty }
+        noteVersion(in: try await session.send(request) { $0 == 200 && $1.isEmpty })
         if isConditional { knowsConditions.store(false, ordering: .relaxed) }
     }
 
@@ -93,28 +109,16 @@ package final class S3Store: ObjectStore {
 
     package func close() async { session.close() }
 
-    /// The objects of one page, without foreign names, and the token for the next page.
-    private func page(_ document: S3Document, prefix: String) throws(Refusal) -> ([StoredObject], token: String?) {
-        // A listing that silently lacks names would make its reader delete what is still needed.
-        guard let result = document["ListBucketResult"], let more = result["IsTruncated"]?.text else {
-            throw nonsense(.unavailable)
-        }
-        let (wanted, rootBytes) = (address.key(prefix), address.key("").utf8.count)
-        var objects: [StoredObject] = []
-        for entry in result.all("Contents") {
-            guard let key = entry["Key"]?.text, let bytes = entry["Size"].flatMap({ UInt64($0.text) }) else {
-                throw nonsense(.unavailable)
-            }
-            let name = String(decoding: key.utf8.dropFirst(rootBytes), as: UTF8.self)
-            if key.hasPrefix(wanted) && ObjectName.isValid(name) {
-                objects.append(StoredObject(name: name, bytes: bytes))
-            }
-        }
-        if more == "false" { return (objects, nil) }
-        guard let token = result["NextContinuationToken"]?.text, (1...4096).contains(token.utf8.count) else {
-            throw nonsense(.unavailable)
-        }
-        return (objects, token)
+    /// The objects of a whole listing. It remembers their versions.
+    private func objects(in entries: [S3Listing.Entry]) -> [StoredObject] {
+        let present = S3Listing.newest(of: entries).filter { !$0.isDeletion }
+        if address.asOf != nil { versions.withLock { for entry in present { $0[entry.object.name] = entry.version } } }
+        return present.map(\.object)
+    }
+
+    private func noteVersion(in answer: HTTPAnswer) {
+        let version = answer.head.headers.first(name: "x-amz-version-id") ?? ""
+        hasSeenVersion.store(!version.isEmpty && version != "null", ordering: .relaxed)
     }
 
     private func delete(batch names: ArraySlice<String>) async throws(Refusal) {

@@ -3,15 +3,23 @@ internal import ReplicaCore
 
 /// What a failed attempt means: the sentence for a person, and whether another attempt may help.
 struct S3Trouble {
+    /// Each provider has its own code for a lock: `ObjectLockedByBucketPolicy`, `RetentionPolicyNotMet`, `FileImmutable`.
+    private static let lockWords = ["objectlocked", "retention", "immutable", "activehold"]
+
     var refusal: Refusal
     var isTransient = false
     /// False only if the server certainly has not changed anything.
     var mayHaveHappened = false
+    /// Whether the server asks for patience.
+    var isBusy = false
+    /// Whether other credentials may help.
+    var blamesCredentials = false
 
     /// The server has answered with an error. Its own message is never shown, because it may repeat credentials.
     init(status: UInt, code: String, region: String? = nil, at address: S3Address) {
         let isWord = (1...48).contains(code.utf8.count) && code.allSatisfy { $0.isASCII && $0.isLetter }
-        let detail = isWord ? "(\(status) \(code))" : "(status \(status))"
+        let detail = !isWord ? "(status \(status))" : status == 200 ? "(\(code))" : "(\(status) \(code))"
+        isBusy = status == 429 || status == 503
         let server = "The S3 server \(address.origin)"
         switch (status, code) {
         case (507, _), (_, "QuotaExceeded"), (_, "XMinioStorageFull"), (_, "XMinioAdminBucketQuotaExceeded"):
@@ -21,9 +29,23 @@ struct S3Trouble {
             isTransient = true
         case (_, "ExpiredToken"), (_, "TokenRefreshRequired"):
             refusal = Refusal(.permissionDenied, "\(server) says that the credentials have expired. Use new ones.")
+            blamesCredentials = true
         case (_, "InvalidAccessKeyId"), (_, "SignatureDoesNotMatch"), (_, "InvalidToken"), (401, _):
             refusal = Refusal(
                 .permissionDenied, "\(server) refuses the credentials \(detail). Check the access key and the secret.")
+            blamesCredentials = true
+        case (_, "InvalidObjectState"):
+            refusal = Refusal(
+                .preconditionFailed,
+                "\(server) has archived an object \(detail). Thaw it, as with 'aws s3api restore-object', and remove "
+                    + "the rule that archives objects in the bucket \(address.bucket).")
+        case (_, "SecondLevelDomainForbidden"), (_, "PathStyleDomainForbidden"), (_, "PathStyleRequestNotAllowed"):
+            refusal = Refusal(
+                .unavailable, "\(server) wants the bucket in the host name \(detail). Put style=virtual in the address."
+            )
+        case _ where isWord && Self.lockWords.contains(where: { code.lowercased().contains($0) }):
+            refusal = Refusal(
+                .permissionDenied, "\(server) keeps the object under a lock \(detail). Wait until the lock ends.")
         case (_, "NoSuchBucket"):
             refusal = Refusal(
                 .unavailable, "\(server) has no bucket \(address.bucket). Create the bucket, or check its name.")
@@ -31,7 +53,7 @@ struct S3Trouble {
             refusal = Refusal(
                 .permissionDenied,
                 "\(server) denies access \(detail). Check what the credentials may do in the bucket \(address.bucket).")
-        case (301, _), (307, _), (_, "AuthorizationHeaderMalformed"):
+        case (301, _), (307, _), (_, "AuthorizationHeaderMalformed"), (_, "IllegalLocationConstraintException"):
             let region = region.flatMap { ObjectName.isValid($0) && $0.utf8.count < 32 ? $0 : nil } ?? "REGION"
             refusal = Refusal(
                 .unavailable,
@@ -40,6 +62,10 @@ struct S3Trouble {
         case (409, _), (429, _), (503, "SlowDown"), (400, "RequestTimeout"), (400, "BadDigest"):
             refusal = Refusal(.unavailable, "\(server) cannot take the request now \(detail). Try again later.")
             isTransient = true
+        case (408, _):
+            refusal = Refusal(
+                .unavailable, "\(server) has waited too long \(detail). Check the network, and try again.")
+            (isTransient, mayHaveHappened) = (true, true)
         case (300..<500, _), (501, _):
             refusal = Refusal(.unavailable, "\(server) refuses the request \(detail). Check the address.")
         default:
@@ -49,8 +75,9 @@ struct S3Trouble {
     }
 
     /// No whole answer has come.
-    init(_ failure: HTTPFailure, at address: S3Address) {
-        let server = "The S3 server \(address.origin)"
+    init(_ failure: HTTPFailure, at address: S3Address, by route: S3Route) {
+        let server =
+            "The S3 server \(address.origin)" + (route.proxy.map { ", behind the proxy \($0.origin)," } ?? "")
         let message =
             switch failure.cause {
             case .cancelled: Refusal.cancelled.message
@@ -58,12 +85,20 @@ struct S3Trouble {
             case .broken: "\(server) has broken off its answer. Check the server and the network."
             case .tooLarge: "\(server) sends an answer that is too large. Check the server."
             case .unreachable(let reason): "\(server) cannot be reached: \(reason). Check the address and the network."
+            case .noTunnel(status: 407):
+                "\(server) cannot be reached: the proxy wants a password (407). Put USER:PASSWORD@ into HTTPS_PROXY."
+            case .noTunnel(let status):
+                "\(server) cannot be reached: the proxy answers \(status). Check the proxy, or name the server in NO_PROXY."
+            case .untrusted where route.lacksAuthorities:
+                "\(server) cannot be trusted, because this machine knows no certificate authority. Install the package "
+                    + "ca-certificates, or add ca=/path/to/ca.pem to the address."
             case .untrusted:
                 "\(server) has no certificate for its name that this machine trusts. Add ca=/path/to/ca.pem to the "
                     + "address. If the server does not speak TLS, write http:// in the endpoint."
             }
         refusal = Refusal(.unavailable, message)
         isTransient = ![.cancelled, .tooLarge, .untrusted].contains(failure.cause)
+        if case .noTunnel(let status) = failure.cause { isTransient = status >= 500 }
         mayHaveHappened = failure.mayHaveArrived
     }
 }

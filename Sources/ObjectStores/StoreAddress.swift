@@ -4,7 +4,7 @@ package import ReplicaCore
 package enum StoreAddress: Sendable, Hashable, CustomStringConvertible {
     /// `file:///absolute/path`
     case directory(String)
-    /// `s3://bucket/prefix?endpoint=https://host:port&region=R&ca=/path/to/ca.pem`
+    /// `s3://bucket/prefix?endpoint=https://host:port&region=R&ca=/path/to/ca.pem&style=virtual&as-of=TIME`
     case s3(S3Address)
 
     /// Reads a URL. Throws `invalidArgument` with advice.
@@ -40,6 +40,11 @@ package enum StoreAddress: Sendable, Hashable, CustomStringConvertible {
 /// A place in an S3 bucket, and the server that has it.
 package struct S3Address: Sendable, Hashable, CustomStringConvertible {
     private static let defaultRegion = "us-east-1"
+    /// The parts of AWS outside `amazonaws.com`, by how their regions begin.
+    private static let domains = [
+        "cn-": "amazonaws.com.cn", "eusc-": "amazonaws.eu", "us-iso-": "c2s.ic.gov", "us-isob-": "sc2s.sgov.gov",
+        "eu-isoe-": "cloud.adc-e.uk", "us-isof-": "csp.hci.ic.gov",
+    ]
 
     package let bucket: String
     /// The folder in the bucket, without `/` at its ends. It may be empty.
@@ -49,6 +54,10 @@ package struct S3Address: Sendable, Hashable, CustomStringConvertible {
     let endpoint: HTTPOrigin?
     /// A PEM file with the certificate authorities to trust instead of the system's.
     let authorityPath: String?
+    /// Whether the bucket stands in the path of a request, or in its host name.
+    private let isPathStyle: Bool
+    /// Shows a bucket with versions as it was at this time. Nothing can be changed there.
+    let asOf: S3Time?
 
     /// Reads what follows `s3://`.
     init(parsing text: Substring) throws(Refusal) {
@@ -66,9 +75,9 @@ package struct S3Address: Sendable, Hashable, CustomStringConvertible {
         var values: [Substring: String] = [:]
         for parameter in text.dropFirst(place.count + 1).split(separator: "&") {
             let name = parameter.prefix { $0 != "=" }
-            guard ["endpoint", "region", "ca"].contains(name) else {
+            guard ["endpoint", "region", "ca", "style", "as-of"].contains(name) else {
                 throw .address(
-                    "The address has an unknown parameter. Use only endpoint, region and ca. "
+                    "The address has an unknown parameter. Use only endpoint, region, ca, style and as-of. "
                         + Refusal.credentialsAdvice)
             }
             guard values.updateValue(try Percent.decode(parameter.dropFirst(name.count + 1)), forKey: name) == nil
@@ -86,22 +95,42 @@ package struct S3Address: Sendable, Hashable, CustomStringConvertible {
         guard authorityPath == nil || endpoint?.usesTLS ?? true else {
             throw .address("The parameter ca has no effect with http://. Use an https:// endpoint, or remove ca.")
         }
+        guard ["path", "virtual"].contains(values["style"] ?? "path") else {
+            throw .address(
+                "The style is not valid. Write style=path, or style=virtual for the bucket in the host name.")
+        }
+        isPathStyle = values["style"].map { $0 == "path" } ?? Self.prefersPath(bucket, endpoint)
+        if !isPathStyle, let host = endpoint?.host, host.contains(":") || host.allSatisfy({ $0.isNumber || $0 == "." })
+        {
+            throw .address("With style=virtual, the endpoint needs a host name. Write one in place of the IP address.")
+        }
+        asOf = values["as-of"].flatMap(S3Time.init)
+        guard asOf != nil || values["as-of"] == nil else {
+            throw .address("The time is not valid. Write it like as-of=2026-12-17T09:41:30Z, or with +01:00 for the Z.")
+        }
     }
 
     package var description: String {
         let parameters = [
             endpoint.map { "endpoint=\($0)" }, region == Self.defaultRegion ? nil : "region=\(region)",
             authorityPath.map { "ca=" + Percent.encode($0, keeping: "/") },
+            style.map { "style=\($0)" }, asOf.map { "as-of=" + Percent.encode($0.text, keeping: ":+") },
         ].compactMap { $0 }
         return "s3://\(bucket)" + (prefix.isEmpty ? "" : "/\(prefix)")
             + (parameters.isEmpty ? "" : "?" + parameters.joined(separator: "&"))
     }
 
+    /// The parameter `style`; nil if the address needs none.
+    package var style: String? {
+        isPathStyle == Self.prefersPath(bucket, endpoint) ? nil : isPathStyle ? "path" : "virtual"
+    }
+
     /// The server to ask.
     var origin: HTTPOrigin {
-        let domain = region.hasPrefix("cn-") ? "amazonaws.com.cn" : "amazonaws.com"
-        return endpoint
-            ?? HTTPOrigin(usesTLS: true, host: (isPathStyle ? "" : bucket + ".") + "s3.\(region).\(domain)", port: 443)
+        let domain = Self.domains.first { region.hasPrefix($0.key) }?.value ?? "amazonaws.com"
+        var origin = endpoint ?? HTTPOrigin(usesTLS: true, host: "s3.\(region).\(domain)", port: 443)
+        if !isPathStyle { origin.host = bucket + "." + origin.host }
+        return origin
     }
 
     /// The path of a key in a request, or of the bucket if the key is empty.
@@ -113,7 +142,9 @@ package struct S3Address: Sendable, Hashable, CustomStringConvertible {
     func key(_ name: String) -> String { prefix.isEmpty ? name : prefix + "/" + name }
 
     /// The certificates of AWS do not cover a bucket with a dot as part of a host name.
-    private var isPathStyle: Bool { endpoint != nil || bucket.contains(".") }
+    private static func prefersPath(_ bucket: String, _ endpoint: HTTPOrigin?) -> Bool {
+        endpoint != nil || bucket.contains(".")
+    }
 }
 
 /// The scheme, host and port of a server.
@@ -127,6 +158,8 @@ struct HTTPOrigin: Sendable, Hashable, CustomStringConvertible {
     var authority: String {
         (host.contains(":") ? "[\(host)]" : host) + (port == (usesTLS ? 443 : 80) ? "" : ":\(port)")
     }
+
+    var hostAndPort: String { (host.contains(":") ? "[\(host)]" : host) + ":\(port)" }
 
     var description: String { (usesTLS ? "https://" : "http://") + authority }
 }

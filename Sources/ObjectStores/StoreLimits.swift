@@ -29,10 +29,12 @@ enum StoreLimits {
 struct S3Patience: Sendable {
     /// A request fails after this time without progress.
     var silence = Duration.seconds(30)
-    /// The pause before the second attempt is at most this long. It doubles with each attempt.
+    /// The pause before the second attempt is at most this long. It doubles with each attempt, seven times.
     var firstPause = Duration.milliseconds(150)
     /// No attempt starts later than this after the first one.
     var retries = Duration.seconds(10)
+    /// The same for a server that asks for patience, once it has served this store: a long job is worth the wait.
+    var busy = Duration.seconds(300)
     /// An upload waits this long for `100 Continue`, and then sends its body anyway.
     var invitation = Duration.seconds(1)
     /// An unused connection is closed after this time.

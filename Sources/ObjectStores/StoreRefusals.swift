@@ -1,10 +1,10 @@
 internal import Glibc
 internal import NIOPosix
-internal import ReplicaCore
+package import ReplicaCore
 internal import Storage
 
 extension Refusal {
-    static let cancelled = Refusal(.unavailable, "The work was cancelled. Start it again.")
+    package static let cancelled = Refusal(.unavailable, "The work was cancelled. Start it again.")
 
     /// A file operation failed before it changed any object.
     init(file error: FileError) {

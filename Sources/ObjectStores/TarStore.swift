@@ -9,7 +9,7 @@ internal import Synchronization
 /// Keeps all objects in one tar file, which `tar xf` unpacks into what a `DirectoryStore` reads.
 ///
 /// 1. The file has its name only when it is whole and durable. Until then it is the draft, `PATH.new`.
-/// 2. Only the holder of the draft's lock writes, renames or removes the draft.
+/// 2. Only the holder of the draft's lock writes, renames or removes the draft. Without locks, only its maker does.
 /// 3. Each write reserves its own range of the file. A failed write leaves a hole, so the draft is never finished.
 /// 4. Objects outside `objects/` stay in memory until the end, so they can be replaced and deleted.
 package final class TarStore: ObjectStore {
@@ -231,21 +231,28 @@ package final class TarStore: ObjectStore {
         let folder = try openFolder(of: path)
         let draft = lastName(of: path) + ".new"
         let busy = Refusal(.unavailable, "Another program is writing \(path). Wait for it, or choose another name.")
-        func lock(_ file: borrowing OpenFile) throws {
+        /// False if the file system has no locks.
+        func lock(_ file: borrowing OpenFile) throws -> Bool {
             errno = chf_lock_exclusive(file.descriptor)
+            if [ENOLCK, ENOSYS, EOPNOTSUPP, EINVAL].contains(errno) { return false }
             guard errno == 0 || errno == EWOULDBLOCK else { throw FileError.now("lock", file.path) }
             // The last holder may have renamed the file between our open and our lock.
             guard errno == 0, try folder.holds(file, as: draft) else { throw busy }
+            return true
         }
         // A leftover is removed and not emptied: after a crash, it may be a second name of a finished file.
         if try folder.entry(draft) != nil {
             let leftover = try OpenFile(draft, in: folder, O_RDWR | O_NONBLOCK | O_NOCTTY)
-            try lock(leftover)
+            guard try lock(leftover) else {
+                throw Refusal(
+                    .unavailable,
+                    "\(leftover.path) exists, and this file system has no locks. Remove it if nobody is writing it.")
+            }
             guard unlinkat(folder.descriptor, draft, 0) == 0 else { throw FileError.now("remove", leftover.path) }
         }
         do {
             let file = try OpenFile(draft, in: folder, O_RDWR | O_CREAT | O_EXCL)
-            try lock(file)
+            _ = try lock(file)
             return file
         } catch let error as FileError where error.number == EEXIST {
             throw busy
