@@ -41,10 +41,12 @@ def run_test(test, world):
             print(f"SKIPPED         {test.name}: {why}", flush=True)
             return None
     except Exception as error:
-        places = [each for each in traceback.extract_tb(error.__traceback__) if each.filename.endswith(f"/{test.file}.py")]
+        frames = traceback.extract_tb(error.__traceback__)
+        places = [each for each in frames if each.filename.endswith(f"/{test.file}.py")]
         why = f"{test.file}.py:{places[-1].lineno}: " + (str(error) if isinstance(error, Broken) else repr(error))
     why = "; ".join(filter(None, [why, *world.close()]))
-    print(f"{'FAILED' if why else 'ok    '} {time.monotonic() - begin:5.1f} s  {test.name}{why and ': '}{why}", flush=True)
+    seconds = time.monotonic() - begin
+    print(f"{'FAILED' if why else 'ok    '} {seconds:5.1f} s  {test.name}{why and ': '}{why}", flush=True)
     return not why
 
 
