@@ -109,6 +109,8 @@ LONG = [
     outside("release", "the tarball in a bare Debian and Ubuntu", "sh", "-c",
             'exec Tests/release "$HOLDFAST_BIN"/*.tar.gz', packages=("mmdebstrap", "curl", "systemd")),
     outside("backups", "backups and restores from outside", "Tests/Backups/run", phase=Phase.ALONE, packages=("age",)),
+    outside("everyday", "ordinary folders, text, disks and mishaps", "Tests/Everyday/run", "--seed", "1",
+            phase=Phase.ALONE, packages=("age", "openssl", "strace")),
     outside("attacks", "a hostile client against real nodes", "Tests/Hostile/run", phase=Phase.ALONE,
             packages=("openssl",)),
 ]
