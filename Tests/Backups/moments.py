@@ -73,7 +73,7 @@ def a_model_that_lived_between_two_backups_is_restored_or_named(world):
 
 @test
 def the_recovery_point_is_true_in_a_quiet_cluster_and_after_its_end(world):
-    """It moves on without writes and without new objects. It stands still while the target is away."""
+    """It moves on without writes and with no new objects but marks. It stands still while the target is away."""
     site, place = world.site(), world.bucket()
     site.adopt(place, "--archive-every", "1s")
     site.archived(place)
@@ -81,7 +81,7 @@ def the_recovery_point_is_true_in_a_quiet_cluster_and_after_its_end(world):
     site.archived(place)
     names, quiet, state = place.names(), now(), site.state
     site.archived(place)
-    same([name for name in place.names() if name not in names and not name.startswith("deleting/")], [], "the new objects are")
+    same([name for name in place.names() if name not in names and not name.startswith(("deleting/", "marks/"))], [], "the new objects are")
     place.liar.hook = lambda request: "denied" if request.method == "PUT" else None
     blocked = now()
     site.write("key", "lost")

@@ -1,0 +1,239 @@
+"""One history never passes for another: recovered and copied clusters, changes of roles, and what 0.1.0 has mixed."""
+
+import pathlib
+import shutil
+import tarfile
+
+from node import Node
+from places import Folder
+from ports import free_ports
+from sites import follow
+from world import Site, eventually, expect, moment, now, same, test
+
+QUICK = ("--archive-every", "1s")
+
+
+def copy_of(site):
+    """Copies the directory of a cluster of one node, which stops for that."""
+    node, copy = site.nodes[0], Node(1, *free_ports(), site.path("copy"))
+    node.kill()
+    shutil.copytree(node.directory, copy.directory, ignore=shutil.ignore_patterns("socket", "reserve"))
+    site.start(node)
+    return copy
+
+
+def start(world, node, original):
+    node.start(world.program, arguments=["--listen", node.endpoint])
+    site = Site.__new__(Site)
+    site.__dict__ |= original.__dict__ | {"nodes": [node], "written": original.state, "siblings": []}
+    world.sites.append(site)
+    site("cluster", "status", "--wait", "ready")
+    return site
+
+
+def owners(world, place): return {backup["clusterID"] for backup in world.catalog(place)["backups"]}
+
+
+def switch_over(primary, standby):
+    primary("site", "switchover")
+    standby.written, standby.token = primary.written, primary.token
+
+
+def stays_apart(world, site, copy, place):
+    """The copy writes nothing until it is told to, and then nothing chooses between it and the original."""
+    listed, name = world.listed(place), owners(world, place)
+    copy.write("who", "the copy")
+    copy("backup", "run", status=2, says="resume")
+    eventually("the copy warned", lambda: copy.condition("backup-stopped"))
+    site.write("who", "the original")
+    site.archived(place)
+    same(world.listed(place), listed, "the backups are")
+    world.restores(place, site.state)
+    copy("backup", "schedule", "resume")
+    own = copy.back_up()
+    expect(own["clusterID"] not in name, "the copy has the name of the original")
+    revision = site.write("later")
+    eventually("the original had archived", lambda: any(
+        each["clusterID"] in name and each["throughRevision"] >= revision for each in world.catalog(place)["ranges"]))
+    world.refuses(place, says="Several clusters")
+    world("backup", "verify", "--level", "drill", *place.options, status="failure", says="Several clusters")
+    site("backup", "extract", "--keys", "who", *place.options, status="failure", says="Several clusters")
+    world.restores(place, site.state, listed[-1], "--at", "latest")
+    same(site.condition("backup-stopped"), None, "the original says")
+    return own["clusterID"]
+
+
+@test
+def a_recovered_site_has_its_own_name_also_with_a_new_standby(world):
+    """A copy of a primary is recovered. Its name stays when it gets a standby, and that one goes on under it."""
+    site, place = world.site(), world.folder()
+    follow(world.site(), site)
+    site.adopt(place, *QUICK)
+    site.archived(place)
+    node = copy_of(site)
+    world("cluster", "recover", "--from-survivors", "--data", node.directory, "--listen", node.endpoint, "--yes")
+    copy, standby = start(world, node, site), world.site()
+    follow(standby, copy)
+    name = stays_apart(world, site, copy, place)
+    eventually("the standby had the key", lambda: (standby.nodes[0].directory / "backup-secrets").exists())
+    switch_over(copy, standby)
+    same(standby.back_up()["clusterID"], name, "after a switchover, the name is")
+
+
+@test
+def a_copied_directory_has_its_own_name_and_a_moved_one_keeps_it(world):
+    """Nothing is recovered, so the copy has the ID of the original."""
+    site, place = world.site(), world.folder()
+    site.adopt(place, *QUICK)
+    site.archived(place)
+    name, node = owners(world, place), site.nodes[0]
+    stays_apart(world, site, start(world, copy_of(site), site), place)
+    node.kill()
+    node.directory = node.directory.rename(world.path("moved"))
+    site.start(node)
+    same({site.back_up()["clusterID"]}, name, "after a move, the name is")
+
+
+@test
+def a_clone_of_the_disk_stops_when_the_repository_has_another_history(world):
+    """Its directory does not tell that it is a copy. It has as many revisions as the original, but other ones."""
+    site, place = world.site(), world.folder()
+    site.adopt(place, *QUICK)
+    site.archived(place)
+    node = copy_of(site)
+    (node.directory / "backup-origin").unlink()
+    world("key", "put", "who", "the clone", "--local", node.directory)
+    site.write("who", "the original")
+    site.archived(place)
+    listed, clone = world.listed(place), start(world, node, site)
+    eventually("the clone warned", lambda: clone.condition("backup-stopped"))
+    clone("backup", "run", status=2, says="copied")
+    same(world.listed(place), listed, "the backups are")
+    world.restores(place, site.state)
+
+
+@test
+def one_copied_member_does_not_stop_the_backups(world):
+    """A node gets a new disk, and then leads."""
+    site, place = world.site(3), world.folder()
+    site.adopt(place)
+    name, node = site.back_up()["clusterID"], site.nodes[0]
+    node.kill()
+    node.directory = shutil.copytree(node.directory, world.path("disk"), ignore=shutil.ignore_patterns("socket", "reserve"))
+    site.start(node)
+    eventually("the node led", lambda: site("cluster", "transfer-leader", node.number, status=None).status == 0)
+    same(site.back_up()["clusterID"], name, "the name is")
+
+
+@test
+def changes_of_roles_leave_no_gap_and_a_forced_one_is_marked(world):
+    """Every moment around site enroll and a switchover can be restored. What a promotion gave up comes with a warning."""
+    first, second, place, moments = world.site(), world.site(), world.folder(), []
+    first.adopt(place, "--archive-every", "1h")
+    eventually("the first backup was made", lambda: world.listed(place))
+
+    def tick(site):
+        site.write("tick", str(len(moments)))
+        moments.append((now(), site.state))
+    tick(first)
+    follow(second, first)
+    tick(first)
+    eventually("the standby had the key", lambda: (second.nodes[0].directory / "backup-secrets").exists())
+    switch_over(first, second)
+    tick(second)
+    second("backup", "schedule", "set", *QUICK)
+    second.archived(place)
+    same(len(world.catalog(place)["ranges"]), 1, "the number of ranges is")
+    for time, state in moments:
+        same(world.restores(place, state, "--at", moment(time)).get("warning"), None, "the warning is")
+
+    kept = second.state
+    eventually("the standby had everything", lambda: first.keys("--stale") == kept.keys)
+    first.nodes[0].kill()
+    revision, time = second.write("lost"), now()
+    lost = second.back_up()["id"]
+    second.archived(place)
+    second.nodes[0].kill()
+    first.start(first.nodes[0])
+    first("site", "promote", "--force", "--accept-loss", "unknown")
+    first.back_up()
+    catalog = world.catalog(place)
+    same([each["id"] for each in catalog["backups"] if each.get("isGivenUp")], [lost], "the backups that were given up are")
+    same([each.get("givenUpFromRevision") for each in catalog["ranges"]], [revision, None], "the ranges are given up from")
+    first("backup", "list", says=f"backup extract {lost} --revision {revision}")
+    for options in ([lost, "--revision", revision], ["--at", moment(time)]):
+        first("backup", "extract", "--keys", "lost", "--dry-run", *options, says="given up")
+    expect("given up" in world.restores(place, second.state, lost)["warning"], "the restore has no warning")
+    same(world.restores(place, kept).get("warning"), None, "the warning is")
+
+
+@test
+def repositories_that_the_first_release_has_mixed_are_recognised(world):
+    """29448e9 wrote them. A recovered copy of a primary used one, and a plain copy of a cluster the other."""
+    with tarfile.open(pathlib.Path(__file__).with_name("mixed-by-29448e9.tar.xz")) as archive:
+        archive.extractall(world.work)
+    recovered, copied = (Folder(world.work / name, None) for name in ("recovered", "copied"))
+    same(len(owners(world, recovered)), 2, "the number of clusters is")
+    for place in (recovered, copied):
+        world.refuses(place, says="Several clusters")
+        world("backup", "verify", "--level", "drill", *place.options, status="failure", says="Several clusters")
+    original, copy = world.listed(recovered)
+    for backup, keys in ((original, {"state": "new", "later": "yes"}), (copy, {"state": "old"})):
+        world("backup", "restore", backup, "--at", "latest", "--data", backup, *recovered.options)
+        same(world.keys("--local", backup), keys, "the keys are")
+
+
+@test
+def a_restore_keeps_the_first_administrator_unless_it_was_revoked(world):
+    """The old token works once it is converted. Its revocation makes no revision, so it starts a backup."""
+    site, place, old = world.site(), world.folder(), world.path("token")
+    site.adopt(place, *QUICK)
+    site.archived(place)
+    old.write_text(site.token)
+
+    def whoami(**expected):
+        copy = Site.restore(world, place)
+        converted = world("access", "token", "convert", copy.nodes[0].directory / "ca.pem", "--token-file", old)
+        copy("access", "whoami", HOLDFAST_TOKEN=converted.output.decode().strip(), **expected)
+        copy.nodes[0].kill()
+    whoami(says="admin")
+    site.token = site("access", "token", "create", "other", "--role", "administrator").output.decode().strip()
+    site("access", "token", "revoke", "admin")
+    eventually("a backup followed", lambda: len(world.listed(place)) > 1)
+    whoami(status="failure", says="revoked")
+
+
+@test
+def a_restore_that_lacks_a_push_names_the_last_whole_moment(world):
+    """It also says how to mend the cluster that --allow-missing makes."""
+    site, place = world.site(), world.bucket()
+    site.adopt(place, *QUICK)
+    site.archived(place)
+    revision, state = site.write("key"), site.state
+    place.liar.hook = lambda request: "denied" if place.asks(request, "PUT", "objects/") else None
+    site.publish("late@1")
+    pushed = now()
+    eventually("the archive had the push", lambda: world.catalog(place)["ranges"][0]["keysUntilMilliseconds"] > pushed)
+    site.nodes[0].kill()
+    world.refuses(place, says=f"--revision {revision}")
+    world.restores(place, state, "--revision", revision)
+    world("backup", "restore", "--allow-missing", "--data", "lacking", *place.options, says="holdfast model delete late@1 --now")
+
+
+@test
+def no_object_is_written_twice_and_a_quiet_cluster_writes_few_marks(world):
+    """Old marks are removed. The cluster still restores the present moment."""
+    site, place = world.site(), world.bucket()
+    site.adopt(place, *QUICK)
+
+    def written(folder=""): return [each.name for each in list(place.liar.requests) if place.asks(each, "PUT", folder)]
+
+    def is_slower():
+        times = [int(name.split(".")[-1]) for name in written("marks/")]
+        return len(times) > 5 and times[-1] - times[-2] > 1500
+    eventually("the marks became fewer", is_slower)
+    same(len(set(written())), len(written()), "the number of different names is")
+    expect(len(place.names("marks/")) <= 3, f"the marks are {place.names('marks/')}")
+    time = now()
+    eventually("the cluster had the moment", lambda: site.json("backup", "list")["ranges"][0]["keysUntilMilliseconds"] > time)
+    world.restores(place, site.state, "--at", moment(time))
