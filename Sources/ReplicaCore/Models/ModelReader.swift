@@ -33,6 +33,12 @@ package enum ModelReader {
     ) throws(RowError) -> StoredVersion? {
         guard ModelName.isValid(name) else { return nil }
         return try ErasedRows.with(rows) { rows throws(RowError) in
+            // The release before TLS allowed a version of this name.
+            if let version, version == AliasTable.latest,
+                let own = try Self.version(name, version, at: point.revision, rows: rows)
+            {
+                return own
+            }
             guard let version, version != AliasTable.latest else {
                 return try latest(of: name, bytesMax: .max, at: point, rows: rows)
             }
@@ -41,7 +47,8 @@ package enum ModelReader {
         }
     }
 
-    /// The highest version that is not deleted; nil if there is none, or if `bytesMax` of versions do not show which.
+    /// The highest version that is neither deleted nor retired; nil if there is none, or if `bytesMax` of versions do
+    /// not show which.
     static func latest<Rows: RowReader & ~Copyable>(
         of name: String, bytesMax: Int, at point: ReadPoint, rows: borrowing Rows
     ) throws(RowError) -> StoredVersion? {
@@ -50,7 +57,8 @@ package enum ModelReader {
         for limit: UInt64 in [1, 64, 0] {
             let query = RangeQuery(.prefix(ModelName.keys(of: name)), space: .system, limit: limit, order: .descending)
             let page = try History.read(query, at: point, bytesMax: bytesMax, rows: rows)
-            let highest = try page.kvs.map(model).filter { $0.name == name && !$0.record.isDeleted }
+            let highest = try page.kvs.map(model)
+                .filter { $0.name == name && !$0.record.isDeleted && !$0.record.isRetired }
                 .max { order.precedes($0.version, $1.version) }
             if !page.more || highest.flatMap({ ModelName.wholeNumber($0.version) }) != nil { return highest }
         }

@@ -20,13 +20,12 @@ extension SiteOrphan.Change {
 }
 
 extension HoldfastNode {
-    /// Formats a directory for the only first member of a cluster. The token is ignored: it was no secret, and the
-    /// member's own key tells its cluster from all others.
+    /// Formats a directory for the only first member of a cluster. The token enters the bootstrap ID, and no key.
     @available(*, deprecated, message: "Use format(directory:id:cluster:members:secret:).")
     public static func format(
         directory: String, id: UInt64, cluster: String, members: [UInt64: String], token: String
     ) throws(HoldfastError) -> String {
-        try format(directory: directory, id: id, cluster: cluster, members: members, secret: nil)
+        try format(directory: directory, id: id, cluster: cluster, members: members, secret: nil, label: token)
     }
 
     /// Blocks the thread while it does what the `async` function of this name does.
