@@ -53,7 +53,9 @@ extension HoldfastNode {
     ///
     /// - Throws: `notFound`, or `corrupted` for a file that is damaged, cut off or no snapshot.
     public static func inspectSnapshot(at path: String) async throws(HoldfastError) -> SnapshotSummary {
-        try await SnapshotFile.checked(path).summary()
+        let early = try await LaneThread.run("hf-upgrade") { () throws(HoldfastError) in try SnapshotUpgrade.inspect(path) }
+        if let early { return early }
+        return try await SnapshotFile.checked(path).summary()
     }
 
     /// Makes a data directory of a snapshot file, as `Backups.restore` does. A damaged file touches nothing.
@@ -69,6 +71,10 @@ extension HoldfastNode {
     public static func restoreSnapshot(
         at path: String, directory: String, id: UInt64, endpoint: String, cluster: String? = nil
     ) async throws(HoldfastError) -> SnapshotSummary {
+        let early = try await LaneThread.run("hf-upgrade") { () throws(HoldfastError) in
+            try SnapshotUpgrade.restore(path, into: directory, node: id, endpoint: endpoint, cluster: cluster)
+        }
+        if let early { return early }
         let file = try await SnapshotFile.checked(path)
         var summary = try await file.summary()
         var options = RestoreOptions(endpoint: endpoint)
