@@ -11,13 +11,14 @@ from sites import follow
 from world import Site, eventually, expect, moment, now, same, test
 
 QUICK = ("--archive-every", "1s")
+UNNEEDED = shutil.ignore_patterns("socket", "reserve")
 
 
 def copy_of(site):
     """Copies the directory of a cluster of one node, which stops for that."""
     node, copy = site.nodes[0], Node(1, *free_ports(), site.path("copy"))
     node.kill()
-    shutil.copytree(node.directory, copy.directory, ignore=shutil.ignore_patterns("socket", "reserve"))
+    shutil.copytree(node.directory, copy.directory, ignore=UNNEEDED)
     site.start(node)
     return copy
 
@@ -119,7 +120,7 @@ def one_copied_member_does_not_stop_the_backups(world):
     site.adopt(place)
     name, node = site.back_up()["clusterID"], site.nodes[0]
     node.kill()
-    node.directory = shutil.copytree(node.directory, world.path("disk"), ignore=shutil.ignore_patterns("socket", "reserve"))
+    node.directory = shutil.copytree(node.directory, world.path("disk"), ignore=UNNEEDED)
     site.start(node)
     eventually("the node led", lambda: site("cluster", "transfer-leader", node.number, status=None).status == 0)
     same(site.back_up()["clusterID"], name, "the name is")
@@ -127,7 +128,7 @@ def one_copied_member_does_not_stop_the_backups(world):
 
 @test
 def changes_of_roles_leave_no_gap_and_a_forced_one_is_marked(world):
-    """Every moment around site enroll and a switchover can be restored. What a promotion gave up comes with a warning."""
+    """Every moment around site enroll and a switchover can be restored. What a promotion gave up has a warning."""
     first, second, place, moments = world.site(), world.site(), world.folder(), []
     first.adopt(place, "--archive-every", "1h")
     eventually("the first backup was made", lambda: world.listed(place))
@@ -158,8 +159,8 @@ def changes_of_roles_leave_no_gap_and_a_forced_one_is_marked(world):
     first("site", "promote", "--force", "--accept-loss", "unknown")
     first.back_up()
     catalog = world.catalog(place)
-    same([each["id"] for each in catalog["backups"] if each.get("isGivenUp")], [lost], "the backups that were given up are")
-    same([each.get("givenUpFromRevision") for each in catalog["ranges"]], [revision, None], "the ranges are given up from")
+    same([each["id"] for each in catalog["backups"] if each.get("isGivenUp")], [lost], "given up are")
+    same([each.get("givenUpFromRevision") for each in catalog["ranges"]], [revision, None], "the losses begin at")
     first("backup", "list", says=f"backup extract {lost} --revision {revision}")
     for options in ([lost, "--revision", revision], ["--at", moment(time)]):
         first("backup", "extract", "--keys", "lost", "--dry-run", *options, says="given up")
@@ -217,7 +218,8 @@ def a_restore_that_lacks_a_push_names_the_last_whole_moment(world):
     site.nodes[0].kill()
     world.refuses(place, says=f"--revision {revision}")
     world.restores(place, state, "--revision", revision)
-    world("backup", "restore", "--allow-missing", "--data", "lacking", *place.options, says="holdfast model delete late@1 --now")
+    world("backup", "restore", "--allow-missing", "--data", "lacking", *place.options,
+          says="holdfast model delete late@1 --now")
 
 
 @test
@@ -235,5 +237,6 @@ def no_object_is_written_twice_and_a_quiet_cluster_writes_few_marks(world):
     same(len(set(written())), len(written()), "the number of different names is")
     expect(len(place.names("marks/")) <= 3, f"the marks are {place.names('marks/')}")
     time = now()
-    eventually("the cluster had the moment", lambda: site.json("backup", "list")["ranges"][0]["keysUntilMilliseconds"] > time)
+    eventually("the cluster had the moment",
+               lambda: site.json("backup", "list")["ranges"][0]["keysUntilMilliseconds"] > time)
     world.restores(place, site.state, "--at", moment(time))

@@ -53,7 +53,9 @@ extension HoldfastNode {
     ///
     /// - Throws: `notFound`, or `corrupted` for a file that is damaged, cut off or no snapshot.
     public static func inspectSnapshot(at path: String) async throws(HoldfastError) -> SnapshotSummary {
-        let early = try await LaneThread.run("hf-upgrade") { () throws(HoldfastError) in try SnapshotUpgrade.inspect(path) }
+        let early = try await LaneThread.run("hf-upgrade") { () throws(HoldfastError) in
+            try SnapshotUpgrade.inspect(path)
+        }
         if let early { return early }
         return try await SnapshotFile.checked(path).summary()
     }
