@@ -12,7 +12,8 @@ extension Repository {
         try await vault.delete(ids.map { "needs/" + $0 })
     }
 
-    /// Forgets one backup at somebody's wish, and sweeps. Returns the bytes that this has freed.
+    /// Forgets one backup at somebody's wish, and sweeps. Returns the bytes that this has freed: none in a
+    /// bucket with versions.
     ///
     /// - Parameter owner: only its backups may go; nil for a caller who has the key.
     package func forget(_ word: String, as owner: Lineage?) async throws(HoldfastError) -> UInt64 {
@@ -41,7 +42,8 @@ extension Repository {
                     + "may delete, with --repository URL --key FILE.")
         }
         try await forget([id])
-        return try await sweep(isDead: catalog.isDead(at: WallClock.milliseconds))
+        let deleted = try await sweep(isDead: catalog.isDead(at: WallClock.milliseconds))
+        return vault.keepsVersions ? 0 : deleted
     }
 
     /// Deletes what no claim names, and returns its bytes.
@@ -71,7 +73,7 @@ extension Repository {
         var needed = try await needs(of: runs.filter { !dead.contains($0) }, finished: finished, &lists)
         // If the own copy of a backup is lost, it lives on another copy of the same bytes.
         for name in needed where inventory.sound(name) == nil {
-            needed.formUnion(inventory.copies(like: name).filter(\.isSound).map(\.name))
+            needed.formUnion(inventory.copies(like: name).filter { $0.isSound || $0.isArchived }.map(\.name))
         }
         let unneeded = (Array(inventory.all) + pieces).filter { !needed.contains($0.name) }
 
@@ -137,7 +139,7 @@ extension Repository {
             do throws(HoldfastError) {
                 needed.formUnion(try await needs(of: [run], finished: [], &lists))
             } catch {
-                guard error.code == .corrupted else { throw error }
+                guard error.code == .corrupted || error.code == .preconditionFailed else { throw error }
             }
         }
         return needed
@@ -181,7 +183,7 @@ extension Repository {
     package func markDamaged(_ copies: [StoredCopy]) async throws(HoldfastError) {
         try await forEach(copies, window: BackupLimits.window) { [vault] (copy) throws(HoldfastError) in
             do throws(HoldfastError) {
-                try await vault.put(StoredCopy.marker(of: copy.storedName), ByteBuffer(), replacing: true)
+                try await vault.putUntilAnswered(StoredCopy.marker(of: copy.storedName), ByteBuffer(), replacing: true)
             } catch {
                 guard error.code == .permissionDenied else { throw error }
             }

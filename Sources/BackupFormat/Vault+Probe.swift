@@ -7,16 +7,16 @@ internal import ReplicaCore
 extension Vault {
     /// Whether the store removes an object when it is asked to.
     func deletes() async throws(HoldfastError) -> Bool {
-        let name = "probes/" + Repository.newRun()
+        var (tried, name) = ([String](), "")
         do throws(HoldfastError) {
-            try await put(name, ByteBuffer())
+            name = try await putProbe(ByteBuffer(), tried: &tried)
         } catch {
             // A full store is the best reason to delete. The deletion itself will tell.
             guard error.code == .resourceExhausted else { throw error }
             return true
         }
         do throws(HoldfastError) {
-            try await delete([name])
+            try await delete(tried)
         } catch {
             guard error.code == .permissionDenied else { throw error }
         }
@@ -31,12 +31,12 @@ extension Vault {
         let deletes = try await deletes()
         let isBucket = if case .s3 = address { true } else { false }
         // What cannot be deleted stays for ever, so there are fewer tries then.
-        let (prefix, count) = ("probes/\(Repository.newRun())-", deletes && isBucket ? 200 : 10)
-        let names = (0..<count).map { prefix + String(1_000 + $0) }
+        let count = deletes && isBucket ? 200 : 10
+        var (tried, name) = ([String](), "")
         var fault: String?
-        for name in names where fault == nil {
+        for _ in 0..<count where fault == nil {
             let bytes = ByteBuffer(string: Repository.newRun())
-            try await put(name, bytes)
+            name = try await putProbe(bytes, tried: &tried)
             if try await other.list(name).map(\.bytes) != [UInt64(bytes.readableBytes)] {
                 fault =
                     "does not list an object at once after it has taken it. A clean-up could then delete what a backup needs"
@@ -44,28 +44,61 @@ extension Vault {
                 fault = "gives back other bytes than it has taken"
             }
         }
-        var refusesSecondWrite = false
-        do throws(HoldfastError) {
-            try await put(names[0], ByteBuffer())
-        } catch {
-            guard error.code == .alreadyExists || error.code == .permissionDenied else { throw error }
-            refusesSecondWrite = true
-        }
-        if deletes { try await delete(names) }
+        let keepsVersions = self.keepsVersions
+        let takesSecondWrite = try await overwrites(name, replacing: false)
+        var allowsReplacing = true
+        if !deletes { allowsReplacing = try await overwrites(name, replacing: true) }
+        if deletes { try await delete(tried) }
         if let fault {
             throw HoldfastError(.incompatible, "\(address) \(fault). Choose another place, or make it consistent.")
         }
         var findings = ["It listed and returned all \(count) test objects at once."]
-        findings.append(
-            deletes
-                ? "It allows deletions, so old backups are removed. A thief with an administrator's token could remove them too."
-                : "It refuses deletions, so no space is ever freed. Against thieves, it must also keep what is overwritten."
-        )
-        if !refusesSecondWrite {
-            findings.append("It lets an object be overwritten. Holdfast does not depend on that.")
+        switch (deletes, keepsVersions) {
+        case (true, true):
+            findings.append(
+                "It keeps versions, so a deletion only hides an object. To free space, add a rule that removes old "
+                    + "versions. Until then, as-of=TIME in the URL shows what was deleted or overwritten.")
+        case (true, false):
+            findings.append(
+                "It allows deletions, so old backups are removed. A thief with an administrator's token could remove them too."
+            )
+        case (false, _):
+            let thieves =
+                keepsVersions
+                ? "It keeps versions, so as-of=TIME in the URL shows what was overwritten."
+                : allowsReplacing
+                    ? "Against thieves, it must also keep what is overwritten." : "It also refuses to overwrite."
+            findings.append("It refuses deletions, so no space is ever freed. " + thieves)
         }
+        if takesSecondWrite { findings.append("It lets an object be overwritten. Holdfast does not depend on that.") }
         if !isBucket { findings.append("If it is on NFS, mount it with the option noac on every node.") }
-        if isBucket, deletes { findings.append("If the bucket keeps versions, add a rule that removes old ones.") }
+        if (store as? S3Store)?.hasPassingCredentials == true {
+            findings.append(
+                "WARNING: The credentials are temporary, and Holdfast cannot renew them. Backups stop when they expire. "
+                    + "Give every node \(RenewedCredentials.commandVariable) or \(RenewedCredentials.fileVariable), "
+                    + "and run init again without AWS_ACCESS_KEY_ID.")
+        }
         return (deletes, findings)
+    }
+
+    /// Stores a test object, and returns its name. Each attempt adds a new name to `tried`.
+    private func putProbe(_ bytes: ByteBuffer, tried: inout [String]) async throws(HoldfastError) -> String {
+        try await untilAnswered { () throws(HoldfastError) in
+            let name = "probes/" + Repository.newRun()
+            tried.append(name)
+            try await put(name, bytes)
+            return name
+        }
+    }
+
+    /// Whether the store takes a write to a name that it has already.
+    private func overwrites(_ name: String, replacing: Bool) async throws(HoldfastError) -> Bool {
+        do throws(HoldfastError) {
+            try await untilAnswered { () throws(HoldfastError) in try await put(name, ByteBuffer(), replacing: replacing) }
+            return true
+        } catch {
+            guard error.code == .alreadyExists || error.code == .permissionDenied else { throw error }
+            return false
+        }
     }
 }

@@ -1,4 +1,3 @@
-internal import Glibc
 internal import NIOCore
 internal import ObjectStores
 internal import ReplicaCore
@@ -101,30 +100,26 @@ extension BackupService {
         }) {
             throw HoldfastError(.alreadyExists, "The cluster has this repository already. Add --name \(twin.key).")
         }
+        // A node of an earlier release would stop all its work on backups at such a repository.
+        if case .s3(let bucket) = address, bucket.style != nil || (vault.store as? S3Store)?.renewsCredentials == true,
+            node.state.featureVersion < FeatureVersion.fourth
+        {
+            throw HoldfastError(
+                .incompatible,
+                "style= and renewed credentials need feature version \(FeatureVersion.fourth). Upgrade all nodes first.")
+        }
         let probe = try await vault.probe(beside: other, at: address)
         let repository = if let found { found } else { try await Repository.create(vault, at: address.description) }
         return (repository.id, probe.deletes, probe.findings + findings)
     }
 
     private func makeDirectory(_ path: String, for vault: Vault) async throws(HoldfastError) -> [String] {
-        let data = node.directory.layout.root
-        @Sendable func resolved(_ path: String) -> String {
-            guard let real = realpath(path, nil) else {
-                let slash = path.lastIndex(of: "/") ?? path.startIndex
-                return slash == path.startIndex ? path : resolved(String(path[..<slash])) + path[slash...]
-            }
-            defer { free(real) }
-            return String(cString: real)
-        }
-        guard await !vault.threads.compute({ (resolved(path) + "/").hasPrefix(resolved(data) + "/") }) else {
-            throw HoldfastError(
-                .invalidArgument, "\(path) lies inside the node's own directory. Choose a place on another disk.")
-        }
+        let (data, directory) = (node.directory.layout.root, BackupDirectory(path: path))
+        try await vault.threads.compute {
+            Result { () throws(HoldfastError) in try directory.requireLasting(beside: data) }
+        }.get()
         try await vault.makeRoot()
-        let sharesDisk = await vault.threads.compute {
-            var (ofData, ofBackups) = (stat(), stat())
-            return stat(data, &ofData) == 0 && stat(path, &ofBackups) == 0 && ofData.st_dev == ofBackups.st_dev
-        }
+        let sharesDisk = await vault.threads.compute { directory.sharesDisk(with: data) }
         return sharesDisk ? ["WARNING: It is on the same disk as the leader's data, and would be lost with it."] : []
     }
 
@@ -147,7 +142,9 @@ extension BackupService {
     func visit(_ asked: RepositoryVisit, deadline: NIODeadline) async throws(HoldfastError) {
         try await node.commands.waitApplied(asked.index, deadline: deadline)
         try await refresh(isUrgent: true)
-        try await keeper(of: asked.repository).requireRepository()
+        let keeper = try self.keeper(of: asked.repository)
+        try await keeper.requireRepository()
+        try await keeper.repository.vault.requireWritable()
     }
 
     /// Replaces a schedule. Returns the backups that the new one removes and the old one keeps.
@@ -229,7 +226,7 @@ extension BackupRepository {
         guard isOwn else {
             add(
                 .backupStopped,
-                "This cluster was restored or recovered, so it writes no backups to '\(name)'. See how to start them.",
+                "This cluster was restored, recovered or copied, so it writes no backups to '\(name)'. See how to start them.",
                 "holdfast backup schedule show")
             return found
         }

@@ -17,6 +17,10 @@ struct Verification: Sendable {
     let scratch: String
     var rate: SendRate?
     var progress = BackupMeter()
+    /// Notes that the store has refused a read because the object is archived. Not every listing shows that.
+    let archived = ArchivedReads()
+
+    final class ArchivedReads: Sendable { let happened = Atomic(false) }
 
     /// Checks one backup or all; a drill without an ID takes the newest one. Damage is in the result.
     func run(_ level: BackupLevel, of id: String?) async throws(HoldfastError) -> BackupVerdict {
@@ -31,6 +35,9 @@ struct Verification: Sendable {
         var verdict = BackupVerdict(level: level)
         var cursor: String?
         if level == .drill {
+            if id == nil, owner.map(catalog.backups(of:))?.isEmpty ?? true {
+                backups = try catalog.oneHistory(among: backups, owner: nil)
+            }
             backups = backups.max { $0.precedes($1) }.map { [$0] } ?? []
             let whole = try await drill(backups[0], &verdict)
             // A restore skips the program and versions that were deleted since. And damaged copies need their markers.
@@ -45,6 +52,9 @@ struct Verification: Sendable {
             catalog.backups.last(where: { $0.timeline == newest.timeline }) == newest,
             catalog.goesBeyond(catalog.range(from: newest).throughRevision, in: newest.timeline)
         {
+            verdict.hasDamagedArchive = true
+        }
+        if verdict.level > .metadata, catalog.pieces.contains(where: \.copy.isArchived) {
             verdict.hasDamagedArchive = true
         }
         // A backup that was forgotten meanwhile may lack anything.
@@ -118,9 +128,13 @@ struct Verification: Sendable {
             references?.allSatisfy { level == .metadata || inventory.copies(like: $0.name).contains(where: \.isSound) }
                 ?? false
         }
+        let hasArchived = archived.happened.load(ordering: .relaxed) || inventory.all.contains(where: \.isArchived)
+        let cause =
+            hasArchived
+            ? " The bucket has archived objects, which count as missing. Remove the rule that archives them." : ""
         for backup in backups {
             let broken = parts[backup.id]?.filter { isWhole[$0] != true }.map(\.label) ?? ["its table of contents"]
-            if !broken.isEmpty { verdict.failed[backup.id] = "It lacks parts of \(broken.inWords)." }
+            if !broken.isEmpty { verdict.failed[backup.id] = "It lacks parts of \(broken.inWords)." + cause }
         }
         return cursor
     }
@@ -134,7 +148,7 @@ struct Verification: Sendable {
         do throws(HoldfastError) {
             _ = try await repository.claim(of: backup.id)
         } catch {
-            guard error.isDamage else { throw error }
+            guard isLoss(error) else { throw error }
             return nil
         }
         return [
@@ -145,14 +159,21 @@ struct Verification: Sendable {
         ] + contents.versions.filter { $0.list != nil }.map { Part(label: $0.label, list: $0.list) }
     }
 
-    /// Nil if the object is missing or damaged. Its copies then get markers.
+    /// Whether the error says that an object is missing, damaged or archived.
+    private func isLoss(_ error: HoldfastError) -> Bool {
+        guard error.code == .preconditionFailed else { return error.isDamage }
+        archived.happened.store(true, ordering: .relaxed)
+        return true
+    }
+
+    /// Nil if the object is missing, damaged or archived. Its copies then get markers.
     private func reading<Value>(
         _ reference: ObjectReference, _ inventory: Inventory, _ body: () async throws(HoldfastError) -> Value
     ) async throws(HoldfastError) -> Value? {
         do throws(HoldfastError) {
             return try await body()
         } catch {
-            guard error.isDamage else { throw error }
+            guard isLoss(error) else { throw error }
             try await repository.markDamaged(inventory.copies(like: reference.name).filter(\.isSound))
             return nil
         }
@@ -167,7 +188,8 @@ struct Verification: Sendable {
         var hashes: [StoredCopy: Digest?] = [:]
         for reference in needed { for copy in inventory.copies(like: reference.name) { hashes[copy] = reference.hash } }
         for piece in catalog.pieces { hashes.updateValue(nil, forKey: piece.copy) }
-        var copies = hashes.keys.sorted { $0.storedName < $1.storedName }
+        // An archived copy proves nothing, even while it is thawed.
+        var copies = hashes.keys.filter { !$0.isArchived }.sorted { $0.storedName < $1.storedName }
         var cursor: String?
         if verdict.level == .sample {
             let last = catalog.proofs.last { $0.cursor != nil }?.cursor ?? ""
@@ -210,7 +232,7 @@ struct Verification: Sendable {
                 if hash == nil { return true }
                 if await repository.vault.threads.hash(bytes) == hash { return true }
             } catch {
-                guard error.code == .corrupted else { throw error }
+                guard isLoss(error) else { throw error }
             }
         }
         return false
@@ -250,7 +272,7 @@ struct Verification: Sendable {
             if let claim = plan.claim { try await repository.release([claim]) }
         }.result.mapError(HoldfastError.init(wrapping:)).get()
         if let failure {
-            guard failure.isDamage else { throw failure }
+            guard isLoss(failure) else { throw failure }
             verdict.failed[backup.id] = failure.message
         }
         return whole.withLock { $0 }

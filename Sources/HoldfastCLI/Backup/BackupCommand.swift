@@ -44,12 +44,7 @@ struct BackupCommand: ParsableCommand {
     }
 
     /// Reads a speed such as `50MB` or `50MB/s`.
-    static func rate(_ text: String) throws -> UInt64 {
-        guard let bytes = Units.bytes(in: text.hasSuffix("/s") ? String(text.dropLast(2)) : text) else {
-            throw ValidationError("Write it like 50MB, or 0 for no limit.")
-        }
-        return bytes
-    }
+    static func rate(_ text: String) throws -> UInt64 { try Units.rateArgument(text) }
 }
 
 /// A case of one of the library's enumerations, as an argument.
@@ -85,9 +80,8 @@ struct RepositoryOptions: ParsableArguments {
         return isNamed ? GlobalOptions.words(of: ["--repository", "--key"], in: arguments) : []
     }
 
-    /// A URL with the key from the file, and the credentials from the environment.
+    /// A URL with the key from the file, and the rest from the environment.
     func location(_ url: String) throws(Failure) -> BackupLocation {
-        let environment = ProcessInfo.processInfo.environment.filter { !$0.value.isEmpty }
         var location = BackupLocation(url: url, key: nil)
         if let key {
             guard !key.uppercased().hasPrefix("AGE-SECRET-KEY") else {
@@ -96,12 +90,7 @@ struct RepositoryOptions: ParsableArguments {
             }
             location.key = String(decoding: try Input.file(key, limit: 4_096, what: "the key"), as: UTF8.self)
         }
-        if url.hasPrefix("s3:"), let access = environment["AWS_ACCESS_KEY_ID"],
-            let secret = environment["AWS_SECRET_ACCESS_KEY"]
-        {
-            location.credentials = .init(
-                accessKey: access, secretKey: secret, sessionToken: environment["AWS_SESSION_TOKEN"])
-        }
+        do throws(HoldfastError) { try location.completeFromEnvironment() } catch { throw Failure(error) }
         return location
     }
 

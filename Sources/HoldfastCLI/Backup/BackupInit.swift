@@ -8,7 +8,9 @@ struct BackupInit: AsyncParsableCommand {
         abstract: "Add a repository, and start the backups.",
         discussion: """
             The URL is file:///PATH, which every node must see, or s3://BUCKET/PREFIX?endpoint=URL. A bucket takes \
-            its credentials from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. To replace them, run this again.
+            its credentials from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. To replace them, run this again. \
+            Without them, each node gets and renews its own, from HOLDFAST_S3_CREDENTIALS_COMMAND or \
+            HOLDFAST_S3_CREDENTIALS_FILE in its environment.
 
             The command prints the key once. Nobody can restore without it.
 
@@ -59,7 +61,7 @@ struct BackupInit: AsyncParsableCommand {
         var location = try options.location(url)
         let newKey = key == nil && !noEncryption ? BackupLocation.newKey() : nil
         location.key = location.key ?? newKey
-        var document = Document(url: url, key: newKey, findings: [])
+        var document = Document(url: location.url, key: newKey, findings: [])
         var schedule: BackupSchedule?
         do {
             if standalone {
