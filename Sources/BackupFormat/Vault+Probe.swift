@@ -94,7 +94,9 @@ extension Vault {
     /// Whether the store takes a write to a name that it has already.
     private func overwrites(_ name: String, replacing: Bool) async throws(HoldfastError) -> Bool {
         do throws(HoldfastError) {
-            try await untilAnswered { () throws(HoldfastError) in try await put(name, ByteBuffer(), replacing: replacing) }
+            try await untilAnswered { () throws(HoldfastError) in
+                try await put(name, ByteBuffer(), replacing: replacing)
+            }
             return true
         } catch {
             guard error.code == .alreadyExists || error.code == .permissionDenied else { throw error }

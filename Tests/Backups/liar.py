@@ -20,6 +20,9 @@ None, or a fault:
     "expired", "full", "denied", "slow-down", "internal", or (status, S3 error code)
     bytes                   sends exactly these bytes, and closes the connection
 
+With `liar.keeps_versions = True` it remembers what each change replaced. Keys in `liar.archived` are listed as GLACIER,
+and can be read only if they are in `liar.thawed` too. The bucket may stand in the path or in the host name.
+
 As a program, `liar.py [CERTIFICATE KEY]` prints its port. Each line of its input is then Python code, with `liar` and
 `faults(...)` at hand, and is answered with one line. It ends with its input.
 """
@@ -53,6 +56,10 @@ class Request:
     prefix: str = ""  # LIST
     body: bytes = dataclasses.field(default=b"", repr=False)  # empty in the log
     is_conditional: bool = False  # PUT with If-None-Match
+    version: str = ""  # GET of an old version
+    host: str = ""
+    region: str = ""
+    token: str = dataclasses.field(default="", repr=False)
     number: int = 0  # the first request has 1
 
 
@@ -61,6 +68,8 @@ class Liar:
 
     def __init__(self, certificate=None, key=None):
         self.objects = {}  # key → bytes
+        self.keeps_versions, self.versions = False, []  # (key, time, bytes or None), oldest first
+        self.archived, self.thawed = set(), set()
         self.requests = []
         self.hook = None
         self.page_size = 1000
@@ -90,9 +99,17 @@ class Liar:
         self.before_change = {key: len(self.objects[key]) if key in self.objects else None for key in changes}
         for key, body in changes.items():
             self.objects.pop(key, None) if body is None else self.objects.update({key: body})
+            if self.keeps_versions:
+                self.versions.append((key, time.time(), body))
 
     def carry_out(self, request, fault, query):
         """The status, and the body or the error code."""
+        if request.version:
+            return 200, self.versions[int(request.version)][2]
+        if "versions" in query:
+            return 200, self.list_versions(request.prefix, query)
+        if request.method == "GET" and request.name in self.archived - self.thawed:
+            return 403, "InvalidObjectState"
         if request.method == "GET":
             return (200, spoil(self.objects[request.name], fault)) if request.name in self.objects else (404, "NoSuchKey")
         if request.method == "PUT":
@@ -112,10 +129,28 @@ class Liar:
         after = base64.b64decode(query.get("continuation-token", "")).decode()
         keys = sorted(key for key, size in sizes.items() if size is not None and key.startswith(request.prefix) and key > after)
         page, more = keys[:self.page_size], len(keys) > self.page_size
-        text = "".join(f"<Contents><Key>{escape(key)}</Key><Size>{sizes[key]}</Size></Contents>" for key in page)
+        text = "".join(f"<Contents><Key>{escape(key)}</Key><Size>{sizes[key]}</Size><StorageClass>"
+                       f"{'GLACIER' if key in self.archived else 'STANDARD'}</StorageClass></Contents>" for key in page)
         if more:
             text += f"<NextContinuationToken>{base64.b64encode(page[-1].encode()).decode()}</NextContinuationToken>"
         return 200, f"<ListBucketResult><IsTruncated>{str(more).lower()}</IsTruncated>{text}</ListBucketResult>".encode()
+
+    def list_versions(self, prefix, query):
+        """A version's ID is its place in `versions`. Each key has its newest version first."""
+        after = (query.get("key-marker", ""), -int(query.get("version-id-marker", 0)))
+        rest = sorted((key, -number) for number, (key, _, _) in enumerate(self.versions)
+                      if key.startswith(prefix) and (key, -number) > after)
+        page, more, text = rest[:self.page_size], len(rest) > self.page_size, ""
+        for key, negative in page:
+            _, moment, body = self.versions[-negative]
+            stamp = time.strftime("%FT%T", time.gmtime(moment)) + f".{int(moment % 1 * 1000):03}Z"
+            kind, size = ("DeleteMarker", "") if body is None else ("Version", f"<Size>{len(body)}</Size>")
+            text += (f"<{kind}><Key>{escape(key)}</Key><VersionId>{-negative}</VersionId>"
+                     f"<LastModified>{stamp}</LastModified>{size}</{kind}>")
+        if more:
+            text += f"<NextKeyMarker>{page[-1][0]}</NextKeyMarker>"
+            text += f"<NextVersionIdMarker>{-page[-1][1]}</NextVersionIdMarker>"
+        return f"<ListVersionsResult><IsTruncated>{str(more).lower()}</IsTruncated>{text}</ListVersionsResult>".encode()
 
 
 def spoil(body, fault):
@@ -157,7 +192,9 @@ class Handler(http.server.BaseHTTPRequestHandler):
             return self.hang_up()
         path, _, query = self.path.partition("?")
         query = dict(urllib.parse.parse_qsl(query, keep_blank_values=True))
-        bucket, _, name = urllib.parse.unquote(path)[1:].partition("/")
+        host = self.headers.get("host", "")
+        whole = (f"/{liar.bucket}" if host.startswith(liar.bucket + ".") else "") + urllib.parse.unquote(path)
+        bucket, _, name = whole[1:].partition("/")
         if error := self.flaw(path, query, body) or (bucket != liar.bucket and (404, "NoSuchBucket")):
             return self.answer(*error)
         if self.command in ("POST", "DELETE"):
@@ -169,6 +206,9 @@ class Handler(http.server.BaseHTTPRequestHandler):
             request = Request(self.command, name=name, body=body, is_conditional="if-none-match" in self.headers)
         else:
             request = Request("LIST", prefix=query.get("prefix", ""))
+        request.version, request.host = query.get("versionId", ""), host
+        request.region = self.headers["authorization"].split("/")[2]
+        request.token = self.headers.get("x-amz-security-token", "")
         with liar.lock:
             request.number = len(liar.requests) + 1
             liar.requests.append(dataclasses.replace(request, body=b""))
@@ -200,6 +240,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
         body = f"<Error><Code>{body}</Code></Error>".encode() if isinstance(body, str) else body
         self.send_response(status)
         self.send_header("Content-Length", str(len(body)))
+        if self.server.liar.keeps_versions and self.command == "PUT" and status == 200:
+            self.send_header("x-amz-version-id", str(len(self.server.liar.versions) - 1))
         self.end_headers()
         self.wfile.write(body)
 

@@ -106,7 +106,8 @@ extension BackupService {
         {
             throw HoldfastError(
                 .incompatible,
-                "style= and renewed credentials need feature version \(FeatureVersion.fourth). Upgrade all nodes first.")
+                "style= and renewed credentials need feature version \(FeatureVersion.fourth). Upgrade all nodes first."
+            )
         }
         let probe = try await vault.probe(beside: other, at: address)
         let repository = if let found { found } else { try await Repository.create(vault, at: address.description) }
