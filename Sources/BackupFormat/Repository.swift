@@ -46,7 +46,8 @@ package final class Repository: Sendable {
         guard let bytes = try await vault.get(RepositoryHead.name, bytesMax: 4_096) else { return nil }
         let line = ByteBuffer(bytes: bytes.readableBytesView.prefix { $0 != UInt8(ascii: "\n") })
         guard let head = try? Vault.decode(RepositoryHead.self, from: line) else {
-            throw HoldfastError(.corrupted, "The file 'repository' in \(place) is damaged, or is not one of Holdfast.")
+            throw HoldfastError(
+                .corrupted, "The file 'repository' in \(place) is damaged, or is not one of Holdfast." + vault.wayBack)
         }
         guard head.format == RepositoryHead.knownFormat else {
             throw HoldfastError(.incompatible, "A newer release made \(place). Use that release, or a later one.")
@@ -78,7 +79,8 @@ package final class Repository: Sendable {
         }
         let head = RepositoryHead(
             id: Identifier(.random(in: 1 ... .max), .random(in: 0 ... .max)), encrypted: vault.isEncrypted)
-        try await vault.put(RepositoryHead.name, vault.sealed(try JSONForm.encode(head), as: RepositoryHead.name))
+        try await vault.putUntilAnswered(
+            RepositoryHead.name, vault.sealed(try JSONForm.encode(head), as: RepositoryHead.name))
         guard let made = try await open(vault, at: place) else {
             throw HoldfastError(.unavailable, "\(place) confirmed a write, but did not keep it. Choose another place.")
         }
@@ -165,7 +167,7 @@ package final class Repository: Sendable {
             // What lies deeper is not ours, so no sweep may see it: it can be another repository.
             let depth = folder == "feed/" ? 2 : 1
             let own = listed.filter { $0.name.utf8.count { $0 == UInt8(ascii: "/") } == depth }
-            return Inventory(own.compactMap { StoredCopy($0.name, bytes: $0.bytes, damaged: damaged) })
+            return Inventory(own.compactMap { StoredCopy($0, damaged: damaged) })
         }
     }
 

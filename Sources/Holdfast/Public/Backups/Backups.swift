@@ -36,7 +36,7 @@ public struct Backups: Sendable {
                 throw HoldfastError(
                     .notFound,
                     "There is no repository at \(address). Check the URL"
-                        + (address.description.hasPrefix("file:") ? ", and that it is mounted." : "."))
+                        + (address.description.hasPrefix("file:") ? ", and that it is mounted." : ".") + vault.wayBack)
             }
             place = .direct(repository)
         } catch {
@@ -221,17 +221,7 @@ extension BackupLocation {
             let store: any ObjectStore
             switch address {
             case .directory(let path): store = DirectoryStore(path: path, threads: threads.work.pool)
-            case .s3(let bucket):
-                guard let credentials else {
-                    throw Refusal(
-                        .invalidArgument, "A bucket needs credentials. Set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY."
-                    )
-                }
-                store = S3Store(
-                    bucket,
-                    credentials: S3Credentials(
-                        accessKey: credentials.accessKey, secretKey: credentials.secretKey,
-                        sessionToken: credentials.sessionToken), threads: threads.work.pool)
+            case .s3(let bucket): store = self.store(in: bucket, threads: threads)
             }
             return (Vault(store, key: try key.map(AgeKey.init(parsing:)), threads: threads), address)
         } catch {
