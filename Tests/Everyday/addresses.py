@@ -160,7 +160,7 @@ def a_copy_takes_no_place_while_the_original_runs(world):
 
 @test
 def a_cluster_that_serve_made_moves_and_logins_follow(world):
-    """A lone node moves, then a learner, which still gets its vote, then all. A node without --join is told to add it."""
+    """A lone node moves, then a learner, which still gets its vote, then all. Without --join, a node says so."""
     site = world.site(1)
     site.nodes[0].kill()
     first, second, third = nodes = [Node(number, *free_ports(), world.path("node")) for number in (1, 2, 3)]
@@ -182,8 +182,8 @@ def a_cluster_that_serve_made_moves_and_logins_follow(world):
     start(world, third, "--listen", on("127.0.0.2"), "--replace", "1", "--join", first.endpoint)
     expect(said(third, "ignores --replace 1"), "the node did not say that it ignores --replace")
     third.kill()
-    start(world, third, "--listen", on("127.0.0.2"))
-    expect(said(third, "To move it, start it with --listen"), "the node did not say how to move")
+    third.start(world.program, arguments=["--listen", on("127.0.0.2")])
+    eventually("the node said how to move", lambda: said(third, "To move it, start it with --listen"))
 
     move(site, {node: on("127.0.0.3") for node in nodes})
     settled(site)
@@ -217,13 +217,14 @@ def serve_shows_join_tokens_only_on_a_terminal(world):
         start(world, node, "--listen", node.endpoint)
         until("the node printed the commands", lambda: said(node, "--listen 0.0.0.0"))
         same((said(node, "--join-token TOKEN"), said(node, "holdj_")), (2, 0), "placeholders and tokens number")
-        tokens = world.json("access", "token", "list", "--endpoint", node.endpoint, "--token-file", node.directory / "admin.token")
+        tokens = world.json("access", "token", "list", "--endpoint", node.endpoint,
+                            "--token-file", node.directory / "admin.token")
         expect(len(tokens["tokens"]) <= 1, tokens)
     finally:
         node.kill()
     screen, terminal = pty.openpty()
-    process = subprocess.Popen([world.program, "serve", "--data", node.directory], stdin=subprocess.DEVNULL, stdout=terminal,
-                               stderr=subprocess.DEVNULL, env=world.environment)
+    process = subprocess.Popen([world.program, "serve", "--data", node.directory], stdin=subprocess.DEVNULL,
+                               stdout=terminal, stderr=subprocess.DEVNULL, env=world.environment)
     processes.append(process)
     world.commands.append(process)
     os.close(terminal)

@@ -29,8 +29,11 @@ extension Member {
             }
         }
         try await takePlaceAlone(at: door, configuration, isNew: isNew)
+        if former != endpoint || configuration.replace != nil { try await waitForReplay() }
         let now = state.now
-        if !isNew, let old = configuration.replace, now.members.contains(old), now.roster[node]?.wish?.replaces != old {
+        if let old = configuration.replace, now.members.contains(node), now.members.contains(old),
+            now.roster[node]?.wish?.replaces != old
+        {
             logger.warning("This directory belongs to node \(node) already, so the node ignores --replace \(old).")
         }
         // Without `join`, or on all addresses, the node may stand behind a proxy that does not run yet.
@@ -51,6 +54,14 @@ extension Member {
         guard isHeld || directory.address != nil else { return }
         let relocation = Relocation(member: self, join: configuration.join, mayMove: mayMove, isHeld: isHeld)
         jobs.start([MemberJob("relocation", isAwaited: false) { await relocation.run() }])
+    }
+
+    /// Waits until what is known to be committed is applied. After a crash, the rows name the members of long ago.
+    func waitForReplay() async throws(HoldfastError) {
+        try await FirstStart.wait(.seconds(30)) {
+            let now = state.now
+            return now.applied.index >= stores.start.hardState.commit || now.quarantine != nil || fault.error != nil
+        }
     }
 
     /// Whether this is another process with this node's key.

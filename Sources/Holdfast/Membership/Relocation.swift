@@ -53,10 +53,7 @@ struct Relocation: Sendable {
     }
 
     private mutating func rounds() async throws(HoldfastError) {
-        // After a crash, the rows name the members and the addresses of long ago.
-        try await FirstStart.wait(.seconds(30)) { [state = member.state, start = member.stores.start] in
-            state.now.applied.index >= start.hardState.commit || state.now.quarantine != nil
-        }
+        try await member.waitForReplay()
         var isCleared = false
         while true {
             let old = mayMove && logged != address ? logged : nil
