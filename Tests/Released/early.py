@@ -1,0 +1,173 @@
+"""Upgrades the stores of the early release, commit c1337bc, which `make-early` has recorded."""
+
+import concurrent.futures
+import hashlib
+import itertools
+import shutil
+import subprocess
+
+import archives
+from world import HERE, KEEP_EVERYTHING, eventually, expect
+
+FOLDER = HERE / "c1337bc"
+# They were retired, and a compaction has freed their bytes.
+FREED = ["tiny@1", "tiny@2"]
+
+
+def digests(directory):
+    return {str(path.relative_to(directory)): hashlib.sha256(path.read_bytes()).hexdigest()
+            for path in sorted(directory.rglob("*")) if path.is_file() and not path.name.startswith((".", "segment-"))}
+
+
+def pulled(store, version, *options):
+    directory = store.world.path("pulled")
+    store("model", "pull", version, directory, *options)
+    return digests(directory)
+
+
+def includes(found, wanted):
+    """Today's documents have more fields."""
+    if isinstance(wanted, dict):
+        return all(name in found and includes(found[name], each) for name, each in wanted.items())
+    if isinstance(wanted, list):
+        return len(found) == len(wanted) and all(map(includes, found, wanted))
+    return found == wanted
+
+
+def has_keys(store, recorded, *options):
+    for question, wanted in recorded["answers"].items():
+        found = store.json(*question.split(), *options)["keys"]
+        expect(includes(found, wanted["keys"]), f"'{question}' gives {found} instead of {wanted['keys']}")
+
+
+def is_whole(store, recorded, *options):
+    has_keys(store, recorded, *options)
+    versions = store.json("model", "list", *options)["models"]
+    expect(includes(versions, recorded["versions"]), f"the versions are {versions}")
+    for version, files in recorded["files"].items():
+        expect(pulled(store, version, *options) == files, f"{version} has other files")
+
+
+def is_sound(store):
+    """The audit trail fits its hashes, and a scrub finds nothing."""
+    store("audit", "verify")
+    for found in store.lines("cluster", "scrub"):
+        expect(not (found["badChunks"] or found["rowsBad"] or found["missingChunks"]), f"the scrub found {found}")
+
+
+def local(world):
+    """A local store upgrades itself, keeps its old values and its retired version, and goes on."""
+    recorded = archives.unpack(FOLDER, "local", world.work)
+    before = digests(world.work / "store")
+    refused = world.run("serve", "--data", "store", status=1)
+    expect(b"node upgrade" in refused.stderr and digests(world.work / "store") == before, refused.stderr)
+    store = world.local("store").changed(**dict.fromkeys(KEEP_EVERYTHING, ""))
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        list(pool.map(lambda _: store("key", "get", "kept"), range(3)))
+    expect((world.work / "store/identity").read_text().startswith("holdfast identity 4\n"), "it is not sealed")
+    is_whole(store, recorded)
+    is_sound(store)
+    published = [each["version"] for each in store.lines("model", "log", "tiny")]
+    expect(sorted(published) == ["1", "2", "3", "4"], f"the log has {published}")
+    (world.work / "new").write_text("new")
+    expect(store.json("model", "push", "tiny", "new")["version"] == "5", "a number was used again")
+    store("model", "delete", "tiny@4", "--now")
+    store("model", "pull", "tiny@4", "deleted", status=3)
+    expect(not world.run.json("node", "upgrade", "--data", "store")["upgraded"], "it was upgraded twice")
+    world.local("formatted")("key", "put", "first", "value")
+
+
+def snapshot(world):
+    """Snapshot files restore, and a damaged one touches nothing."""
+    recorded = archives.unpack(FOLDER, "local", world.work)
+    revision = recorded["answers"]["key list"]["revision"]
+    expect(world.run.json("snapshot", "inspect", "whole.hfs")["revision"] == revision, "it has another revision")
+    world.run("snapshot", "restore", "whole.hfs", "--data", "whole")
+    is_whole(world.local("whole"), recorded)
+    is_sound(world.local("whole"))
+    lacking = world.run.json("snapshot", "restore", "keys.hfs", "--data", "keys")["lackingModels"]
+    expect(len(lacking) == len(recorded["versions"]), f"it lacks {lacking}")
+    has_keys(world.local("keys"), recorded)
+    whole = (world.work / "whole.hfs").read_bytes()
+    flipped = [whole[:at] + bytes([whole[at] ^ 1]) + whole[at + 1:] for at in (15, 40, len(whole) // 2, len(whole) - 1)]
+    for damaged in [*flipped, whole[:12], whole[:len(whole) // 2], whole[:-1], whole + b"\0"]:
+        (world.work / "damaged.hfs").write_bytes(damaged)
+        refused = world.run("snapshot", "restore", "damaged.hfs", "--data", "damaged", status=1)
+        expect(b"damaged or cut off" in refused.stderr and not (world.work / "damaged").exists(), refused.stderr)
+
+
+def killed(world):
+    """An upgrade that is killed before any of its renames loses nothing: the old files stay, or the next start ends it."""
+    recorded = archives.unpack(FOLDER, "sites", world.work)
+    old = digests(world.work / "east-killed")
+    for number in itertools.count(1):
+        directory = world.path("copy")
+        subprocess.run(["cp", "-a", world.work / "east-killed", directory], check=True)
+        calls = "rename,renameat,renameat2"
+        ended = subprocess.run(
+            ["strace", "-f", "-o", "/dev/null", f"-etrace={calls}", f"-einject={calls}:signal=KILL:when={number}",
+             world.tools.program, "node", "upgrade", "--data", directory], capture_output=True, check=False)
+        if ended.returncode == 0:
+            return expect(number > 10, f"it has only {number} steps")
+        expect(ended.returncode in (-9, 137), ended.stderr)
+        now = digests(directory)
+        if now["identity"] == old["identity"]:
+            expect(all(now.get(name) == old[name] for name in old if name.startswith("rows")), "the old rows changed")
+        found = world.local(directory).json("key", "list")["keys"]
+        expect(includes(found, recorded["answers"]["key list"]["keys"]), f"step {number} has left {found}")
+        shutil.rmtree(directory)
+
+
+def cluster(world):
+    """Members that stopped at different indexes agree, and one that comes late drops its unconfirmed write."""
+    recorded = archives.unpack(FOLDER, "cluster", world.work)
+    nodes = first, second, third = [world.node(name, host) for name, host in recorded["nodes"].items()]
+    refused = world.run("node", "upgrade", "--data", third.directory, status=64)
+    expect(b"--secret-file" in refused.stderr and not (third.directory / "node.key").exists(), refused.stderr)
+    for name in ("wrong", "secret"):
+        world.run("node", "secret", name)
+    world.run("node", "upgrade", "--data", third.directory, "--secret-file", "wrong")
+    reports = [world.run.json("node", "upgrade", "--data", node.directory, "--secret-file", "secret") for node in nodes]
+    expect(len({each["secretID"] for each in reports}) == 1, reports)
+    world.start(second, third)
+    is_whole(world.client(second, third), recorded)
+    world.start(first)
+    client = world.client(*nodes)
+    client("cluster", "status", "--wait", "complete")
+    for node in nodes:
+        is_whole(client.changed(HOLDFAST_ENDPOINT=node.endpoint), recorded, "--stale")
+    is_sound(client)
+    world.stop(second)
+    client("key", "put", "afterwards", "yes")
+    hashes = {client.changed(HOLDFAST_ENDPOINT=node.endpoint).json(
+        "snapshot", "save", world.path("saved"), "--without-models")["feedHash"] for node in (first, third)}
+    expect(len(hashes) == 1, f"the members have the hashes {hashes}")
+    repairs = [path for node in nodes for path in [*node.directory.glob("quarantine/*"), *node.directory.glob("repair-*")]]
+    expect(not repairs, f"the members had to repair {repairs}")
+
+
+def sites(world):
+    """Each of two sites has everything, also its orphans. Killed or stopped in order, it gets the same chain hash."""
+    recorded = archives.unpack(FOLDER, "sites", world.work)
+    hashes = set()
+    for name in ("east", "east-killed", "west", "west-killed"):
+        warnings = " ".join(world.run.json("node", "upgrade", "--data", name)["warnings"])
+        wanted = [*FREED, "org/named@latest", "second site" if name.startswith("east") else "no longer follows"]
+        expect(all(each in warnings for each in wanted), f"{name} says {warnings}")
+        store = world.local(name)
+        is_whole(store, recorded)
+        orphans = store.lines("site", "orphans", "list")
+        expect(includes(orphans, recorded["orphans"] if name.startswith("west") else []), f"{name} has {orphans}")
+        hashes.add(store.json("audit", "verify")["hash"])
+    expect(len(hashes) == 1, f"the copies have the hashes {hashes}")
+    primary = world.node("east", recorded["nodes"]["east"])
+    world.start(primary)
+    standby = world.found(world.node("new", recorded["nodes"]["west"]))
+    token = world.client(primary).json("site", "enroll")["token"]
+    standby("site", "follow", "--primary", primary.endpoint, "--token", token)
+    revision = world.client(primary).json("key", "list")["revision"]
+    eventually("the new standby had caught up", lambda: standby.json("site", "status")["revision"] >= revision)
+    standby("site", "verify", "--all")
+
+
+CHECKS = [killed, cluster, sites, local, snapshot]
