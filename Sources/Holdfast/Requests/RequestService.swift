@@ -170,6 +170,11 @@ final class RequestService: @unchecked Sendable {
         // Commands that this node proposes itself do not come over a connection.
         if case .connection = reply { try checkAuthor(of: envelope.command, sender) }
         if let refusal = envelope.command.refusal { throw HoldfastError(refusal) }
+        if case .deletion(let asked) = envelope.command, asked.retires, replica.raft.role == .leader,
+            state.now.featureVersion < FeatureVersion.fourth
+        {
+            throw HoldfastError(.unavailable, "No version can be retired until every node runs this release.")
+        }
         // Only the leader decides: another node's caller goes to the leader.
         if envelope.command.needsRoom, replica.raft.role == .leader,
             let refusal = space.refusal(of: envelope.command, bytes: bytes.count, members: state.now.members)

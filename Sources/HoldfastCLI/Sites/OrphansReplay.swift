@@ -209,6 +209,7 @@ extension OrphansCommand.Replay {
             case (.publish(let model), nil):
                 do {
                     try await push(model)
+                    if model.retired { try await global.withStore { store in try await store.retire(reference) } }
                     document.modelsPushed += 1
                 } catch let error as HoldfastError where [.notFound, .alreadyExists].contains(error.code) {
                     document.modelsLacking.append("\(reference)")
@@ -216,6 +217,10 @@ extension OrphansCommand.Replay {
                 }
             case (.publish, let there?) where there.isDeleted && isUnchanged:
                 _ = try await global.withStore { store in try await store.undeleteModel(reference) }
+                document.modelsPushed += 1
+            case (.publish(let model), let there?)
+            where model.retired && !there.retired && !there.isDeleted && there.root == model.root:
+                try await global.withStore { store in try await store.retire(reference) }
                 document.modelsPushed += 1
             case (.publish(let model), let there?):
                 let what =
