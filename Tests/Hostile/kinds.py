@@ -279,6 +279,8 @@ MESSAGES = [
     named("cluster.replace", MEMBERS, old=99, new={"node": 98, "endpoint": NOWHERE}),
     named("cluster.transferLeadership", node=99),
     named("cluster.forgetProgress", MEMBERS, node=99),
+    named("cluster.move", MEMBERS, node=99, endpoint=NOWHERE),
+    named("node.address", MEMBERS, place={"node": 99, "endpoint": NOWHERE}, mark="00" * 32, loggedAt=1),
     named("node.status"),
     named("node.metrics"),
     named("node.seal", featureVersion=1),

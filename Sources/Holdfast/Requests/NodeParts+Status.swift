@@ -57,7 +57,7 @@ extension NodeParts {
         node.freeBytes = freeBytes
         node.usedBytes = diskUse.bytes
         node.roomBytes = space.roomBytes
-        node.voteWithheld = now.hasNoVote || now.standing == .started
+        node.voteWithheld = now.hasNoVote || now.standing == .started || now.isMoving
         node.protocolVersion = TransportLimits.protocolVersionMax
         node.featureVersion = seal.known
         return NodeReport(

@@ -159,7 +159,8 @@ struct OrphanDocument: Encodable {
                 return Change(type: "put", name: "\(key)", value: text.text, encoding: text.encoding)
             case .delete(let keys): return Change(type: "delete", name: keys.words)
             case .alias(let move): return Change(type: "alias", name: "\(move.name)@\(move.alias)", value: move.version)
-            case .published(let model): return Change(type: model.retired ? "retired" : "published", name: "\(model.name)@\(model.version)")
+            case .published(let model):
+                return Change(type: model.retired ? "retired" : "published", name: "\(model.name)@\(model.version)")
             case .deleted(let name, let version): return Change(type: "deleted", name: "\(name)@\(version)")
             case .token(let token): return Change(type: "token-\(token.state)", name: token.name, value: token.id)
             case .role(let name, let grants):

@@ -27,7 +27,8 @@ import Testing
         let names = RequestTable.handlers.filter { $0.access == .members }.map(\.name)
         #expect(
             Set(names) == [
-                "backup.node", "backup.visit", "cluster.forgetProgress", "node.compare", "node.differs",
+                "backup.node", "backup.visit", "cluster.forgetProgress", "cluster.move", "node.address", "node.compare",
+                "node.differs",
                 "node.feedHash", "node.forgetOrphans",
                 "node.look", "node.needs", "node.position", "node.seal",
             ])
@@ -102,6 +103,10 @@ import Testing
             try same(ClusterRequests.replace, #"{"new":{"endpoint":"h:1","node":1},"old":2}"#, members),
             try same(ClusterRequests.transferLeadership, #"{"node":1}"#, "{}"),
             try same(ClusterRequests.forgetProgress, #"{"node":1}"#, #"{"index":2}"#),
+            try same(AddressRequests.move, #"{"endpoint":"h:1","node":1}"#, "{}"),
+            try same(
+                AddressRequests.announce, #"{"loggedAt":2,"mark":"\#(zero)","place":{"endpoint":"h:1","node":1}}"#,
+                #"{"addresses":["h:1"],"finding":"free","node":2}"#),
             try same(
                 NodeRequests.status, "{}",
                 #"{"conditions":[],"featureVersion":2,"node":\#(node),"publishedRevision":3}"#),
