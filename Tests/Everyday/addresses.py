@@ -205,7 +205,7 @@ def either_site_moves_and_the_link_goes_on(world):
         follow(standby, primary)
         primary.write(f"step{step}")
         eventually("the standby had the write", lambda: standby.keys("--stale") == primary.state.keys)
-    standby("site", "switchover")
+    primary("site", "switchover")
     standby.holds(primary.state)
 
 
