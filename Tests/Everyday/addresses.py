@@ -181,9 +181,11 @@ def a_cluster_that_serve_made_moves_and_logins_follow(world):
     third.kill()
     start(world, third, "--listen", on("127.0.0.2"), "--replace", "1", "--join", first.endpoint)
     expect(said(third, "ignores --replace 1"), "the node did not say that it ignores --replace")
-    third.kill()
-    third.start(world.program, arguments=["--listen", on("127.0.0.2")])
-    eventually("the node said how to move", lambda: said(third, "To move it, start it with --listen"))
+    third.endpoint = eventually("the node had moved", lambda: (at := listed(site)[3]) != third.endpoint and at)
+    for count, host in enumerate(("127.0.0.2", "0.0.0.0"), 1):
+        third.kill()
+        third.start(world.program, arguments=["--listen", on(host)])
+        eventually("the node said how to move", lambda count=count: said(third, "To move it, start it with") == count)
 
     move(site, {node: on("127.0.0.3") for node in nodes})
     settled(site)

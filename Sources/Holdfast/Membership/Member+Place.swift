@@ -16,10 +16,10 @@ extension Member {
         let directory = stores.directory
         let node = directory.identity.node
         let former = peers.introduction.formerEndpoint
-        var isForwarded = false
+        var isMissed = false
         if !isNew, let former, former != NodeIdentity.noAddress, former != "\(door.listener.endpoint)" {
             let sight = await peers.probe.look(at: former)
-            isForwarded = sight.mark == peers.probe.ownMark
+            isMissed = sight.mark != peers.probe.ownMark
             if isTwin(sight) {
                 // A store of one node may be copied to try something out.
                 guard try await isAloneAfterReplay(), configuration.join.isEmpty else {
@@ -40,11 +40,12 @@ extension Member {
         let isWildcard = door.listener.endpoint.isWildcard
         let isAsked = !configuration.join.isEmpty && !isWildcard
         let mayMove = (isAsked || directory.address == endpoint) && !door.address.isWildcard
-        if !mayMove, !isForwarded, let known = now.endpoint(of: node), known != endpoint, !isWildcard {
+        if isMissed, !isAsked, let former, now.endpoint(of: node) == former {
+            let listening = door.listener.endpoint
             logger.warning(
                 """
-                This node listens on \(endpoint), but the others look for it at \(known). To move it, start it with \
-                --listen \(endpoint) --join \(placesToJoin)
+                This node listens on \(listening), but the others look for it at \(former). To move it, start it with \
+                --listen \(isWildcard ? "HOST:\(listening.port)" : endpoint) --join \(placesToJoin)
                 """)
         }
         let isHeld = mayMove && former != nil && former != endpoint
@@ -91,6 +92,7 @@ extension Member {
     /// What `--join` must name for this node to move: the other members, or the node itself if it is alone.
     var placesToJoin: String {
         let others = state.now.others(than: stores.directory.identity.node)
-        return others.isEmpty ? endpoint : others.map(\.description).joined(separator: ",")
+        return others.isEmpty
+            ? (listener.endpoint.isWildcard ? "HOST" : endpoint) : others.map(\.description).joined(separator: ",")
     }
 }
