@@ -150,7 +150,7 @@ class Mixture:
         site.nodes[0].kill()
 
     def expect_no_writer(self, site):
-        site("backup", "run", status="failure", says="schedule resume")
+        site("backup", "run", status=2, says="holdfast backup")
 
     def check(self):
         self.primary.holds(self.written)
