@@ -138,7 +138,8 @@ def a_signer_may_be_a_chain_and_an_ended_certificate_names_the_way_out(world):
     local = ("--local", world.path("store"))
 
     def openssl(words, data=None):
-        return subprocess.run(["openssl", *words.split()], cwd=world.work, input=data, capture_output=True, check=True).stdout
+        command = ["openssl", *words.split()]
+        return subprocess.run(command, cwd=world.work, input=data, capture_output=True, check=True).stdout
 
     def encoded(data): return base64.b64encode(data).decode()
 
@@ -154,7 +155,8 @@ def a_signer_may_be_a_chain_and_an_ended_certificate_names_the_way_out(world):
         "subject": [{"name": "m", "digest": {"sha256": hashlib.sha256(bytes.fromhex(digest)).hexdigest()}}],
         "predicate": {"serialization": {"method": "files", "hash_type": "sha256"},
                       "resources": [{"name": "a", "algorithm": "sha256", "digest": digest}]}}).encode()
-    signature = openssl("dgst -sha256 -sign vendor.key", f"DSSEv1 {len(kind)} {kind} {len(payload)} ".encode() + payload)
+    message = f"DSSEv1 {len(kind)} {kind} {len(payload)} ".encode() + payload
+    signature = openssl("dgst -sha256 -sign vendor.key", message)
 
     def signed(days):
         issue = "x509 -req -CA root.pem -CAkey root.key -set_serial 1 -extfile uses -outform DER"

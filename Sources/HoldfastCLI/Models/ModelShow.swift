@@ -23,7 +23,7 @@ struct ModelShow: AsyncParsableCommand {
         }
         if global.json { return StandardOutput.json(ModelDocument(found, ownBytes: own)) }
         let version = found.version
-        StandardOutput.line("\(version.reference)")
+        StandardOutput.line("\(version.reference)\(version.retired ? " (retired)" : "")")
         let facts = [
             ("aliases", version.aliases.joined(separator: ", ")),
             ("message", version.message),

@@ -43,7 +43,11 @@ struct Staging: Sendable {
         do throws(HoldfastError) {
             try directory.move(name, to: place, in: target, replacing: replacing)
         } catch {
-            throw error.code == .notFound ? Self.disturbed("\(target.path)/\(place)") : error
+            var error = error.code == .notFound ? Self.disturbed("\(target.path)/\(place)") : error
+            if error.code == .alreadyExists {
+                error.message += " Another pull or program has just made it, or the file system ignores letter case."
+            }
+            throw error
         }
     }
 
