@@ -50,7 +50,7 @@ def is_whole(store, recorded, *options):
 
 def is_sound(store):
     """The audit trail fits its hashes, and a scrub finds nothing."""
-    store("audit", "verify")
+    store("audit", "--verify")
     for found in store.lines("cluster", "scrub"):
         expect(not (found["badChunks"] or found["rowsBad"] or found["missingChunks"]), f"the scrub found {found}")
 
@@ -158,7 +158,7 @@ def sites(world):
         is_whole(store, recorded)
         orphans = store.lines("site", "orphans", "list")
         expect(includes(orphans, recorded["orphans"] if name.startswith("west") else []), f"{name} has {orphans}")
-        hashes.add(store.json("audit", "verify")["hash"])
+        hashes.add(store.json("audit", "--verify")["hash"])
     expect(len(hashes) == 1, f"the copies have the hashes {hashes}")
     primary = world.node("east", recorded["nodes"]["east"])
     world.start(primary)

@@ -108,9 +108,12 @@ struct Upgrade {
         try rows.flush()
         let (entries, hardState) = try unappliedLog(after: state)
         try tryOut(entries, committed: hardState.commit, on: rows, &report)
+        // A log that names a commit index beyond its end counts as damaged.
+        var empty = hardState
+        empty.commit = state.index
         try LogStore.format(
             directory: directory.work.log, identity: directory.identity.incarnation.low,
-            after: EntryID(term: state.term, index: state.index), hardState: hardState)
+            after: EntryID(term: state.term, index: state.index), hardState: empty)
         guard !entries.isEmpty else { return }
         let log = try LogStore.open(directory: directory.work.log).0
         let failure = Mutex<LogError?>(nil)
@@ -118,7 +121,7 @@ struct Upgrade {
         try log.start(
             onDurable: { _ in isDurable.store(true, ordering: .releasing) },
             onFailure: { error in failure.withLock { $0 = error } })
-        log.submit(.persist(sequence: 1, hardState: nil, entries: entries))
+        log.submit(.persist(sequence: 1, hardState: hardState, entries: entries))
         log.close()
         if let error = failure.withLock({ $0 }) { throw error }
         guard isDurable.load(ordering: .acquiring) else { throw LogError.noSpace(detail: "write the upgraded log") }
