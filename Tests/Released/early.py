@@ -48,6 +48,12 @@ def is_whole(store, recorded, *options):
         expect(pulled(store, version, *options) == files, f"{version} has other files")
 
 
+def chain_hash(store, revision=1):
+    """The hash of the node that is asked, once it has this revision."""
+    store("key", "list", "--min-revision", revision)
+    return store.json("snapshot", "save", store.world.path("saved"), "--without-models", "--stale")["feedHash"]
+
+
 def is_sound(store):
     """The audit trail fits its hashes, and a scrub finds nothing."""
     store("audit", "--verify")
@@ -119,7 +125,7 @@ def killed(world):
 
 
 def cluster(world):
-    """Members that stopped at different indexes agree, and one that comes late drops its unconfirmed write."""
+    """Members that stopped at different indexes agree, and one that comes late drops its unconfirmed entry."""
     recorded = archives.unpack(FOLDER, "cluster", world.work)
     nodes = first, second, third = [world.node(name, host) for name, host in recorded["nodes"].items()]
     refused = world.run("node", "upgrade", "--data", third.directory, status=64)
@@ -138,9 +144,8 @@ def cluster(world):
         is_whole(client.changed(HOLDFAST_ENDPOINT=node.endpoint), recorded, "--stale")
     is_sound(client)
     world.stop(second)
-    client("key", "put", "afterwards", "yes")
-    hashes = {client.changed(HOLDFAST_ENDPOINT=node.endpoint).json(
-        "snapshot", "save", world.path("saved"), "--without-models")["feedHash"] for node in (first, third)}
+    revision = client.json("key", "put", "afterwards", "yes")["revision"]
+    hashes = {chain_hash(client.changed(HOLDFAST_ENDPOINT=node.endpoint), revision) for node in (first, third)}
     expect(len(hashes) == 1, f"the members have the hashes {hashes}")
     repairs = [path for node in nodes for path in [*node.directory.glob("quarantine/*"), *node.directory.glob("repair-*")]]
     expect(not repairs, f"the members had to repair {repairs}")
@@ -158,7 +163,7 @@ def sites(world):
         is_whole(store, recorded)
         orphans = store.lines("site", "orphans", "list")
         expect(includes(orphans, recorded["orphans"] if name.startswith("west") else []), f"{name} has {orphans}")
-        hashes.add(store.json("audit", "--verify")["hash"])
+        hashes.add(chain_hash(store))
     expect(len(hashes) == 1, f"the copies have the hashes {hashes}")
     primary = world.node("east", recorded["nodes"]["east"])
     world.start(primary)
