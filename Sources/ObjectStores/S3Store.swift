@@ -84,6 +84,8 @@ package final class S3Store: ObjectStore {
         let hash = try await threads.perform { bytes.withUnsafeReadableBytes { $0.sha256 } }
         var request = S3Session.Request(
             method: .PUT, name: name, headers: ["x-amz-checksum-sha256": hash.base64], body: bytes, bodyHash: hash)
+        // A bucket with an object lock takes no upload without it.
+        request.headers["x-amz-sdk-checksum-algorithm"] = "SHA256"
         let isConditional = !replacing && knowsConditions.load(ordering: .relaxed)
         if isConditional {
             request.headers["if-none-match"] = "*"

@@ -270,6 +270,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
             name, digest = ("content-md5", hashlib.md5(body).digest()) if header("content-md5") else ("x-amz-checksum-sha256", digest)
             if header(name) != base64.b64encode(digest).decode():
                 return 400, "BadDigest"
+        if self.command == "PUT" and liar.keeps_versions and header("x-amz-sdk-checksum-algorithm") != "SHA256":
+            return 400, "InvalidRequest"  # as with an object lock
         return None
 
 

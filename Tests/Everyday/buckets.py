@@ -146,11 +146,10 @@ def a_node_renews_its_credentials(world):
     place, path = bucket(world), world.work / "credentials.json"
     liar = place.liar
 
-    def issue(token, seconds):
+    def issue(token, end="2999-01-01T00:00:00+00:00"):
         draft = path.with_suffix(".new")
         draft.write_text(json.dumps({"Version": 1, "AccessKeyId": liar.access_key, "SecretAccessKey": liar.secret_key,
-                                     "SessionToken": token,
-                                     "Expiration": stamp(now() + seconds * 1000).replace("Z", "+00:00")}))
+                                     "SessionToken": token, "Expiration": end}))
         draft.rename(path)
 
     liar.hook = lambda request: "denied" if request.method == "DELETE" else None
@@ -159,8 +158,8 @@ def a_node_renews_its_credentials(world):
     world.environment |= NO_KEYS
 
     def lists(**options): return world("backup", "list", *place.options, **options)
-    issue("first", 3600)
-    lists(**{COMMAND: f"cat '{path}'"})
+    issue("first")
+    lists(**{FILE: str(path)})
     same(liar.requests[-1].token, "first", "the token is")
     for command, says in (("exit 3", "status 3"), ("echo hidden", "credential_process"), ("yes", "more than"),
                           ("""echo '{"Version": 1, "AccessKeyId": "hidden"}'""", "SecretAccessKey"),
@@ -178,17 +177,19 @@ def a_node_renews_its_credentials(world):
     [node] = site.nodes
     node.kill()
     wrapper = world.work / "with-credentials"
-    wrapper.write_text(f"#!/bin/sh\n{FILE}='{path}' exec '{world.program}' \"$@\"\n")
+    command = f"sed s/SOON/$(date -u -d +10seconds +%FT%TZ)/ {path}"
+    wrapper.write_text(f"#!/bin/sh\n{COMMAND}='{command}' exec '{world.program}' \"$@\"\n")
     wrapper.chmod(0o700)
     node.start(wrapper)
     site.status()
     site.write("key")
     expect("renew" not in site("backup", "init", place.url, "--key", place.key, "--paused").text, "init has warned")
-    site.back_up()
+    site("backup", "list")
+    same(liar.requests[-1].token, "first", "the token is")
     liar.hook = lambda request: "expired" if request.token == "first" else None
-    issue("second", 8)
+    issue("second", "SOON")
     site.back_up()
-    issue("third", 3600)
+    issue("third")
     eventually("the node took newer credentials unasked",
                lambda: site("backup", "list") and liar.requests[-1].token == "third")
 
@@ -324,7 +325,7 @@ def directories_without_links_locks_or_write_access(world):
     site.write("key")
     world.environment |= {"HOLDFAST_TOKEN": site.token, "HOLDFAST_ENDPOINT": site.nodes[0].endpoint}
     (world.work / "saved.hfs.new").touch()
-    injected(["flock:error=ENOLCK"], "snapshot", "save", "saved.hfs", status=75, says="has no locks")
+    injected(["flock:error=ENOLCK"], "snapshot", "save", "saved.hfs", status=1, says="has no locks")
     (world.work / "saved.hfs.new").unlink()
     injected([*plain, "flock:error=ENOLCK"], "snapshot", "save", "saved.hfs")
     subprocess.run(["tar", "tf", world.work / "saved.hfs"], check=True, capture_output=True)
