@@ -43,6 +43,8 @@ package struct BackupManifest: Codable, Sendable, Hashable {
     var leaps: [Leap]?
     /// `AccessTable.localTokenStates`.
     package var localTokens: [String]?
+    /// The ID of the backup before it in its timeline, if that has another history: one of the two is of a copy.
+    var contradicts: String?
 
     /// Whether this backup is older than the other one of the same owner.
     package func precedes(_ other: BackupManifest) -> Bool {

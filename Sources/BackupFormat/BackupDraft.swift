@@ -58,6 +58,15 @@ package struct BackupDraft: Sendable {
         countVersions()
     }
 
+    /// Notes whether the last of these backups in the draft's timeline has a history that its rows do not have. Blocks.
+    ///
+    /// - Parameter earlier: what the repository had before the rows were read.
+    package mutating func compare(with earlier: [BackupManifest], rows: RowStore) throws {
+        guard let last = earlier.last(where: { $0.timeline == manifest.timeline }), last.revision > 0 else { return }
+        let hash = try FeedReader.hash(after: last.revision, rows: rows)
+        if last.revision > manifest.revision || (hash ?? last.hash) != last.hash { manifest.contradicts = last.id }
+    }
+
     /// The versions whose chunks a cluster needs: those that are not freed, and those of orphans.
     package static func versions(at state: AppliedState, rows: RowStore) throws -> [(
         BackupContents.Version, ModelRecord

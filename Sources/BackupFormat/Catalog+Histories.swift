@@ -116,6 +116,7 @@ extension Catalog {
     private func contradiction(in timeline: Timeline) -> [BackupManifest]? {
         let own = backups.filter { $0.timeline == timeline }
         for (older, newer) in zip(own, own.dropFirst()) {
+            if newer.contradicts == older.id { return [older, newer] }
             // Backups that ran at once may end in any order.
             let isLater = newer.time - min(newer.time, 1_000) > max(older.time, older.lastWrite)
             if newer.revision == older.revision ? newer.hash != older.hash : newer.revision < older.revision && isLater
@@ -142,7 +143,7 @@ extension Catalog {
 
 extension Repository {
     /// Throws if the archive has another history than this backup at its revision.
-    func requireAgreement(with backup: BackupManifest, in catalog: Catalog) async throws(HoldfastError) {
+    package func requireAgreement(with backup: BackupManifest, in catalog: Catalog) async throws(HoldfastError) {
         let name = backup.timeline.name
         let covering = catalog.pieces.filter {
             $0.timeline == name && $0.copy.isSound && $0.after <= backup.revision && backup.revision <= $0.through

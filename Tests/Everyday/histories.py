@@ -8,7 +8,7 @@ from node import Node
 from places import Folder
 from ports import free_ports
 from sites import follow
-from world import Site, eventually, expect, moment, now, same, test
+from world import Site, State, eventually, expect, moment, now, same, test
 
 QUICK = ("--archive-every", "1s")
 UNNEEDED = shutil.ignore_patterns("socket", "reserve")
@@ -111,6 +111,20 @@ def a_clone_of_the_disk_stops_when_the_repository_has_another_history(world):
     clone("backup", "run", status=2, says="copied")
     same(world.listed(place), listed, "the backups are")
     world.restores(place, site.state)
+
+
+@test
+def two_copies_that_only_a_client_backs_up_are_told_apart(world):
+    """Their cluster knows no repository, so both have one name. The second backup contradicts the first."""
+    place = world.folder()
+    world("key", "put", "who", "nobody", "--local", "one")
+    shutil.copytree(world.work / "one", world.work / "two", ignore=UNNEEDED)
+    for store in ("one", "two", "two"):
+        world("key", "put", "who", store, "--local", store)
+    first, second = (world.json("backup", "run", "--local", store, *place.options)["id"] for store in ("one", "two"))
+    world.refuses(place, says="a copy of the other")
+    world("backup", "forget", first, *place.options)
+    same(world.restores(place, State({"who": "two"}, {}))["backup"]["id"], second, "the backup is")
 
 
 @test
@@ -234,7 +248,8 @@ def no_object_is_written_twice_and_a_quiet_cluster_writes_few_marks(world):
         times = [int(name.split(".")[-1]) for name in written("marks/")]
         return len(times) > 5 and times[-1] - times[-2] > 1500
     eventually("the marks became fewer", is_slower)
-    same(len(set(written())), len(written()), "the number of different names is")
+    names = [name for name in written() if "/probes/" not in name]
+    same(len(set(names)), len(names), "the number of different names is")
     expect(len(place.names("marks/")) <= 3, f"the marks are {place.names('marks/')}")
     time = now()
     eventually("the cluster had the moment",

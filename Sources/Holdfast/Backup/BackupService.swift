@@ -292,6 +292,12 @@ final class BackupService: Sendable {
         }
     }
 
+    /// Answers `backup.nodes`, with which a client begins a backup. So a copy takes its own name first.
+    func beginClientBackup() async -> MemberSettings {
+        await reporting { () throws(HoldfastError) in try await refresh() }
+        return MemberSettings(time: WallClock.milliseconds, nodes: await memberSettings())
+    }
+
     /// The settings of every member that answers.
     func memberSettings() async -> [String: [String: String]] {
         let (own, deadline) = (node.commands.node, NIODeadline.now() + .seconds(1))

@@ -7,7 +7,8 @@ extension Store {
     /// Fetches the cluster's rows into a directory, for a backup that this process writes. What an interrupted call has
     /// left in the directory is used again.
     func draft(
-        _ options: BackupOptions, _ consistency: ReadConsistency, in directory: String
+        _ options: BackupOptions, _ consistency: ReadConsistency, in directory: String,
+        after earlier: [BackupManifest] = []
     ) async throws(HoldfastError) -> BackupDraft {
         let report: MemberSettings
         do throws(HoldfastError) {
@@ -37,10 +38,12 @@ extension Store {
             throw HoldfastError(.unavailable, "The node that answers now lacks the newest writes. Try again.")
         }
         var draft = try await BackupThreads.normal.run {
-            try staging.view(state) {
-                try BackupDraft(
-                    state, rows: $0, path: staging.path, time: report.time, options: options, source: chunkSource,
+            try staging.view(state) { rows in
+                var draft = try BackupDraft(
+                    state, rows: rows, path: staging.path, time: report.time, options: options, source: chunkSource,
                     threads: .normal)
+                try draft.compare(with: earlier, rows: rows)
+                return draft
             }
         }
         draft.nodes = report.nodes

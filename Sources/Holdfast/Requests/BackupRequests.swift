@@ -83,7 +83,7 @@ enum BackupRequests {
                 try await call.parts.backups.prepare()
                 return RepositoryList(repositories: call.parts.backups.repositories)
             },
-            .shared(nodes) { MemberSettings(time: WallClock.milliseconds, nodes: await $0.backups.memberSettings()) },
+            .shared(nodes) { await $0.backups.beginClientBackup() },
             .task(node) { _, call in
                 let service = call.parts.backups
                 return NodeSettings(
