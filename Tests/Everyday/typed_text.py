@@ -284,7 +284,7 @@ def settings_and_answers_of_the_first_release_stay(world):
         ('{"data": "a"\n"join": "b"}', ":2: A comma"),
         ('{"data": ["a"]}', ":1: This is not"),
         ("{data: a", "closing brace"),
-        ("data: ~", ":1: This is not"),
+        ("data: ~", ":1: 'data' has no value"),
     ]:
         file.write_text(text)
         world("serve", "--config", file, status=64, says=says)

@@ -32,12 +32,16 @@ enum SettingsFile {
             if rest.isEmpty || hasBraces && rest.hasPrefix("}") { break }
             // Deeper lines would belong to the line above them.
             guard hasBraces || indent() == firstIndent,
-                let name = rest.prefixMatch(of: /(["']?)(\w+)(["']?)[ \t]*:([ \t]*)/), name.1 == name.3,
-                !name.4.isEmpty || !name.1.isEmpty
+                let name = rest.prefixMatch(of: /(["']?)(\w+)(["']?)\h*:(\h*)/), name.1 == name.3
             else { throw malformed() }
             let start = place()
             rest = rest[name.range.upperBound...]
             if hasBraces { skip() }
+            guard rest.prefixMatch(of: /(?:null|~)?(?:\h+#|\h*(?:[,}\n]|$))|#/) == nil else {
+                throw .usage("\(start): '\(name.2)' has no value. Give it one, or remove it.")
+            }
+            // In YAML, `name:value` is one word.
+            guard !name.4.isEmpty || !name.1.isEmpty else { throw malformed() }
             guard let value = value(&rest, inBraces: hasBraces) else { throw malformed() }
             // The system would cut a path off at this byte, and use another directory.
             guard !value.utf8.contains(0) else { throw .usage("\(start): This line has a zero byte. Remove it.") }
@@ -59,7 +63,7 @@ enum SettingsFile {
         return entries
     }
 
-    /// Takes one value from the start of `rest`; nil for a list, a mapping, null, or anything else that is no value.
+    /// Takes one value from the start of `rest`; nil for a list, a mapping, or anything else that is no value.
     private static func value(_ rest: inout Substring, inBraces: Bool) -> String? {
         if let quoted = rest.prefixMatch(of: /"(?:[^"\\\n]|\\.)*"/) {
             rest = rest[quoted.range.upperBound...]
@@ -73,7 +77,7 @@ enum SettingsFile {
         if let comment = bare.firstRange(of: /\s#/) { bare = bare[..<comment.lowerBound] }
         while bare.last?.isWhitespace == true { bare = bare.dropLast() }
         // A bare value begins with no character that means something in YAML, unless it is an IPv6 address.
-        guard let first = bare.first, !["~", "null"].contains(bare),
+        guard let first = bare.first,
             !"\"'[{&*!|>#".contains(first) || bare.wholeMatch(of: /\[[0-9a-fA-F:.]+\]:\d+/) != nil
         else { return nil }
         rest = rest[bare.endIndex...]
