@@ -124,7 +124,8 @@ def a_push_notices_what_the_files_say_is_missing(world):
         ".cache/huggingface/trees/c.json": tree, ".cache/huggingface/download/te/x.incomplete": b""})
     published = push(world, "m", directory)
     same(warned(published), {
-        "left-out": [".cache/huggingface"], "missing-files": ["q-00003-of-00003.bin", "te/two.safetensors", "vocab.txt"],
+        "left-out": [".cache/huggingface"],
+        "missing-files": ["q-00003-of-00003.bin", "te/two.safetensors", "vocab.txt"],
         "not-checked": ["pytorch_model.bin.index.json"], "unfinished-download": ["big.bin.crdownload", "cut.bin"],
         "placeholder": ["data.dvc"], "no-tensor-table": ["new.safetensors"]}, "the warnings are")
     expect(any("x.incomplete" in warning["message"] for warning in published["warnings"]), published)
@@ -148,7 +149,7 @@ def a_push_fails_if_its_directory_changes(world):
     for change, status, says in changes:
         directory = folder(world.path("model"), {"0-state": b"1", "weights": os.urandom(1000)})
         # The limit keeps the push from ending until it is stopped.
-        command = site.begin("model", "push", "m", directory, "--json", "--rate-limit", 1000)
+        command = site.begin("model", "push", "m", directory, "--json", "--rate-limit", 300)
         while json.loads(read_line(command))["sentBytes"] == 0:
             pass
         command.process.send_signal(signal.SIGSTOP)
@@ -180,8 +181,10 @@ def a_push_says_what_it_has_done(world):
     digest = hashlib.sha256((one / "a").read_bytes()).hexdigest()
     next((world.work / "store" / "chunks").rglob(f"*{digest[4:]}*")).unlink()
     world("model", "push", "m@1", one, says="mended m@1: sent 3.00 kB")
-    with (one / "zeros").open("wb") as file:
-        file.truncate(256 << 20)
+    # Once the node has the chunk, the progress does not depend on how fast the node writes.
+    (one / "zeros").write_bytes(bytes(4 << 20))
+    push(world, "z", one / "zeros")
+    os.truncate(one / "zeros", 64 << 20)
     lines = world("model", "push", "z", one / "zeros", "--json").output.splitlines()
     expect(len(lines) > 3, f"the progress jumps: {lines}")
 
@@ -196,13 +199,16 @@ def a_signed_model_keeps_what_its_signature_covers(world):
 
     def signed(files):
         digests = {name: hashlib.sha256(data) for name, data in files.items()}
+        whole = hashlib.sha256(b"".join(d.digest() for d in digests.values()))
         payload = json.dumps({
-            "subject": [{"digest": {"sha256": hashlib.sha256(b"".join(d.digest() for d in digests.values())).hexdigest()}}],
+            "subject": [{"digest": {"sha256": whole.hexdigest()}}],
             "predicateType": "https://model_signing/signature/v1.0",
             "predicate": {"serialization": {"method": "files"}, "resources": [
-                {"name": name, "algorithm": "sha256", "digest": d.hexdigest()} for name, d in digests.items()]}}).encode()
+                {"name": name, "algorithm": "sha256", "digest": d.hexdigest()}
+                for name, d in digests.items()]}}).encode()
+        message = b"DSSEv1 28 application/vnd.in-toto+json %d %s" % (len(payload), payload)
         signature = subprocess.run(["openssl", "dgst", "-sha256", "-sign", key], check=True, capture_output=True,
-                                   input=b"DSSEv1 28 application/vnd.in-toto+json %d %s" % (len(payload), payload)).stdout
+                                   input=message).stdout
         return files | {"model.sig": json.dumps({"dsseEnvelope": {
             "payload": base64.b64encode(payload).decode(), "payloadType": "application/vnd.in-toto+json",
             "signatures": [{"sig": base64.b64encode(signature).decode()}]}}).encode()}
@@ -210,7 +216,8 @@ def a_signed_model_keeps_what_its_signature_covers(world):
     push(world, "other", folder(world.path("model"), MODEL))
     world("model", "policy", "set", "m", "--signer", public, "--require-signature")
     files = signed(MODEL | {".DS_Store": b"1", ".cache/huggingface/a": b"1"})
-    published = push(world, "m", folder(world.path("model"), files | {".cache/huggingface/b": b"1", ".git/config": TOKEN}))
+    files |= {".cache/huggingface/b": b"1", ".git/config": TOKEN}
+    published = push(world, "m", folder(world.path("model"), files))
     same(warned(published), {"signed-files": [".DS_Store", ".cache/huggingface/a"],
                              "left-out": [".cache/huggingface/b", ".git"]}, "the warnings are")
     directory = folder(world.path("model"), signed(MODEL | {".git/config": TOKEN}))
@@ -243,19 +250,19 @@ def an_import_believes_what_the_cache_knows(world):
     same(world.json("model", "import", "org/m")["warnings"], [], "the warnings are")
     cache(world, "org/m", "bbbb", config)
     world("model", "import", "org/m", says="'model.safetensors', which another commit in the cache has")
-    world("model", "import", "org/m", "--revision", "aa", "--as", "old@v1", says="imported old@v1: 2 files")
+    world("model", "import", "org/m", "--revision", "aa", "--as", "old@v1", says="imported old@v1: 88 B in 2 files")
     world("model", "import", "org/m", "--revision", "cc", status=3, says="aaaa, bbbb")
     cache(world, "org/m", "cccc", config, listed=config)
     (model / "blobs" / "1.incomplete").touch()
     same(warned(world.json("model", "import", "org/m")), {"unfinished-download": []}, "the warnings are")
     cache(world, "org/part", "aaaa", config, listed=MODEL)
-    same(warned(world.json("model", "import", "org/part")), {"missing-files": ["model.safetensors"]}, "the warnings are")
+    same(warned(world.json("model", "import", "org/part")), {"missing-files": ["model.safetensors"]}, "it warns of")
     model = cache(world, "org/cut", "aaaa", {"pytorch_model.bin": b"whole"})
     (model / "snapshots" / "aaaa" / "pytorch_model.bin").write_bytes(b"who")
     world("model", "import", "org/cut", status=64, says="'pytorch_model.bin' is damaged")
     cache(world, "org/_m", "aaaa", MODEL)
     world("model", "import", "org/_m", status=64, says="--as")
-    world("model", "import", "org/_m", "--as", "m", "--exclude", "*.json", says="imported m@1: 1 file")
+    world("model", "import", "org/_m", "--as", "m", "--exclude", "*.json", says="86 B in 1 file")
     expect(not any(name.startswith("org/cut") for name in world.versions()), "a damaged model was published")
 
 
