@@ -29,7 +29,7 @@ extension Member {
             }
         }
         try await takePlaceAlone(at: door, configuration, isNew: isNew)
-        if former != endpoint || configuration.replace != nil { try await waitForReplay() }
+        if isMissed || configuration.replace != nil { try await waitForReplay() }
         let now = state.now
         if let old = configuration.replace, now.members.contains(node), now.members.contains(old),
             now.roster[node]?.wish?.replaces != old
