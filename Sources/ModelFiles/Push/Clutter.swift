@@ -45,7 +45,7 @@ enum Clutter {
             guard let status = try directory.status(name), DirectoryHandle.isFile(status) else { return "" }
             return String(decoding: try directory.file(name, flags: O_RDONLY).read(count: 256, at: 0), as: UTF8.self)
         }
-        if try head("identity").hasPrefix("holdfast identity ") { return true }
+        if try head("identity").split(separator: " ").starts(with: ["holdfast", "identity"]) { return true }
         let repository = try head("repository")
         return ["\"encrypted\":", "\"format\":", "\"id\":"].allSatisfy { repository.firstRange(of: $0) != nil }
     }
