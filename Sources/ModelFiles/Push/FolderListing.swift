@@ -65,13 +65,14 @@ struct FolderListing: Sendable {
         let unused = (selection.include + selection.exclude).map(\.text).filter { !usedPatterns.contains($0) }
         let unsigned = leftOut.filter { signed.contains($0) }
         return [
-            PushWarning(.leftOut, "Left out, as no part of a model", leftOut),
-            PushWarning(.signedFiles, "Pushed only because \(SignatureBundle.path) covers them", signedClutter),
+            PushWarning(.leftOut, "The push leaves out what is no part of a model", leftOut),
+            PushWarning(
+                .signedFiles, "The push takes these only because \(SignatureBundle.path) covers them", signedClutter),
             PushWarning(
                 .signedFiles, "The signature does not hold, because it covers what was left out", unsigned,
                 advice: "Sign a copy without that, or add --include '*' --include NAME."),
             PushWarning(
-                .emptyDirectory, "Left out, because a version has no empty directories", emptyDirectories,
+                .emptyDirectory, "The push leaves out empty directories", emptyDirectories,
                 advice: "To keep a directory, put an empty file into it."),
             PushWarning(.unusedPattern, "These patterns match nothing that a push would take", unused),
         ].compactMap { $0 }
