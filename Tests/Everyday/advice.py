@@ -2,6 +2,7 @@
 
 import os
 
+from conditions import condition, no_condition
 from kinds import envelope
 from wire import text, u8, u32, v
 from world import eventually, expect, same, test
@@ -22,11 +23,11 @@ def a_version_that_no_node_has_is_named(world):
          says="Waiting does not help. No node has all parts of deleted@1, pushed@1.")
     site("cluster", "status", says="holdfast model delete deleted@1 --now")
     site("model", "delete", "deleted@1", "--now")
-    eventually("only one version was named", lambda: "of pushed@1." in site.condition("version-lost"))
+    condition(site, "version-lost", says="of pushed@1.")
     site("cluster", "status", says="holdfast model push pushed DIR --version 1")
     site.publish("pushed@1", content=contents[0])
     site("cluster", "status", "--wait", "complete")
-    eventually("the condition ended", lambda: not site.status()["conditions"])
+    no_condition(site, "version-lost")
 
 
 @test

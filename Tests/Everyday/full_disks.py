@@ -2,6 +2,7 @@
 
 import subprocess
 
+from conditions import condition, no_condition, seldom
 from sites import follow
 from world import eventually, expect, same, test
 
@@ -42,7 +43,7 @@ def with_fillable_disks(site):
 
 def fill(site, node):
     ballast(node).touch()
-    eventually(f"{node} was full", lambda: site.status()["nodes"][node.number - 1]["full"])
+    seldom(f"{node} was full", lambda: site.status()["nodes"][node.number - 1]["full"])
 
 
 @test
@@ -55,7 +56,7 @@ def one_full_disk_costs_the_cluster_nothing(world):
     site("cluster", "status", "--wait", "complete")
     first = site.leader()
     fill(site, first)
-    eventually("another node led", lambda: site.status()["leader"] != first.number)
+    seldom("another node led", lambda: site.status()["leader"] != first.number)
     site.write("key")
     expect("refused" not in site.condition("disk-full"), site.condition("disk-full"))
     # A node looks for room before it gives up a chunk.
@@ -64,8 +65,8 @@ def one_full_disk_costs_the_cluster_nothing(world):
     site("model", "undelete", "deleted@1")
     site("model", "delete", "deleted@1")
     fill(site, next(node for node in site.nodes if node not in (first, site.leader())))
-    eventually("the deleted version went", lambda: not site.json("model", "list", "--deleted")["models"])
-    eventually("the leader knew of both disks", lambda: site.condition("quorum-disk-full"))
+    seldom("the deleted version went", lambda: not site.json("model", "list", "--deleted")["models"])
+    condition(site, "quorum-disk-full")
     site("key", "put", "key", "other", status=1, says="full")
     site("model", "alias", "set", "kept", "prod", "1")
 
@@ -80,11 +81,11 @@ def a_full_standby_is_stuck_at_both_sites(world):
     fill(standby, standby.nodes[0])
     standby("site", "resume")
     for site in (standby, primary):
-        text = eventually("the standby was called stuck", lambda site=site: site.condition("standby-stuck"))
+        text = condition(site, "standby-stuck")
         expect("remove other files" in text and "delete" not in text, text)
     expect("delete" not in standby.condition("disk-full"), standby.condition("disk-full"))
     same(standby.json("site", "status")["copying"],
          {"model": "model@1", "bytes": 40_000, "fetchedBytes": 0}, "it copies")
     ballast(standby.nodes[0]).unlink()
-    eventually("the primary heard that it goes on", lambda: not primary.condition("standby-stuck"))
+    no_condition(primary, "standby-stuck")
     expect("model@1" in standby.versions("--stale"), "the standby lacks the model")

@@ -1,8 +1,9 @@
 """What two sites say about the link between them."""
 
+from conditions import condition, no_condition
 from ports import free_ports
 from sites import follow
-from world import eventually, expect, same, test
+from world import expect, same, test
 
 
 def pair(world):
@@ -22,7 +23,7 @@ def recover(site):
 
 
 def expect_broken(site, cause):
-    eventually(f"the site said '{cause}'", lambda: cause in (site.condition("link-broken") or ""))
+    condition(site, "link-broken", says=cause)
     status = site.json("site", "status")
     expect(status["link"] == "unreachable" and cause in status["linkFault"], status)
     site("site", "status", says="link BROKEN.")
@@ -41,7 +42,7 @@ def a_recovered_primary_has_no_link(world):
     primary("site", "switchover", status=2, says="Set up a new standby")
     expect_broken(standby, "If that site was recovered")
     follow(world.site(), primary)
-    eventually("the condition ended", lambda: not primary.condition("link-broken"))
+    no_condition(primary, "link-broken")
     same(primary.json("site", "status")["link"], "connected", "the link is")
 
 
@@ -52,8 +53,8 @@ def a_recovered_standby_has_no_link(world):
     recover(standby)
     expect_broken(standby, "This cluster was recovered")
     expect_broken(primary, "If that site was recovered")
-    eventually("nobody called the other site silent",
-               lambda: not primary.condition("site-silent") and not standby.condition("site-silent"))
+    for site in (primary, standby):
+        no_condition(site, "site-silent")
 
 
 @test
@@ -73,7 +74,7 @@ def a_failover_suggests_only_what_can_help(world):
     """No drill is suggested or recorded without a primary. The promotion names the backups, and orphans speak JSON."""
     primary, standby = pair(world)
     primary.nodes[0].kill()
-    eventually("the standby missed the primary", lambda: standby.condition("site-silent"))
+    condition(standby, "site-silent")
     standby("site", "drill", status=1, says="The primary does not answer")
     objections = standby.json("site", "status", "--why-not-promote", status=2)["objections"]
     same([(each["id"], each.get("command")) for each in objections if "drill" in each["id"]],
