@@ -69,7 +69,7 @@ package final class DirectoryStore: ObjectStore {
             let folder = try self.make(folders)
             let draft = Self.draftPrefix + Hex.encode([UInt8].random(count: 12))
             do {
-                try Self.write(bytes, to: draft, in: folder)
+                try self.write(bytes, to: draft, in: folder)
                 guard try Self.publish(draft, as: last, in: folder, replacing: replacing) else {
                     throw Refusal.taken(name, in: self.path)
                 }
@@ -167,13 +167,15 @@ package final class DirectoryStore: ObjectStore {
         var folder = try openRoot()
         for name in folders {
             let path = folder.path + "/" + name
-            if try folder.entry(name) == nil {
+            let isNew = try folder.entry(name) == nil
+            if isNew {
                 durableFolders.withLock { _ = $0.remove(path) }
                 guard mkdirat(folder.descriptor, name, 0o700) == 0 || errno == EEXIST else {
                     throw FileError.now("make the directory", path)
                 }
             }
             let next = try OpenFile(name, in: folder, O_RDONLY | O_DIRECTORY)
+            if isNew { try handOver(next) }
             if !durableFolders.withLock({ $0.contains(path) }) {
                 try folder.sync()
                 durableFolders.withLock {
@@ -219,10 +221,21 @@ package final class DirectoryStore: ObjectStore {
 
     // MARK: Files
 
-    private static func write(_ bytes: ByteBuffer, to draft: String, in folder: borrowing OpenFile) throws {
+    private func write(_ bytes: ByteBuffer, to draft: String, in folder: borrowing OpenFile) throws {
         let file = try OpenFile(draft, in: folder, O_WRONLY | O_CREAT | O_EXCL)
+        try handOver(file)
         try file.writeOut(bytes, at: 0)
         try file.sync()
+    }
+
+    /// Gives what root has made to the owner of the repository, who could not read it otherwise.
+    private func handOver(_ file: borrowing OpenFile) throws {
+        var head = stat()
+        guard geteuid() == 0, lstat(path + "/repository", &head) == 0, head.st_uid != 0 else { return }
+        if fchown(file.descriptor, head.st_uid, head.st_gid) == 0 { return }
+        let error = FileError.now("change the owner of", file.path)
+        // Where root may not give files away, the file system chooses their owner.
+        guard [EPERM, EINVAL, ENOSYS, EOPNOTSUPP].contains(error.number) else { throw error }
     }
 
     /// Gives a draft its name; false if the name is taken.

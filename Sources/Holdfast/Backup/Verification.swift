@@ -37,6 +37,7 @@ struct Verification: Sendable {
         if level == .drill {
             if id == nil, owner.map(catalog.backups(of:))?.isEmpty ?? true {
                 backups = try catalog.oneHistory(among: backups, owner: nil)
+                if let last = backups.last { try await repository.requireAgreement(with: last, in: catalog) }
             }
             backups = backups.max { $0.precedes($1) }.map { [$0] } ?? []
             let whole = try await drill(backups[0], &verdict)
