@@ -264,6 +264,30 @@ def root_leaves_no_files_that_the_owner_of_a_store_cannot_read(world):
 
 
 @test
+def what_root_adds_to_a_repository_or_to_the_logins_belongs_to_their_owner(world):
+    """As with sudo. The link to a file of logins stays a link."""
+    if os.geteuid() != 0:
+        return print("what_root_adds tried nothing: only root can give files to another user")
+    site, place, config = world.site(), world.folder(), world.work / "config"
+    site.adopt(place)
+    site.back_up()
+    world("login", "first", "--endpoint", site.nodes[0].endpoint, HOLDFAST_TOKEN=site.token)
+    logins = config / "holdfast/logins.json"
+    logins.symlink_to(logins.rename(config / "real.json"))
+    # Other repositories share the files of this one, so only its head changes hands.
+    place.write("repository", place.read("repository"))
+    subprocess.run(["chown", "-R", "nobody", place.directory / "repository", config], check=True)
+    before = set(place.directory.rglob("*"))
+    world("backup", "verify", *place.options)
+    world("login", "second", "--endpoint", site.nodes[0].endpoint, HOLDFAST_TOKEN=site.token)
+    expect(logins.is_symlink() and "second" in logins.read_text(), "the link was replaced")
+    added = set(place.directory.rglob("*")) - before
+    expect(added, "the check has left no proof")
+    paths = [*added, *config.rglob("*")]
+    return same([path for path in paths if path.lstat().st_uid != NOBODY], [], "root has left")
+
+
+@test
 def settings_and_answers_of_the_first_release_stay(world):
     """A file in braces, the settings for plaintext, --version after a verb, and the endpoint in an error."""
     home, file = world.path("home"), world.work / "node.yaml"
