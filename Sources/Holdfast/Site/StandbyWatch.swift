@@ -43,22 +43,23 @@ final class StandbyWatch: Sendable {
     /// Asks once a second, until the task is cancelled.
     func run() async {
         while await node.sleeps(.seconds(1)) {
-            let trouble = await ask()
+            guard let trouble = await ask() else { continue }
             heard.withLock { $0 = (trouble, trouble == StandbyTrouble() ? 0 : $0.count + 1) }
         }
     }
 
-    private func ask() async -> StandbyTrouble {
+    /// Nil if the standby does not answer. Silence does not end its trouble.
+    private func ask() async -> StandbyTrouble? {
         let (site, known) = (node.state.site, leader.snapshot)
-        guard node.leads, site.role == .primary, let peer = site.peer, known.link != .unreachable,
-            known.report?.role == .standby
+        guard node.leads, site.role == .primary, let peer = site.peer, known.report?.role == .standby
         else { return StandbyTrouble() }
+        guard known.link != .unreachable else { return nil }
         do throws(Refusal) {
             return try await node.trouble(at: peer)
         } catch {
-            // The polls notice silence. A standby of an older release does not know the question.
             node.log(.debug, "The standby did not say whether it follows.", ["error": error.message])
-            return StandbyTrouble()
+            // A standby of an older release does not know the question.
+            return Attempts.isWorthRepeating(HoldfastError(error).code) ? nil : StandbyTrouble()
         }
     }
 }
