@@ -47,7 +47,8 @@ struct BenchCommand: AsyncParsableCommand {
     @Option(help: ArgumentHelp("Connections that the clients share (put, get, fill).", valueName: "n"))
     var connections = 1
     @Option(
-        help: ArgumentHelp("The length of a value (put, get, fill).", valueName: "n"), transform: Units.sizeArgument)
+        help: ArgumentHelp("The length of a value (put, get, fill). (default: 256)", valueName: "n"),
+        transform: Units.sizeArgument)
     var valueBytes: Int = 256
     @Option(help: ArgumentHelp("How long to measure (put, get).", valueName: "n"))
     var seconds = 10.0
@@ -62,7 +63,9 @@ struct BenchCommand: AsyncParsableCommand {
     var versions = 10
     @Option(help: ArgumentHelp("How many keys to write (fill).", valueName: "n"))
     var rows = 100_000
-    @Option(help: ArgumentHelp("The size of the model (push, pull).", valueName: "n"), transform: Units.sizeArgument)
+    @Option(
+        help: ArgumentHelp("The size of the model (push, pull). (default: 256MiB)", valueName: "n"),
+        transform: Units.sizeArgument)
     var bytes: Int = 256 << 20
     @Option(
         help: ArgumentHelp("Use this model instead of random bytes (push, pull).", valueName: "path"),

@@ -14,7 +14,7 @@ enum TypedPath {
 
     /// The path that `text` means. `origin` is the variable or setting that holds it, or says what the file is for.
     static func read(_ text: String, from origin: String) throws(Failure) -> String {
-        if let doubt = doubt(about: text) { throw .usage("'\(text)' is no path for \(origin). \(doubt)") }
+        if let doubt = doubt(about: text) { throw .usage("'\(text)' is no usable path (\(origin)). \(doubt)") }
         return expanded(text)
     }
 
