@@ -124,7 +124,6 @@ def text_that_could_mean_two_things_writes_nothing(world):
     run(world, "key", "put", "mode", input=b"fast")
     run(world, "key", "put", b"caf\xe9", "one", status=64, says="'caf\\xe9' is not UTF-8")
     run(world, "key", "put", "mode", status=64, says="value is missing")
-    run(world, "key", "put", "mode", input=b"", status=64, says="value is missing")
     put = '"then":[{"op":"put","key":"c","value":"é"}]'
     for text, says in [
         (
@@ -138,7 +137,7 @@ def text_that_could_mean_two_things_writes_nothing(world):
         run(world, "key", "transaction", "-", input=text.encode(), status=64, says=says)
     same(world.keys(), {"mode": "fast"}, "the keys are")
     run(world, "key", "transaction", "-", input=("{" + put + ",}").encode("utf-16"))
-    run(world, "key", "put", "mode", "-", input=b"")
+    run(world, "key", "put", "mode", input=b"", says="the value is empty")
     same(world.keys(), {"mode": "", "c": "é"}, "the keys are")
 
 

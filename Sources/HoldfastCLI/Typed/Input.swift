@@ -15,15 +15,19 @@ enum Input {
         return bytes
     }
 
-    /// Standard input if a file was given there, or a pipe that brings something; else nil. Under cron, systemd and ssh
-    /// a command has an empty pipe or the null device, which nobody has meant as input.
+    /// Standard input if it is a file or a pipe; else nil. Under systemd a command has the null device, which nobody has
+    /// meant as input. Under cron it has an empty pipe, but so has a script that means an empty value.
     static func redirected(limit: Int, what: String) throws(Failure) -> [UInt8]? {
         var facts = stat()
         guard fstat(STDIN_FILENO, &facts) == 0, [S_IFREG, S_IFIFO, S_IFSOCK].contains(facts.st_mode & S_IFMT) else {
             return nil
         }
         let bytes = try standard(limit: limit, what: what)
-        return bytes.isEmpty && facts.st_mode & S_IFMT != S_IFREG ? nil : bytes
+        if bytes.isEmpty, facts.st_mode & S_IFMT != S_IFREG {
+            StandardError.line(
+                "WARNING: Standard input has brought nothing, so \(what) is empty. If you mean that, add '-'.")
+        }
+        return bytes
     }
 
     /// A file of text, or standard input for `-`. The result is UTF-8 without a byte-order mark, also if the file is
