@@ -46,7 +46,8 @@ extension EndToEndTests {
             let published = try #require(lines.last)
             #expect(
                 published.names == [
-                    "bytes", "event", "name", "newBytes", "revision", "root", "unchanged", "upload", "version",
+                    "bytes", "event", "mendedBytes", "name", "newBytes", "revision", "root", "unchanged", "upload",
+                    "version", "warnings",
                 ])
             #expect(published.text("event") == "published")
             #expect(published.text("name") == "org/m")

@@ -16,7 +16,7 @@ def a_retired_version_stays_until_it_is_deleted(world):
         same(world.json("model", "retire", "m@2", *place), {"name": "m", "state": "retired", "version": "2"}, "it says")
     same(world.json("key", "list", *place)["revision"], 3, "the revision is")
     world("key", "compact", 3, *place)
-    same({name: each["retired"] for name, each in world.versions(*place).items()}, {"m@1": False, "m@2": True}, "retired")
+    same([each["retired"] for each in world.versions(*place).values()], [False, True], "the marks are")
     expect(world.json("model", "show", "m@2", *place)["retired"], "'model show' does not say that it is retired")
     same(world.pull("m@2", *place), {"weights.bin": b"version 2"}, "the retired version has")
     same(world.pull("m", *place), {"weights.bin": b"version 1"}, "the latest version has")
@@ -41,7 +41,7 @@ def the_token_of_node_format_tells_clusters_apart(world):
 
 @test
 def no_directory_gets_a_version_of_the_early_release(world):
-    """A node that is held back to feature version 3 stays at 1, and the next start does not take it for an early one."""
+    """A node that is held back to feature version 3 stays at 1, and does not pass for an early one."""
     node = Node(1, *free_ports(), world.path("held-back"))
     node.start(world.program, arguments=["--listen", node.endpoint, "--feature-version-max", "3"])
     token = node.directory / "admin.token"

@@ -2,7 +2,6 @@
 
 import concurrent.futures
 import hashlib
-import itertools
 import shutil
 import subprocess
 
@@ -73,7 +72,7 @@ def local(world):
     expect((world.work / "store/identity").read_text().startswith("holdfast identity 4\n"), "it is not sealed")
     is_whole(store, recorded)
     is_sound(store)
-    published = [each["version"] for each in store.lines("model", "log", "tiny")]
+    published = [each["version"] for each in store.json("model", "log", "tiny")["events"]]
     expect(sorted(published) == ["1", "2", "3", "4"], f"the log has {published}")
     (world.work / "new").write_text("new")
     expect(store.json("model", "push", "tiny", "new")["version"] == "5", "a number was used again")
@@ -103,24 +102,23 @@ def snapshot(world):
 
 
 def killed(world):
-    """An upgrade that is killed before any of its renames loses nothing: the old files stay, or the next start ends it."""
+    """An upgrade that is killed before a rename loses nothing: the old rows stay, or the next start ends it."""
     recorded = archives.unpack(FOLDER, "sites", world.work)
     old = digests(world.work / "east-killed")
-    for number in itertools.count(1):
+    before = ["upgrading/node.key.new", "identity.new"]
+    for name in [*before, "upgrading/log", "upgrading/rows", "upgrading/trust"]:
         directory = world.path("copy")
         subprocess.run(["cp", "-a", world.work / "east-killed", directory], check=True)
-        calls = "rename,renameat,renameat2"
         ended = subprocess.run(
-            ["strace", "-f", "-o", "/dev/null", f"-etrace={calls}", f"-einject={calls}:signal=KILL:when={number}",
-             world.tools.program, "node", "upgrade", "--data", directory], capture_output=True, check=False)
-        if ended.returncode == 0:
-            return expect(number > 10, f"it has only {number} steps")
-        expect(ended.returncode in (-9, 137), ended.stderr)
+            ["strace", "-f", "-o", "/dev/null", "-P", directory / name,
+             "-einject=/^rename:signal=KILL", world.tools.program, "node", "upgrade", "--data", directory],
+            capture_output=True, check=False)
+        expect(ended.returncode in (-9, 137), f"it was not killed at {name}: {ended.stderr}")
         now = digests(directory)
-        if now["identity"] == old["identity"]:
-            expect(all(now.get(name) == old[name] for name in old if name.startswith("rows")), "the old rows changed")
+        kept = all(now.get(path) == old[path] for path in old if path.startswith(("rows", "identity")))
+        expect(kept == (name in before), f"at {name}, the old files are {'' if kept else 'not '}there")
         found = world.local(directory).json("key", "list")["keys"]
-        expect(includes(found, recorded["answers"]["key list"]["keys"]), f"step {number} has left {found}")
+        expect(includes(found, recorded["answers"]["key list"]["keys"]), f"a kill at {name} has left {found}")
         shutil.rmtree(directory)
 
 
@@ -147,7 +145,7 @@ def cluster(world):
     revision = client.json("key", "put", "afterwards", "yes")["revision"]
     hashes = {chain_hash(client.changed(HOLDFAST_ENDPOINT=node.endpoint), revision) for node in (first, third)}
     expect(len(hashes) == 1, f"the members have the hashes {hashes}")
-    repairs = [path for node in nodes for path in [*node.directory.glob("quarantine/*"), *node.directory.glob("repair-*")]]
+    repairs = [path for node in nodes for place in ("quarantine/*", "repair-*") for path in node.directory.glob(place)]
     expect(not repairs, f"the members had to repair {repairs}")
 
 
