@@ -77,9 +77,11 @@ def a_failover_suggests_only_what_can_help(world):
     condition(standby, "site-silent")
     standby("site", "drill", status=1, says="The primary does not answer")
     objections = standby.json("site", "status", "--why-not-promote", status=2)["objections"]
-    same([(each["id"], each.get("command")) for each in objections if "drill" in each["id"]],
-         [("never-drilled", None)], "the objections about drills are")
+    same([(each["id"], each["code"], each.get("command")) for each in objections if "drill" in each["id"]],
+         [("never-drilled", "drill", None)], "the objections about drills are")
     standby("site", "promote", "--force", "--accept-loss", "unknown", says="holdfast backup list")
+    for name in ("log_fsync", "chunks_write"):
+        standby("node", "metrics", says=f"# TYPE holdfast_{name}_seconds_sum gauge")
     file = str(world.path("orphans"))
     same(standby.json("site", "orphans", "export", file), {"file": file, "orphans": 0}, "the export says")
     same(standby.json("site", "orphans", "drop", "--through", 1), {"nextGroup": None}, "the drop says")

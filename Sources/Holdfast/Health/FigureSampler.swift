@@ -165,6 +165,7 @@ final class FigureSampler: Sendable {
         set("chunks_sweeps_failed", figures.failedSweeps)
         set("chunks_quarantined", figures.quarantinedChunks)
         gauge("chunks_write_time_seconds", Double(figures.writeNanoseconds) / 1e9)
+        gauge("chunks_write_seconds_sum", Double(figures.writeNanoseconds) / 1e9)
     }
 
     private func sampleSnapshots() {
@@ -185,6 +186,7 @@ final class FigureSampler: Sendable {
         set("log_written_bytes", figures.writtenBytes)
         set("log_fsyncs", figures.fsyncs)
         gauge("log_fsync_time_seconds", Double(figures.fsyncNanoseconds) / 1e9)
+        gauge("log_fsync_seconds_sum", Double(figures.fsyncNanoseconds) / 1e9)
         gauge("log_fsync_seconds_max", Double(figures.fsyncNanosecondsMax) / 1e9)
         set("log_segments_recycled", figures.recycledSegments)
         set("log_pending_bytes", UInt64(log.pendingBytes))

@@ -177,6 +177,8 @@ struct DrillDocument: Encodable {
 struct ObjectionsDocument: Encodable {
     struct Item: Encodable {
         var id: String
+        /// The older, coarser name.
+        var code: String
         var text: String
         var command: String?
     }
@@ -186,7 +188,7 @@ struct ObjectionsDocument: Encodable {
     var recoveryPointSeconds: Double?
 
     init(_ objections: [Condition], _ status: SiteStatus) {
-        self.objections = objections.map { Item(id: $0.id, text: $0.text, command: $0.command) }
+        self.objections = objections.map { Item(id: $0.id, code: $0.objectionCode, text: $0.text, command: $0.command) }
         recoveryPointSeconds = status.recoveryPointSeconds
     }
 
