@@ -81,6 +81,20 @@ def a_push_takes_the_model_and_nothing_else(world):
 
 
 @test
+def a_push_of_a_home_directory_publishes_no_login(world):
+    """In a container, the home directory is often the one with the model."""
+    local(world)
+    secrets = [".config/holdfast/logins.json", "keys/holdfast/disk.key", ".git-credentials", ".cache/huggingface/token",
+               "restored/restoring/chunks/00/0"]
+    kept = MODEL | {"holdfast/notes": b"1", "restoring/a": b"1", ".cache/huggingface/a": b"1"}
+    directory = folder(world.path("model"), kept | dict.fromkeys(secrets, b"secret"))
+    published = push(world, "m", directory, "--include", "*", "--include", ".cache/huggingface")
+    same(paths(world, "m"), sorted(kept), "the version has")
+    named = [".cache/huggingface/token", ".config/holdfast", ".git-credentials", "keys/holdfast", "restored"]
+    same(warned(published)["left-out"], named, "left out are")
+
+
+@test
 def patterns_choose_the_files_of_a_push(world):
     """Only a pattern that spells its name out brings back what a push leaves out."""
     local(world)

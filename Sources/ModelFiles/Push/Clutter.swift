@@ -11,7 +11,9 @@ enum Clutter {
     /// Where `hf download --local-dir` keeps its notes, below the directory that it fills.
     static let hubNotes = ".cache/huggingface"
 
-    private static let versionControl: Set<String> = [".git", ".hg", ".svn", ".bzr", ".jj", ".dvc"]
+    private static let versionControl: Set<String> = [".git", ".git-credentials", ".hg", ".svn", ".bzr", ".jj", ".dvc"]
+    /// In a home directory, the Hugging Face client keeps its logins where its notes would be.
+    private static let hubLogins = [hubNotes + "/token", hubNotes + "/stored_tokens", ".huggingface/token"]
     /// In lower case, because the disks of macOS and Windows ignore the case.
     private static let systemNames: Set<String> = [
         ".ds_store", ".spotlight-v100", ".trashes", ".fseventsd", ".temporaryitems", ".documentrevisions-v100",
@@ -24,7 +26,7 @@ enum Clutter {
     /// What a file or directory is by its name; nil if it may belong to the model.
     init?(path: String, name: String) {
         let lower = name.lowercased()
-        if Self.versionControl.contains(lower) {
+        if Self.versionControl.contains(lower) || Self.hubLogins.contains(where: { ("/" + path).hasSuffix("/" + $0) }) {
             self = .confidential
         } else if Self.systemNames.contains(lower) || lower.hasSuffix(":zone.identifier")
             || Self.systemPrefixes.contains(where: { lower.utf8.starts(with: $0.utf8) })
@@ -39,13 +41,22 @@ enum Clutter {
     /// Whether this is the path of `hubNotes`, at any depth.
     static func isHubNotes(_ path: String) -> Bool { path == hubNotes || path.hasSuffix("/" + hubNotes) }
 
-    /// Whether this is the data directory of a node, or a repository of backups. Blocks on the disk.
+    /// Whether this is the data directory of a node, one that a restore is filling, a repository of backups, or a
+    /// user's settings with the logins and the disk key. Blocks on the disk.
     static func isOwn(_ directory: DirectoryHandle) throws(HoldfastError) -> Bool {
         func head(_ name: String) throws(HoldfastError) -> String {
             guard let status = try directory.status(name), DirectoryHandle.isFile(status) else { return "" }
             return String(decoding: try directory.file(name, flags: O_RDONLY).read(count: 256, at: 0), as: UTF8.self)
         }
         if try head("identity").split(separator: " ").starts(with: ["holdfast", "identity"]) { return true }
+        if ModelPath.parts(of: directory.path).last == "holdfast" {
+            for name in ["logins.json", "disk.key"] where try directory.status(name) != nil { return true }
+        }
+        if try directory.status("restoring").map(DirectoryHandle.isDirectory) == true,
+            try directory.directory("restoring").status("chunks") != nil
+        {
+            return true
+        }
         let repository = try head("repository")
         return ["\"encrypted\":", "\"format\":", "\"id\":"].allSatisfy { repository.firstRange(of: $0) != nil }
     }
