@@ -4,7 +4,7 @@ internal import Foundation
 enum Invocation {
     /// The variables of Holdfast, and those of other programs that it reads.
     private static let prefixes = ["HOLDFAST_", "AWS_", "HF_", "HUGGINGFACE_", "XDG_", "TMPDIR"]
-    private static let pathEndings = ["_FILE", "_HOME", "_CACHE", "TMPDIR"]
+    private static let pathEndings = ["_FILE", "_HOME", "_CACHE", "_BUNDLE", "TMPDIR"]
 
     /// Refuses bytes that are not UTF-8. Swift turns them all into one character, so two names would become one.
     static func requireUTF8() throws(Failure) {

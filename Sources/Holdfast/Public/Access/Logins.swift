@@ -114,7 +114,7 @@ public struct Logins: Sendable, Equatable {
     public static func read(at path: String? = path) throws(HoldfastError) -> Logins {
         do {
             guard let path, let bytes = try PrivateFile.read(path) else { return Logins() }
-            let document = try JSONForm.decode(Document.self, from: ByteBuffer(bytes: bytes))
+            let document = try JSONForm.decode(Document.self, from: ByteBuffer(bytes: SavedText.utf8(bytes)))
             let all = try document.logins.map {
                 Login(name: $0.name, endpoints: $0.endpoints, members: $0.members, token: try Token($0.token))
             }
