@@ -241,6 +241,7 @@ def no_object_is_written_twice_and_a_quiet_cluster_writes_few_marks(world):
     """Old marks are removed. The cluster still restores the present moment."""
     site, place = world.site(), world.bucket()
     site.adopt(place, *QUICK)
+    site.archived(place)
 
     def written(folder=""): return [each.name for each in list(place.liar.requests) if place.asks(each, "PUT", folder)]
 
