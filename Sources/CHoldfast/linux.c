@@ -9,6 +9,7 @@
 #include <sys/random.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
+#include <sys/vfs.h>
 #include <unistd.h>
 
 int chf_fallocate(int descriptor, off_t offset, off_t length) {
@@ -62,6 +63,18 @@ int chf_random(void *bytes, size_t count) {
         }
         p += got;
         count -= (size_t)got;
+    }
+    return 0;
+}
+
+int chf_lasting_inode(int descriptor, uint64_t *inode) {
+    struct stat file;
+    struct statfs system;
+    if (fstat(descriptor, &file) != 0 || fstatfs(descriptor, &system) != 0) return errno;
+    switch ((uint32_t)system.f_type) {
+    // FUSE, CIFS, SMB2, FAT and exFAT, from linux/magic.h.
+    case 0x65735546: case 0xFF534D42: case 0xFE534D42: case 0x4d44: case 0x2011BAB0: *inode = 0; break;
+    default: *inode = file.st_ino;
     }
     return 0;
 }

@@ -23,6 +23,12 @@ def copy_of(site):
     return copy
 
 
+def move_to_new_disk(site, node):
+    node.kill()
+    node.directory = shutil.copytree(node.directory, site.path("disk"), ignore=UNNEEDED)
+    site.start(node)
+
+
 def start(world, node, original):
     node.start(world.program, arguments=["--listen", node.endpoint])
     site = Site.__new__(Site)
@@ -133,9 +139,7 @@ def one_copied_member_does_not_stop_the_backups(world):
     site, place = world.site(3), world.folder()
     site.adopt(place)
     name, node = site.back_up()["clusterID"], site.nodes[0]
-    node.kill()
-    node.directory = shutil.copytree(node.directory, world.path("disk"), ignore=UNNEEDED)
-    site.start(node)
+    move_to_new_disk(site, node)
     eventually("the node led", lambda: site("cluster", "transfer-leader", node.number, status=None).status == 0)
     same(site.back_up()["clusterID"], name, "the name is")
 
@@ -154,6 +158,9 @@ def changes_of_roles_leave_no_gap_and_a_forced_one_is_marked(world):
     follow(second, first)
     tick(first)
     eventually("the standby had the key", lambda: (second.nodes[0].directory / "backup-secrets").exists())
+    move_to_new_disk(second, second.nodes[0])
+    eventually("the standby had its settings",
+               lambda: b"holdfast_backup_sent" in second("node", "metrics", status=None).output)
     switch_over(first, second)
     tick(second)
     second("backup", "schedule", "set", *QUICK)

@@ -131,4 +131,7 @@ const char *chf_openssl_version(void);
 // 1 if the other end of a Unix socket is this process's user or root, 0 if it is not, -1 with `errno` on failure.
 int chf_peer_is_owner(int socket);
 
+// The inode number of a file, or 0 where the file system may number its files anew at each mount: 0, or errno.
+int chf_lasting_inode(int descriptor, uint64_t *inode);
+
 #endif

@@ -1,3 +1,4 @@
+internal import CHoldfast
 internal import Glibc
 internal import NIOCore
 internal import ReplicaCore
@@ -12,6 +13,8 @@ extension BackupService {
         var name: HistoryName?
         /// Whether the node's directory is a copy; nil until the cluster has a repository.
         var isCopy: Bool?
+        /// The revision at which this site was last seen as a standby.
+        var followed: UInt64?
         /// A timeline of this cluster in which a repository has another history, and the name to take instead.
         var taken: (timeline: Timeline, instead: Lineage)?
         /// Whether the cluster may write under its present name.
@@ -25,6 +28,13 @@ extension BackupService {
         let state = node.state
         guard let site = state.lineage, let timeline else { return false }
         var isCopy = owners.isEmpty ? false : try await isCopy(of: site)
+        if state.site.role == .standby { naming.withLock { $0.followed = state.applied.revision } }
+        // A primary hands over only to its real standby, and then no revision leaps. So that standby has only moved.
+        if isCopy, state.site.role == .primary, let followed = naming.withLock({ $0.followed }),
+            !Leaps.isFar(state.applied.revision, above: followed)
+        {
+            isCopy = try await self.isCopy(of: site, adopting: true)
+        }
         var copies = [node.commands.node]
         for member in state.members.everyone where isCopy && member != node.commands.node {
             // A member that does not answer tells nothing, so this node asks again in a second.
@@ -70,11 +80,11 @@ extension BackupService {
         if !adopting, let known = naming.withLock({ $0.isCopy }) { return known }
         let isCopy = try await BackupThreads.normal.run { [path = node.directory.layout.root + "/backup-origin"] in
             let file = try OpenFile(path, O_RDWR | O_CREAT)
-            var status = stat()
-            guard fstat(file.descriptor, &status) == 0 else {
+            var inode: UInt64 = 0
+            guard chf_lasting_inode(file.descriptor, &inode) == 0 else {
                 throw HoldfastError(.unavailable, "This node cannot look at \(path). Check its disk.")
             }
-            let own = Array("\(site.hex) \(Identifier(0, UInt64(status.st_ino)).hex)\n".utf8)
+            let own = Array("\(site.hex) \(Identifier(0, inode).hex)\n".utf8)
             var found = [UInt8](repeating: 0, count: own.count)
             let count = try found.withUnsafeMutableBytes { try file.read(into: $0, at: 0) }
             if count == own.count, !adopting { return found != own }
