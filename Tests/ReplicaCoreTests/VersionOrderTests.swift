@@ -20,6 +20,20 @@ import Testing
         #expect(isAscending(versions, featureVersion: FeatureVersion.fourth))
     }
 
+    @Test func `the new order holds from the command after the rise, also in the same group`() throws {
+        var site = try TestSite(1)
+        for (number, version) in ["1.0", "1.0-rc1"].enumerated() {
+            try site.publish("m", version, upload: UploadID(1, UInt64(number)), chunks: [ChunkID(0, 0, 0, 1)])
+        }
+        func alias(_ name: String) -> Command { .alias(AliasChange(name: "m", alias: name, .set("latest"), if: .always)) }
+        let commands = [alias("before"), .raiseFeatures(to: FeatureVersion.fourth), alias("after")]
+        try site.apply(commands.map { Envelope(time: site.replica.time, command: $0) })
+        let named = try ["before", "after"].map {
+            try ModelReader.resolve(name: "m", version: $0, rows: site.replica.rows)?.version
+        }
+        #expect(named == ["1.0-rc1", "1.0"])
+    }
+
     @Test func `the first feature version keeps its order, so that old and new members agree`() {
         let versions = ["1-a", "1.9", "1.10", "1_a", "a", "v01", "v1", "v1-rc1", "v2", "v10", "v10a", "0", "2", "10"]
         #expect(isAscending(versions, featureVersion: FeatureVersion.first))

@@ -364,7 +364,7 @@ package struct Applier: Sendable {
         var row = ByteWriter()
         row.byte(1)
         row.fixed32(version)
-        group.overlay.putUnread(RowKey.featureVersion, row.bytes)
+        group.overlay.put(RowKey.featureVersion, row.bytes)
         return .done(revision: state.revision)
     }
 

@@ -52,13 +52,15 @@ package enum ModelReader {
     static func latest<Rows: RowReader & ~Copyable>(
         of name: String, bytesMax: Int, at point: ReadPoint, rows: borrowing Rows
     ) throws(RowError) -> StoredVersion? {
-        let order = VersionOrder(featureVersion: try featureVersion(rows: rows))
+        let features = try featureVersion(rows: rows)
+        // A standby may get retired versions while some of its members do not know them.
+        let (order, skipsRetired) = (VersionOrder(featureVersion: features), features >= FeatureVersion.fourth)
         // Whole numbers rank above all others, and so do their keys: usually the first one found is the answer.
         for limit: UInt64 in [1, 64, 0] {
             let query = RangeQuery(.prefix(ModelName.keys(of: name)), space: .system, limit: limit, order: .descending)
             let page = try History.read(query, at: point, bytesMax: bytesMax, rows: rows)
             let highest = try page.kvs.map(model)
-                .filter { $0.name == name && !$0.record.isDeleted && !$0.record.isRetired }
+                .filter { $0.name == name && !$0.record.isDeleted && !(skipsRetired && $0.record.isRetired) }
                 .max { order.precedes($0.version, $1.version) }
             if !page.more || highest.flatMap({ ModelName.wholeNumber($0.version) }) != nil { return highest }
         }

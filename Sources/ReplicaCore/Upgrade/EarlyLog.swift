@@ -30,7 +30,7 @@ extension Applier {
         // A node that joins later applies the log from its first entry, without any conversion.
         if early == nil {
             featureVersion = FeatureVersion.fourth
-            group.overlay.putUnread(RowKey.featureVersion, EarlyFormat.featureRow)
+            group.overlay.put(RowKey.featureVersion, EarlyFormat.featureRow)
         }
         var site = early ?? EarlySite()
         do {
