@@ -25,7 +25,9 @@ import Testing
         for (number, version) in ["1.0", "1.0-rc1"].enumerated() {
             try site.publish("m", version, upload: UploadID(1, UInt64(number)), chunks: [ChunkID(0, 0, 0, 1)])
         }
-        func alias(_ name: String) -> Command { .alias(AliasChange(name: "m", alias: name, .set("latest"), if: .always)) }
+        func alias(_ name: String) -> Command {
+            .alias(AliasChange(name: "m", alias: name, .set("latest"), if: .always))
+        }
         let commands = [alias("before"), .raiseFeatures(to: FeatureVersion.fourth), alias("after")]
         try site.apply(commands.map { Envelope(time: site.replica.time, command: $0) })
         let named = try ["before", "after"].map {

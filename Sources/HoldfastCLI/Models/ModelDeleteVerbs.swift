@@ -70,9 +70,6 @@ struct ModelRetire: AsyncParsableCommand {
         abstract: "Keep a version, but never take it for the latest.",
         discussion: """
             The version stays listed, and you can pull it by its name. To free its bytes, use 'holdfast model delete'.
-
-            Example:
-              holdfast model retire all-minilm@1
             """, shouldDisplay: false)
 
     @OptionGroup
@@ -84,7 +81,7 @@ struct ModelRetire: AsyncParsableCommand {
         let reference = try model.reference()
         guard let version = reference.version else {
             throw Failure.usage(
-                "Name the version to retire: \(reference.name)@VERSION. To free bytes, use: holdfast model delete")
+                "Name the version to retire: \(reference.name)@VERSION. To free bytes, use 'holdfast model delete'.")
         }
         try await global.withStore { try await $0.retire(reference) }
         if global.json { return StandardOutput.json(["name": reference.name, "version": version, "state": "retired"]) }
