@@ -14,7 +14,8 @@ import Testing
         ["v0.9", "v1.0.0-alpha", "v1.0.0-alpha.1", "v1.0.0-beta.2", "v1.0.0-beta.11", "v1.0.0-rc1", "v1.0.0"],
         ["1.0.dev1", "1.0a1", "1.0b2", "1.0rc1.dev1", "1.0rc1", "1.0", "1.0.post1", "1.0.1", "1.1rc1"],
         ["1.0.0-SNAPSHOT", "1.0.0-M1", "1.0.0_RC9", "1.0.0-rc.10", "1.0", "1.0.0"],
-        ["v2-preview", "v2", "v2-fp16", "2"], ["3", "4"], ["1.5", "1.5b"], ["v3", "v3a1f"], ["v1", "v1-present"],
+        ["v2-preview", "v2", "v2-fp16", "2"], ["v1-chat-rc1", "v1-chat"], ["1.5", "1.5b"], ["v3", "v3a1f"],
+        ["v1", "v1-present"],
     ])
     func `a pre-release comes before its release`(versions: [String]) {
         #expect(isAscending(versions, featureVersion: FeatureVersion.fourth))

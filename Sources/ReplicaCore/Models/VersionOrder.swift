@@ -49,14 +49,12 @@ package struct VersionOrder: Sendable {
         var parts: [Part] = []
         var rest = Array(version.utf8)[...]
         while let byte = rest.first {
-            guard ModelName.isDigit(byte) else {
-                parts.append(Part(kind: Int(rest.removeFirst())))
-                continue
-            }
             let digits = rest.prefix(while: ModelName.isDigit)
-            parts.append(Part(kind: Part.zero.kind, digits: digits.drop { $0 == UInt8(ascii: "0") }))
-            rest = rest.dropFirst(digits.count)
-            if knowsPreReleases, let stage = Self.takeStage(from: &rest, isDotted: parts.contains(.dot)) {
+            let kind = digits.isEmpty ? Int(byte) : Part.zero.kind
+            parts.append(Part(kind: kind, digits: digits.drop { $0 == UInt8(ascii: "0") }))
+            rest = rest.dropFirst(max(digits.count, 1))
+            let isInWord = digits.isEmpty && rest.first.map(ModelName.isLetter) == true
+            if knowsPreReleases, !isInWord, let stage = Self.takeStage(from: &rest, isDotted: parts.contains(.dot)) {
                 // `1.0` is also the release of `1.0.0-rc1`.
                 while parts.suffix(2) == [.dot, .zero] { parts.removeLast(2) }
                 parts.append(Part(kind: stage))
@@ -65,7 +63,7 @@ package struct VersionOrder: Sendable {
         return parts + [.end]
     }
 
-    /// Removes a word of `stages`, with the separators around it, from what follows a number.
+    /// Removes a word of `stages`, with the separators around it, from what follows a number or a word.
     private static func takeStage(from rest: inout ArraySlice<UInt8>, isDotted: Bool) -> Int? {
         func isSeparator(_ byte: UInt8) -> Bool { !ModelName.isDigit(byte) && !ModelName.isLetter(byte) }
         let begun = rest.drop(while: isSeparator)
