@@ -76,7 +76,9 @@ extension ClusterTests {
                 }
                 for id in cluster.ids {
                     let versions = 1...Int(Self.known)
-                    #expect(try DataDirectory.readIdentity(DataLayout(cluster.directory(id)), versions).version == 2)
+                    #expect(
+                        try DataDirectory.readIdentity(DataLayout(cluster.directory(id)), versions).version
+                            == Int(Self.known))
                 }
                 try await client.put("after", "2")
                 try await cluster.agree()
