@@ -79,7 +79,9 @@ def main(description, with_seaweed=()):
     parser.add_argument("--keep", action="store_true")
     parser.set_defaults(with_seaweed=with_seaweed)
     options = parser.parse_args()
-    chosen = [test for test in TESTS
+    # A file of one suite may import from a file of another, which registers its tests too.
+    own = [test for test in TESTS if (pathlib.Path(sys.argv[0]).resolve().parent / f"{test.file}.py").exists()]
+    chosen = [test for test in own
               if not options.only or any(name in test.name or name == test.file for name in options.only)]
     if options.list:
         for test in chosen:
