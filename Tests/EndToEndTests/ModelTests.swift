@@ -163,7 +163,7 @@ extension EndToEndTests {
                 ("header length", safetensors(tensor, length: 1 << 60)),
                 ("header length", safetensors(tensor, length: 100_000_001)),
                 ("header", safetensors(#"{"a":"#)), ("not a JSON object", safetensors("[]")),
-                ("dtype", safetensors(tensor.replacing("F32", with: "Q99"))),
+                ("dtype", safetensors(tensor.replacing("\"F32\"", with: "7"))),
                 ("shape", safetensors(tensor.replacing("[4]", with: "[3]"))),
                 ("shape", safetensors(tensor.replacing("[4]", with: "[-4]"))),
                 ("shape", safetensors(tensor.replacing("[4]", with: "[4611686018427387904,4]"))),
