@@ -79,5 +79,9 @@ def common(runs):
 def compare(part, wanted, world):
     found = observe(part, world, wanted)
     broken = {heading: facts.broken(found[heading], each) for heading, each in wanted.items()}
+    # In 29448e9 this verb took any words and always failed. It has the arguments of c1337bc, where it worked.
+    if "holdfast model retire" in broken:
+        broken["holdfast model retire"] = [each for each in broken["holdfast model retire"]
+                                           if each not in ("argument 1 repeats", "needs argument 1")]
     expect(not any(broken.values()), "; ".join(
         f"'{heading}' differs from the release in {', '.join(each)}" for heading, each in broken.items() if each))
