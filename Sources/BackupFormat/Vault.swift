@@ -119,7 +119,7 @@ package final class Vault: Sendable {
         store is S3Store ? " If the bucket keeps versions, add as-of=TIME to the URL to read it as it was before." : ""
     }
 
-    /// Throws unless this process may write to the directory of a store that is one.
+    /// Throws if the store is a directory to which this process may not write.
     package func requireWritable() async throws(HoldfastError) {
         try await asking { () throws(Refusal) in try await (store as? DirectoryStore)?.requireWritable() }
     }

@@ -1,6 +1,6 @@
 /// Text as editors and shells save it. Notepad begins UTF-8 with a byte-order mark, and PowerShell's `>` writes UTF-16.
 package enum SavedText {
-    /// The text as UTF-8 without a mark. Bytes that are in none of the other encodings of Unicode stay as they are.
+    /// Converts the text to UTF-8 without a byte-order mark. Bytes in an unknown encoding stay as they are.
     package static func utf8(_ bytes: [UInt8]) -> [UInt8] {
         var rest = (wide(bytes).map { Array($0.utf8) } ?? bytes)[...]
         // A program that takes the mark for text saves a second one before it.
