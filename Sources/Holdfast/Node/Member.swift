@@ -395,6 +395,9 @@ final class Member: Sendable {
 
     /// Looks at this node's disk and, on the leader, asks the other voters about theirs (on the control loop).
     private func checkSpace() {
+        // The view of an idle thread keeps the tables that a compaction has replaced, which can double the rows on disk.
+        replica.applyLane.release()
+        replica.readLane.release {}
         space.check()
         guard replica.raft.role == .leader else { return space.forgetOthers() }
         space.askOthers { [parts] in await parts.compareDisks() }

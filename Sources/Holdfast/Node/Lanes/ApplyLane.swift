@@ -18,6 +18,7 @@ final class ApplyLane: Sendable {
         /// A sweep goes on while nothing is committed.
         case sweep
         case wholeSweep
+        case release
     }
 
     private let lane: Lane<Work>
@@ -41,6 +42,7 @@ final class ApplyLane: Sendable {
                     worker.rebuild(rebuilt)
                 case .sweep: worker.sweepStep()
                 case .wholeSweep: while worker.isSweeping { worker.sweepStep() }
+                case .release: worker.release()
                 }
             }
             worker.apply(group)
@@ -60,6 +62,9 @@ final class ApplyLane: Sendable {
 
     /// Queues the rest of the sweep of the rows, so that `stop` waits for it.
     func finishSweep() { lane.submit(.wholeSweep) }
+
+    /// Lets go of what the view of the last group keeps on disk.
+    func release() { lane.submit(.release) }
 
     /// Applies what is queued, as far as a full disk takes it, and ends the thread.
     func stop() {
@@ -96,6 +101,8 @@ private final class ApplyWorker: @unchecked Sendable {
         self.figures = figures
         reader = rows.reader()
     }
+
+    func release() { reader.release() }
 
     func apply(
         _ queued: [[Entry]]
@@ -186,6 +193,8 @@ private final class ApplyWorker: @unchecked Sendable {
                 return true
             } catch {
                 guard error.cause == .noSpace else { throw error }
+                // The view may keep tables that a compaction has replaced, and so the room that this write waits for.
+                reader.release()
                 guard room.pause() else {
                     hasFailed = true
                     return false
