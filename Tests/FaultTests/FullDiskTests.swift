@@ -156,7 +156,12 @@ extension FaultTests {
                 let revision = try await cluster.run("cluster", "status", "--json").document.number("revision") ?? 0
                 #expect(try await cluster.run("key", "compact", "\(revision)").status == 0)
                 try await wait(1, full: false, on: cluster)
-                try await cluster.put("new", "v")
+                // A compaction that began before the deletion may fill the disk once more.
+                try await eventually("a put to be taken") {
+                    let put = try await cluster.run("key", "put", "new", "v", "--json")
+                    if put.status != 0 { try expectRefusal(put, "put") }
+                    return put.status == 0
+                }
             }
         }
     }

@@ -27,9 +27,14 @@ final class SpaceWatch: Sendable {
         /// Tables hold history that is gone; and since when that is being changed, or was tried.
         var isCompactionDue = false
         var compactionTried: NIODeadline?
+        /// The write buffers may hold deletions that no compaction can see yet.
+        var isFlushDue = false
         /// Since when the disk is full and nobody takes more of it, and the most that was free since.
         var calm: (since: NIODeadline, freeBytes: UInt64) = (.now(), 0)
     }
+
+    /// The ways to get room back from the rows. A compaction includes a flush.
+    private enum Remedy { case flush, compaction }
 
     private let node: UInt64
     private let directory: DataDirectory
@@ -43,8 +48,14 @@ final class SpaceWatch: Sendable {
     private let onFault: @Sendable (HoldfastError) -> Void
     /// Looks at the disk. The watch submits itself, and one look serves all requests that gathered.
     private let lane = Lane<SpaceWatch>("hf-space") { $0.first?.look() }
-    /// Writes the rows' tables anew, which may take long.
-    private let compaction = Lane<SpaceWatch>("hf-room") { $0.first?.compact() }
+    /// Flushes the rows or writes their tables anew, which may take long.
+    private let remedies = Lane<(watch: SpaceWatch, remedy: Remedy)>("hf-room") { asked in
+        if asked.contains(where: { $0.remedy == .compaction }) {
+            asked.first?.watch.compact()
+        } else {
+            asked.first?.watch.flush()
+        }
+    }
 
     /// - Parameter onFault: called on the watch's thread when the rows cannot be written for another reason than a full disk.
     init(
@@ -68,8 +79,14 @@ final class SpaceWatch: Sendable {
     /// Old history is gone from the rows. Once the disk is full their tables are written anew: by itself RocksDB gives the room back
     /// only when enough new rows come, and they are refused.
     func historyDropped() {
-        state.withLock { $0.isCompactionDue = true }
+        state.withLock { ($0.isCompactionDue, $0.isFlushDue) = (true, true) }
         check()
+    }
+
+    /// RocksDB repeats a compaction that found no room, and fills the disk each time. So the disk is never calm. Once
+    /// the deletions are flushed, that compaction leaves the deleted rows out.
+    private func flushIfDue() {
+        if state.withLock({ exchange(&$0.isFlushDue, with: false) }) { remedies.submit((self, .flush)) }
     }
 
     /// Begins to write the tables anew if that would give a full disk room; again after a while if it failed. Not while the disk is
@@ -87,7 +104,7 @@ final class SpaceWatch: Sendable {
             state.compactionTried = now
             return true
         }
-        if isDue { compaction.submit(self) }
+        if isDue { remedies.submit((self, .compaction)) }
     }
 
     /// How long a full disk is left alone between two attempts to write the tables anew.
@@ -99,7 +116,7 @@ final class SpaceWatch: Sendable {
     /// Ends the threads.
     func stop() {
         lane.stop()
-        compaction.stop()
+        remedies.stop()
     }
 
     // MARK: What it knows
@@ -208,10 +225,12 @@ final class SpaceWatch: Sendable {
             // Somebody has taken the key from the kernel. The files only seem to be gone.
             return onFault(HoldfastError(.unavailable, error.message))
         }
-        if let error = rows.backgroundError, error.cause != .noSpace {
+        let error = rows.backgroundError
+        if let error, error.cause != .noSpace {
             onFault(HoldfastError(error.cause == .corruption ? .corrupted : .unavailable, error.message))
         }
         measureNow()
+        if error?.cause == .noSpace { flushIfDue() }
         compactIfDue()
     }
 
@@ -221,6 +240,15 @@ final class SpaceWatch: Sendable {
             observe()
             // A reserve that was just taken or given back changes what is free.
             observe()
+        }
+    }
+
+    private func flush() {
+        do throws(RowStoreError) {
+            try rows.flush()
+        } catch {
+            logger.warning("This node could not save its database to disk.", metadata: ["error": "\(error)"])
+            state.withLock { $0.isFlushDue = true }
         }
     }
 
