@@ -9,6 +9,8 @@ internal import Synchronization
 ///
 /// 1. A PUT is repeated only if it certainly has not happened.
 /// 2. If the server may have made a change, the error is never `unavailable`.
+/// 3. The deadline never forbids the second attempt. The first one may have timed out only because this process or its
+///    machine was paused.
 final class S3Session: Sendable {
     /// A request before it is signed.
     struct Request {
@@ -88,7 +90,7 @@ final class S3Session: Sendable {
             let deadline = begun + (waitsLong ? patience.busy : patience.retries)
             let pause = patience.firstPause * (1 << min(attempts - 1, 7)) * Double.random(in: 0.5...1)
             guard trouble.isTransient, !(mayHaveChanged && request.method == .PUT), waitsLong || attempts < attemptsMax,
-                .now + pause < deadline, (try? await Task.sleep(for: pause)) != nil
+                attempts == 1 || .now + pause < deadline, (try? await Task.sleep(for: pause)) != nil
             else { throw trouble.refusal }
         }
     }

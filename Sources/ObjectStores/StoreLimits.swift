@@ -31,7 +31,7 @@ struct S3Patience: Sendable {
     var silence = Duration.seconds(30)
     /// The pause before the second attempt is at most this long. It doubles with each attempt, seven times.
     var firstPause = Duration.milliseconds(150)
-    /// No attempt starts later than this after the first one.
+    /// Only the second attempt may start later than this after the first one.
     var retries = Duration.seconds(10)
     /// The same for a server that asks for patience, once it has served this store: a long job is worth the wait.
     var busy = Duration.seconds(300)

@@ -122,6 +122,15 @@ struct S3StoreTests {
         #expect(await refusal { try await hasty.list("") }?.code == .unavailable)
     }
 
+    @Test func `a request whose time is over gets a second attempt, and no third`() async throws {
+        let late = try s3Store(url, busy: .zero)
+        _ = try await late.list("")
+        try await liar.ask("faults((503, 'SlowDown'))")
+        #expect(await refusal { try await late.list("") } == nil)
+        try await liar.ask("faults((503, 'SlowDown'), (503, 'SlowDown'))")
+        #expect(await refusal { try await late.list("") }?.code == .unavailable)
+    }
+
     @Test func `an upload to a server that is gone has certainly not happened`() async throws {
         try await liar.ask("liar.stop()")
         #expect(await put() == .unavailable)

@@ -73,13 +73,14 @@ final class Script: Sendable {
 
 /// A store at an address, with short pauses between its attempts.
 func s3Store(
-    _ url: String, user: String = "liar", secret: String? = nil, silence: Duration = .seconds(30)
+    _ url: String, user: String = "liar", secret: String? = nil, silence: Duration = .seconds(30),
+    busy: Duration = S3Patience().busy
 ) throws -> S3Store {
     guard case .s3(let address) = try StoreAddress(parsing: url) else { throw Refusal(.invalidArgument, url) }
     return S3Store(
         address, credentials: S3Credentials(accessKey: user, secretKey: secret ?? user + "-secret", sessionToken: nil),
         threads: threads,
-        patience: S3Patience(silence: silence, firstPause: .milliseconds(1), invitation: .seconds(30)))
+        patience: S3Patience(silence: silence, firstPause: .milliseconds(1), busy: busy, invitation: .seconds(30)))
 }
 
 /// Bytes that differ from one piece of 64 KiB to the next.
