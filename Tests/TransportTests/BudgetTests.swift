@@ -152,7 +152,7 @@ import Testing
             client.submit(16, id: 1, payload: ByteBuffer(repeating: 7, count: 1 << 20))
             await heard.wait { $0.frames.count == 1 }
             await listener.close()
-            #expect(settings.clientBudget.bytes == 0)
+            try await eventually("the budget is given back") { settings.clientBudget.bytes == 0 }
         }
     }
 
@@ -200,13 +200,14 @@ import Testing
             let connection = try #require(await server.wait { $0.connection != nil }.connection)
             let account = try #require(connection.account)
             let payload = ByteBuffer(repeating: 1, count: 1 << 20)
-            for _ in 0..<64 where account.takesAnswers {
+            // The account takes answers again whenever the kernel has found room for some of them.
+            try await eventually("the account takes no more answers") {
                 try await connection.eventLoop.submit {
                     connection.send(16, id: 1, payload: payload)
                     connection.flush()
+                    return !account.takesAnswers
                 }.get()
             }
-            #expect(!account.takesAnswers)
             peer.channel.close(promise: nil)
             await server.wait { $0.reason != nil }
             try await eventually("the account takes answers again") { account.takesAnswers }

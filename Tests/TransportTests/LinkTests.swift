@@ -116,8 +116,8 @@ import Testing
     @Test("a waiting link dials at once when told, also to a new address") func dialNow() async throws {
         try await Loops.run { loops in
             let owner = Owner()
-            let gone = try await loops.listen(heard: Board(Heard()))
-            await gone.close()
+            let gone = try #require(RefusingPort())
+            defer { withExtendedLifetime(gone) {} }
             // The pause is longer than the suite's limit: only dialNow can bring the link up.
             let link = Self.link(loops, gone.endpoint, pause: 1_000_000)
             try await loops.client.submit { link.start(owner) }.get()

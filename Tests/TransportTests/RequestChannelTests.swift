@@ -61,14 +61,13 @@ import Testing
 
     @Test("answers come in any order") func outOfOrder() async throws {
         try await Self.run { _, _, channel in
-            async let held = channel.call(19, deadline: Self.later) { $0.writeString("first") }
-            async let other: Answer = {
-                // Sent only once the first is on its way.
-                while channel.outstandingCount == 0 { await Task.yield() }
-                return try await channel.call(16, deadline: Self.later) { $0.writeString("second") }
-            }()
-            let second = try await other
-            let first = try await held
+            let held = Board<Result<Answer, TransportError>?>(nil)
+            try channel.call(19, deadline: Self.later, { $0.writeString("first") }) { result in
+                held.change { $0 = result }
+            }
+            let second = try await channel.call(16, deadline: Self.later) { $0.writeString("second") }
+            let result = await held.wait { $0 != nil }
+            let first = try #require(result).get()
             #expect(String(buffer: second.payload) == "second")
             #expect(String(buffer: first.payload) == "first")
         }
