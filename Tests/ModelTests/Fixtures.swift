@@ -9,19 +9,6 @@ import Testing
 @testable import HoldfastBase
 import Storage
 
-extension SeededRandom {
-    mutating func bytes(_ count: Int) -> [UInt8] {
-        var bytes: [UInt8] = []
-        bytes.reserveCapacity(count + 8)
-        while bytes.count < count {
-            var word = next()
-            withUnsafeBytes(of: &word) { bytes.append(contentsOf: $0) }
-        }
-        bytes.removeLast(bytes.count - count)
-        return bytes
-    }
-}
-
 /// The bytes of a safetensors file with F32 tensors of the given lengths in elements.
 func safetensors(_ tensors: [(name: String, data: [UInt8])], notes: String? = nil) -> [UInt8] {
     var entries: [String] = notes.map { ["\"__metadata__\":\($0)"] } ?? []
@@ -44,6 +31,11 @@ func safetensors(json: String, data: [UInt8] = []) -> [UInt8] {
 }
 
 func littleEndian(_ value: UInt64) -> [UInt8] { (0..<8).map { UInt8(truncatingIfNeeded: value >> (8 * UInt64($0))) } }
+
+/// For large files: unoptimised, `==` takes 20 ms for each MiB.
+func areEqual(_ left: [UInt8], _ right: [UInt8]) -> Bool {
+    left.count == right.count && memcmp(left, right, left.count) == 0
+}
 
 func digest(_ bytes: [UInt8]) -> Digest { bytes.withUnsafeBytes { SHA256.digest(of: $0) } }
 

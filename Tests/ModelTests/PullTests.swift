@@ -25,13 +25,13 @@ import Testing
     private func sample() -> [(String, [UInt8])] {
         var random = SeededRandom(seed: 11)
         return [
-            ("a/b/c.bin", random.bytes(9 << 20)), ("config.json", Array("{}".utf8)), ("empty", []),
-            ("m.safetensors", safetensors([("x", random.bytes(5_000_000)), ("y", random.bytes(10))])),
+            ("a/b/c.bin", random.noise(9 << 20)), ("config.json", Array("{}".utf8)), ("empty", []),
+            ("m.safetensors", safetensors([("x", random.noise(5_000_000)), ("y", random.noise(10))])),
         ]
     }
 
     private func expectFiles(_ files: [(String, [UInt8])], in scratch: ScratchDirectory) throws {
-        for (path, bytes) in files { #expect(try scratch.read(path) == bytes, "\(path)") }
+        for (path, bytes) in files { #expect(try areEqual(scratch.read(path), bytes), "\(path)") }
         let found = try FileManager.default.subpathsOfDirectory(atPath: scratch.path)
         #expect(found.filter { $0.contains("holdfast-partial") } == [])
     }
@@ -121,7 +121,7 @@ import Testing
             return bytes
         })
         var random = SeededRandom(seed: 12)
-        let files = [("big.bin", random.bytes(40 << 20)), ("last.bin", random.bytes(100))]
+        let files = [("big.bin", random.noise(40 << 20)), ("last.bin", random.noise(100))]
         let model = try await published(files, plane)
         let target = try ScratchDirectory()
         let error = await failure { () throws(HoldfastError) in
@@ -163,7 +163,7 @@ import Testing
             return number <= times.load(ordering: .relaxed) ? bytes.dropLast() + [bytes[bytes.count - 1] ^ 1] : bytes
         })
         var random = SeededRandom(seed: 13)
-        let files = [("w.bin", random.bytes(9 << 20))]
+        let files = [("w.bin", random.noise(9 << 20))]
         let model = try await published(files, plane)
         let target = try ScratchDirectory()
         _ = try await Puller.pull(model, from: plane, into: target("one"))
@@ -278,12 +278,12 @@ import Testing
                     let tensors = (0..<Int.random(in: 0...5, using: &random)).map { number in
                         let large = Int.random(in: 0...3, using: &random) == 0
                         return (
-                            "t\(number)", random.bytes(Int.random(in: 0...(large ? 6 << 20 : 5_000), using: &random))
+                            "t\(number)", random.noise(Int.random(in: 0...(large ? 6 << 20 : 5_000), using: &random))
                         )
                     }
                     files.append(("\(directory)f\(index).safetensors", safetensors(tensors)))
                 } else {
-                    files.append(("\(directory)f\(index)", random.bytes(Int.random(in: 0...(5 << 20), using: &random))))
+                    files.append(("\(directory)f\(index)", random.noise(Int.random(in: 0...(5 << 20), using: &random))))
                 }
             }
             let plane = MemoryPlane()

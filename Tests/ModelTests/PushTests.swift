@@ -24,12 +24,12 @@ import Testing
         let scratch = try ScratchDirectory()
         var random = SeededRandom(seed: 1)
         let weights = safetensors(
-            [("a", random.bytes(100)), ("big", random.bytes(9_000_000)), ("z", random.bytes(7))],
+            [("a", random.noise(100)), ("big", random.noise(9_000_000)), ("z", random.noise(7))],
             notes: "{\"format\":\"pt\"}")
         try scratch.write("model.safetensors", weights)
         try scratch.write("1_Pooling/config.json", Array("{}".utf8))
         try scratch.write("empty", [])
-        try scratch.write("x/y/z.bin", random.bytes(4_194_305))
+        try scratch.write("x/y/z.bin", random.noise(4_194_305))
         let plane = MemoryPlane()
         let seen = Mutex<[TransferProgress]>([])
         let begun = Mutex<[String]>([])
@@ -60,7 +60,7 @@ import Testing
     @Test func `the same content gives the same root and sends nothing again`() async throws {
         let scratch = try ScratchDirectory()
         var random = SeededRandom(seed: 2)
-        let content = random.bytes(5_000_000)
+        let content = random.noise(5_000_000)
         try scratch.write("one/a", content)
         try scratch.write("two/a", content)
         let plane = MemoryPlane()
@@ -96,7 +96,7 @@ import Testing
     @Test func `a push that was cut resumes with the same upload and sends only the rest`() async throws {
         let scratch = try ScratchDirectory()
         var random = SeededRandom(seed: 3)
-        try scratch.write("a", random.bytes(20 << 20))
+        try scratch.write("a", random.noise(20 << 20))
         let isCut = Atomic(true)
         let plane = MemoryPlane(beforeSend: { (_, number) throws(HoldfastError) in
             if isCut.load(ordering: .relaxed), number > 3 { throw HoldfastError(.unavailable, "the node is gone") }
@@ -119,7 +119,7 @@ import Testing
     @Test func `a push whose sends fail ends, though every buffer is on its way`() async throws {
         let scratch = try ScratchDirectory()
         var random = SeededRandom(seed: 9)
-        let chunk = random.bytes(4 << 20)
+        let chunk = random.noise(4 << 20)
         // More chunks than there are buffers, all different.
         try scratch.write("a", (0..<48).flatMap { number in [UInt8(number)] + chunk.dropFirst() })
         let plane = MemoryPlane(beforeSend: { (_, number) throws(HoldfastError) in
@@ -133,7 +133,7 @@ import Testing
     @Test func `chunks that a lost node took with it are sent again`() async throws {
         let scratch = try ScratchDirectory()
         var random = SeededRandom(seed: 4)
-        try scratch.write("a", random.bytes(20 << 20))
+        try scratch.write("a", random.noise(20 << 20))
         let losses = Atomic(0)
         let plane = MemoryPlane(
             beforeSend: { (plane, number) throws(HoldfastError) in
@@ -151,7 +151,8 @@ import Testing
             })
         let result = try await push(scratch.path, plane)
         #expect(losses.load(ordering: .relaxed) == 2)
-        #expect(try await Model.load(result.model, from: plane).data(of: "a") == scratch.read("a"))
+        let stored = try await Model.load(result.model, from: plane).data(of: "a")
+        #expect(try areEqual(stored, scratch.read("a")))
         plane.checkRules()
     }
 
@@ -181,7 +182,7 @@ import Testing
         let scratch = try ScratchDirectory()
         var random = SeededRandom(seed: 31)
         // These are more chunks than can be under way at once. So the site changes in the middle of the push.
-        try scratch.write("a", random.bytes(96 << 20))
+        try scratch.write("a", random.noise(96 << 20))
         let plane = MemoryPlane(beforeSend: { (plane, number) throws(HoldfastError) in
             guard number == 10 || number == 17 else { return }
             plane.state.withLock { state in
@@ -193,7 +194,8 @@ import Testing
         let result = try await push(scratch.path, plane)
         #expect(plane.state.withLock { $0.epoch } == 2)
         #expect(plane.state.withLock { Set($0.begun) }.count == 1, "the ID that resumes the push stays the same")
-        #expect(try await Model.load(result.model, from: plane).data(of: "a") == scratch.read("a"))
+        let stored = try await Model.load(result.model, from: plane).data(of: "a")
+        #expect(try areEqual(stored, scratch.read("a")))
         #expect(plane.state.withLock { $0.sends.values.reduce(0, +) } < 2 * result.model.chunks)
         plane.checkRules()
     }
@@ -242,7 +244,7 @@ import Testing
     @Test func `an upload that somebody aborts ends the push, and stays aborted`() async throws {
         let scratch = try ScratchDirectory()
         var random = SeededRandom(seed: 32)
-        try scratch.write("a", random.bytes(96 << 20))
+        try scratch.write("a", random.noise(96 << 20))
         let plane = MemoryPlane(beforeSend: { (plane, number) throws(HoldfastError) in
             if number == 10 { plane.state.withLock { $0.uploads = [:] } }
         })
@@ -299,7 +301,7 @@ import Testing
     func `a file that changes or vanishes while it is read fails the push by name`(index: Int) async throws {
         let scratch = try ScratchDirectory()
         var random = SeededRandom(seed: 5)
-        let path = try scratch.write("d/weights.bin", random.bytes(48 << 20))
+        let path = try scratch.write("d/weights.bin", random.noise(48 << 20))
         let isDone = Atomic(false)
         let change = Self.changes[index].change
         // The pool is smaller than the file: the reader cannot reach its end before the first chunk was sent.
@@ -390,7 +392,7 @@ import Testing
     @Test func `memory does not grow with the model`() async throws {
         let scratch = try ScratchDirectory()
         var random = SeededRandom(seed: 6)
-        try scratch.write("a", random.bytes(96 << 20))
+        try scratch.write("a", random.noise(96 << 20))
         let buffers = ChunkBuffers(bytes: ModelLimits.pushBytesMax / 2)
         let plane = MemoryPlane()
         _ = try await push(scratch.path, plane, buffers: buffers)
@@ -402,7 +404,7 @@ import Testing
     @Test func `a buffer that comes back is used again`() async throws {
         let scratch = try ScratchDirectory()
         var random = SeededRandom(seed: 8)
-        let path = try scratch.write("a", random.bytes(8 << 20))
+        let path = try scratch.write("a", random.noise(8 << 20))
         let file = OpenModelFile(owning: open(path, O_RDONLY), path: path)
         let buffers = ChunkBuffers(bytes: ModelLimits.chunkBytesMax)
         func address(of buffer: ChunkBuffer) -> UInt {
@@ -437,7 +439,7 @@ import Testing
     @Test func `a cancelled push stops and publishes nothing`() async throws {
         let scratch = try ScratchDirectory()
         var random = SeededRandom(seed: 7)
-        try scratch.write("a", random.bytes(80 << 20))
+        try scratch.write("a", random.noise(80 << 20))
         let (started, continuation) = AsyncStream.makeStream(of: Void.self)
         let plane = MemoryPlane(beforeSend: { (_, _) throws(HoldfastError) in
             continuation.yield()

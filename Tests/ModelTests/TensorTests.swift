@@ -22,10 +22,10 @@ import Testing
         print("tensor seed=\(seed)")
         var random = SeededRandom(seed: seed)
         var tensors: [(String, [UInt8])] = [
-            ("large", random.bytes(9 << 20 | 17)), ("empty", []), ("whole", random.bytes(4 << 20)),
+            ("large", random.noise(9 << 20 | 17)), ("empty", []), ("whole", random.noise(4 << 20)),
         ]
         for index in 0..<20 {
-            tensors.append(("small\(index)", random.bytes(Int.random(in: 1...300_000, using: &random))))
+            tensors.append(("small\(index)", random.noise(Int.random(in: 1...300_000, using: &random))))
         }
         let chunkFiles = try ScratchDirectory()
         let local = try await model(tensors, MemoryPlane(directory: chunkFiles.path))
@@ -43,7 +43,7 @@ import Testing
 
     @Test func `a mapped tensor outlives its chunk files and its model`() async throws {
         var random = SeededRandom(seed: 21)
-        let bytes = random.bytes(6 << 20)
+        let bytes = random.noise(6 << 20)
         let tensor: Tensor
         do {
             let chunkFiles = try ScratchDirectory()

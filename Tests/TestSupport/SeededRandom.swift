@@ -13,4 +13,18 @@ package struct SeededRandom: RandomNumberGenerator, Sendable {
         mixed = (mixed ^ (mixed >> 27)) &* 0x94D0_49BB_1331_11EB
         return mixed ^ (mixed >> 31)
     }
+
+    /// The bytes of the next numbers, eight from each, cut to `count`.
+    package mutating func noise(_ count: Int) -> [UInt8] {
+        let wordCount = (count + 7) / 8
+        // Unoptimised, a loop over a range or an array takes many times as long as this one.
+        let words = UnsafeMutablePointer<UInt64>.allocate(capacity: wordCount)
+        defer { words.deallocate() }
+        var place = 0
+        while place < wordCount {
+            words[place] = next()
+            place += 1
+        }
+        return [UInt8](UnsafeRawBufferPointer(start: words, count: count))
+    }
 }

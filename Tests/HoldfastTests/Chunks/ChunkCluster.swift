@@ -30,8 +30,7 @@ struct Material: Sendable {
         var random = SeededRandom(seed: seed)
         upload = UploadID(random.next(), random.next())
         for _ in 0..<count {
-            var buffer = ByteBufferAllocator().buffer(capacity: bytes)
-            while buffer.readableBytes < bytes { buffer.writeInteger(random.next()) }
+            let buffer = ByteBuffer(bytes: random.noise(bytes))
             chunks.append(buffer)
             ids.append(buffer.withUnsafeReadableBytes { SHA256.digest(of: $0) })
         }

@@ -16,9 +16,7 @@ extension ScratchDirectory {
             entries.append(
                 "\"t\(tensor)\":{\"dtype\":\"U8\",\"shape\":[\(bytes)],\"data_offsets\":[\(data.count),\(data.count + bytes)]}"
             )
-            var words = [UInt64](repeating: 0, count: bytes / 8 + 1)
-            for place in words.indices { words[place] = random.next() }
-            words.withUnsafeBytes { data.append(contentsOf: $0.prefix(bytes)) }
+            data += Data(random.noise(bytes))
         }
         let header = Array("{\(entries.joined(separator: ","))}".utf8)
         var file = Data()

@@ -130,9 +130,7 @@ extension ClusterTests {
                 let seed = UInt64.random(in: 0...(.max))
                 print("hostile frames seed \(seed)")
                 var random = SeededRandom(seed: seed)
-                func noise(_ count: Int) -> [UInt8] {
-                    (0..<count).map { _ in UInt8.random(in: 0...255, using: &random) }
-                }
+                func noise(_ count: Int) -> [UInt8] { random.noise(count) }
                 func frame(_ change: (inout [UInt8]) -> Void) -> [UInt8] {
                     var buffer = ByteBuffer()
                     buffer.writeFrame(kind: FrameKind.range.rawValue, id: 1) { $0.writeBytes([1, 0, 0, 0, 9, 9, 9]) }

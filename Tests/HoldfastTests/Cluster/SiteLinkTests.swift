@@ -156,7 +156,12 @@ extension ClusterTests.SiteTests {
             try FileManager.default.createDirectory(atPath: directory, withIntermediateDirectories: true)
             // Of every two bytes one is always the same, as in weights of 16 bits.
             var numbers = SeededRandom(seed: 1)
-            let words = (0..<(12 << 20) / 8).map { _ in numbers.next() & 0x00FF_00FF_00FF_00FF | 0x3F00_3F00_3F00_3F00 }
+            let words = [UInt64](unsafeUninitializedCapacity: (12 << 20) / 8) { words, count in
+                while count < (12 << 20) / 8 {
+                    words[count] = numbers.next() & 0x00FF_00FF_00FF_00FF | 0x3F00_3F00_3F00_3F00
+                    count += 1
+                }
+            }
             let bytes = words.withUnsafeBytes { Data($0) }
             try bytes.write(to: URL(fileURLWithPath: directory + "/weights.bin"))
             try await there.paceSite(LinkPace(bytesPerSecond: 1))

@@ -159,7 +159,8 @@ extension ClusterTests {
                 try await cluster.stop(away)
                 let model = cluster.scratch("model")
                 try FileManager.default.createDirectory(atPath: model, withIntermediateDirectories: true)
-                let bytes = Data((0..<600_000).map { UInt8(truncatingIfNeeded: $0 &* 31 &+ $0 >> 9) })
+                var random = SeededRandom(seed: 1)
+                let bytes = Data(random.noise(600_000))
                 try bytes.write(to: URL(fileURLWithPath: "\(model)/weights.bin"))
                 _ = try await client.push(model, as: "m")
                 for number in 1...80 { try await client.put("k", "\(number)") }

@@ -1,4 +1,5 @@
 import NIOCore
+import TestSupport
 import Testing
 
 @testable import ChunkReplication
@@ -7,11 +8,8 @@ import Testing
 
 @Suite struct LinkChunkTests {
     private func noise(_ count: Int, seed: UInt64 = 1) -> [UInt8] {
-        var state = seed
-        return (0..<count).map { _ in
-            state = state &* 6_364_136_223_846_793_005 &+ 1_442_695_040_888_963_407
-            return UInt8(truncatingIfNeeded: state >> 33)
-        }
+        var random = SeededRandom(seed: seed)
+        return random.noise(count)
     }
 
     @Test func `a chunk comes out as it went in, whatever it holds`() throws {

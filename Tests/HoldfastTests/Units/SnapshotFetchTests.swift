@@ -76,10 +76,10 @@ import Testing
         -> Checkpoint
     {
         let rows = try RowStore(path: scratch("\(name)-rows"))
-        var random = SystemRandomNumberGenerator()
+        var random = SeededRandom(seed: .random(in: 0 ... .max))
         var batch = WriteBatch()
         for number in 0..<count {
-            batch.put(Array("k\(number)".utf8), (0..<4_096).map { _ in UInt8.random(in: 0...255, using: &random) })
+            batch.put(Array("k\(number)".utf8), random.noise(4_096))
         }
         var state = AppliedState()
         state.index = index
