@@ -14,9 +14,12 @@ package func eventually(
 /// Asks until the condition holds; false at the deadline.
 package func becomesTrue(within seconds: Int, _ condition: () async throws -> Bool) async throws -> Bool {
     let deadline = ContinuousClock.now + .seconds(seconds)
+    // Many conditions ask every node for its status. So the pauses grow, or the asking takes the nodes' processors.
+    var pauseMilliseconds = 5
     while try await !condition() {
         guard ContinuousClock.now < deadline else { return false }
-        try await Task.sleep(for: .milliseconds(5))
+        try await Task.sleep(for: .milliseconds(pauseMilliseconds))
+        pauseMilliseconds = min(pauseMilliseconds + 5, 50)
     }
     return true
 }
