@@ -33,39 +33,38 @@ struct EventQueue<Happening> {
             slots.append(happening)
         }
         orders += 1
-        heap.append(Due(time: time, order: orders, slot: slot))
-        var place = heap.count - 1
-        while place > 0 {
-            let parent = (place - 1) / 2
-            guard heap[place].comes(before: heap[parent]) else { break }
-            heap.swapAt(place, parent)
-            place = parent
+        let due = Due(time: time, order: orders, slot: slot)
+        var place = heap.count
+        heap.append(due)
+        while place > 0, due.comes(before: heap[(place - 1) / 2]) {
+            heap[place] = heap[(place - 1) / 2]
+            place = (place - 1) / 2
         }
+        heap[place] = due
     }
 
     /// Takes the next event and its time; nil if none is left.
     mutating func next() -> (time: Instant, happening: Happening)? {
         guard let first = heap.first else { return nil }
         let last = heap.removeLast()
-        if !heap.isEmpty {
-            heap[0] = last
-            sink()
-        }
+        if !heap.isEmpty { sink(last) }
         guard let happening = slots[first.slot].take() else { preconditionFailure("an event without content") }
         free.append(first.slot)
         return (first.time, happening)
     }
 
-    private mutating func sink() {
+    /// Puts `due` in the place of the first one, and lets it sink to where it belongs.
+    private mutating func sink(_ due: Due) {
+        let count = heap.count
         var place = 0
-        while true {
-            var least = place
-            for child in [2 * place + 1, 2 * place + 2] where child < heap.count {
-                if heap[child].comes(before: heap[least]) { least = child }
-            }
-            guard least != place else { return }
-            heap.swapAt(place, least)
-            place = least
+        while 2 * place + 1 < count {
+            var child = 2 * place + 1
+            if child + 1 < count, heap[child + 1].comes(before: heap[child]) { child += 1 }
+            let least = heap[child]
+            guard least.comes(before: due) else { break }
+            heap[place] = least
+            place = child
         }
+        heap[place] = due
     }
 }

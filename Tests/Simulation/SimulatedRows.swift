@@ -1,3 +1,4 @@
+internal import Glibc
 package import ReplicaCore
 
 /// Rows in memory, sorted, in leaves of bounded size: what the row store is to a node, with copies that share what did not change.
@@ -166,16 +167,6 @@ package struct SimulatedRows: RowReader {
 }
 
 private func compare(_ left: [UInt8], _ right: [UInt8]) -> Int {
-    let shared = min(left.count, right.count)
-    let order = left.withUnsafeBufferPointer { left in
-        right.withUnsafeBufferPointer { right in
-            var place = 0
-            while place < shared {
-                if left[place] != right[place] { return left[place] < right[place] ? -1 : 1 }
-                place += 1
-            }
-            return 0
-        }
-    }
-    return order == 0 ? left.count - right.count : order
+    let order = memcmp(left, right, left.count < right.count ? left.count : right.count)
+    return order == 0 ? left.count - right.count : Int(order)
 }

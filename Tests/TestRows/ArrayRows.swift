@@ -1,3 +1,4 @@
+import Glibc
 import ReplicaCore
 
 /// Rows in a sorted array: the reader of tests.
@@ -27,9 +28,10 @@ package struct ArrayRows: RowReader, Sendable, Equatable {
     ) throws(RowError) {
         let first = lowerBound(from)
         let end = lowerBound(below)
-        guard first < end else { return }
-        for offset in 0..<(end - first) {
+        var offset = 0
+        while offset < end - first {
             let row = rows[reverse ? end - 1 - offset : first + offset]
+            offset += 1
             let goesOn = row.key.withUnsafeBytes { key in row.value.withUnsafeBytes { value in body(key, value) } }
             if !goesOn { return }
         }
@@ -75,8 +77,14 @@ package struct ArrayRows: RowReader, Sendable, Equatable {
         var high = rows.count
         while low < high {
             let middle = (low + high) / 2
-            if rows[middle].key.lexicographicallyPrecedes(key) { low = middle + 1 } else { high = middle }
+            if compare(rows[middle].key, key) < 0 { low = middle + 1 } else { high = middle }
         }
         return low
+    }
+
+    /// Negative if `left` comes first. `lexicographicallyPrecedes` is very slow in an unoptimised build.
+    private func compare(_ left: [UInt8], _ right: [UInt8]) -> Int {
+        let order = memcmp(left, right, left.count < right.count ? left.count : right.count)
+        return order == 0 ? left.count - right.count : Int(order)
     }
 }
