@@ -1,4 +1,3 @@
-internal import Simulation
 internal import Testing
 
 /// Seeds that die where a safety check is missing. Each shows what `Tests/mutations` finds when it takes that check out.
@@ -19,7 +18,7 @@ struct KeptSeedsTests {
             (112, "lost-snapshot-waited-for"),
         ] as [(UInt64, String)])
     func keptSeed(_ seed: UInt64, _ mutations: String) {
-        let violation = World(seed: seed).run()
+        let violation = Storm.ofWorld(seed).violation
         #expect(violation == nil, "seed \(seed), see \(mutations)")
     }
 
@@ -33,7 +32,7 @@ struct KeptSeedsTests {
             (12, "answered-after-a-higher-epoch"),
         ] as [(UInt64, String)])
     func keptSites(_ seed: UInt64, _ mutations: String) {
-        let violation = TwoSites(seed: seed).run()
+        let violation = Storm.ofSites(seed).violation
         #expect(violation == nil, "seed \(seed), see \(mutations)")
     }
 }

@@ -4,14 +4,15 @@ internal import Testing
 /// Two sites in one world.
 struct SiteWorldTests {
     @Test("the storms of a few seeds reach all that two sites are about, and break nothing")
-    func reach() {
+    func reach() throws {
         var sum = SiteTally()
         // `Tests/run long` runs these seeds and more, also those that are not needed here.
-        for seed in UInt64(1)...30 where !unreached(sum).isEmpty {
-            let sites = TwoSites(seed: seed)
-            let violation = sites.run()
-            #expect(violation == nil, "seed \(seed)")
-            sum += sites.tally
+        // First come the seeds that other tests run anyway.
+        let shared: [UInt64] = [1, 2, 3, 7, 8, 9, 12]
+        for seed in shared + (1...30).filter({ !shared.contains($0) }) where !unreached(sum).isEmpty {
+            let sites = Storm.ofSites(seed)
+            #expect(sites.violation == nil, "seed \(seed)")
+            sum += try #require(sites.tally)
         }
         #expect(unreached(sum) == [])
     }
@@ -37,11 +38,11 @@ struct SiteWorldTests {
         "two sites have their storm, some thousand events and three kinds of fault at least",
         arguments: [1, 7] as [UInt64])
     func size(_ seed: UInt64) {
-        let sites = TwoSites(seed: seed)
-        #expect(sites.run() == nil)
-        #expect(sites.now >= 35_000_000)
+        let sites = Storm.ofSites(seed)
+        #expect(sites.violation == nil)
+        #expect(sites.end >= 35_000_000)
         #expect(sites.events >= 4_000)
-        #expect(sites.climate.kinds.count >= 3)
-        #expect(sites.kindsSeen.nonzeroBitCount >= 2)
+        #expect(TwoSites(seed: seed).climate.kinds.count >= 3)
+        #expect(sites.kindsSeen >= 2)
     }
 }
