@@ -40,16 +40,15 @@ struct SmallModel {
         var messages: Lanes
 
         static func == (left: World, right: World) -> Bool {
-            left.sites == right.sites && left.messages == right.messages
+            left.sites.0 == right.sites.0 && left.sites.1 == right.sites.1 && left.messages == right.messages
         }
 
         func hash(into hasher: inout Hasher) {
-            hasher.combine(sites.0)
-            hasher.combine(sites.1)
-            hasher.combine(messages.first)
-            hasher.combine(messages.second)
-            hasher.combine(messages.third)
-            hasher.combine(messages.fourth)
+            // One call of the hasher, because each is slow in an unoptimised build.
+            var mixed = Int(sites.0) &* 1_000_003 &+ Int(sites.1)
+            mixed = (mixed &* 1_000_003 &+ Int(messages.first)) &* 1_000_003 &+ Int(messages.second)
+            mixed = (mixed &* 1_000_003 &+ Int(messages.third)) &* 1_000_003 &+ Int(messages.fourth)
+            hasher.combine(mixed)
         }
     }
 
@@ -105,7 +104,8 @@ struct SmallModel {
                 report.fault = fault + "\n" + trace(to: world, parents)
                 break
             }
-            for successor in successors(of: world) where parents[successor] == nil {
+            forEachSuccessor(of: world) { successor in
+                guard parents[successor] == nil else { return }
                 parents[successor] = world
                 order.append(successor)
             }
@@ -120,35 +120,41 @@ struct SmallModel {
         return left.fault ?? right.fault ?? fault(left, right)
     }
 
-    private mutating func successors(of world: World) -> [World] {
-        var all: [World] = []
-        let underWay = (0..<messagesMax).map { world.messages[$0] }.filter { $0 != SmallModel.none }
-        for place in 0..<2 {
-            let site = place == 0 ? world.sites.0 : world.sites.1
-            let other = place == 0 ? world.sites.1 : world.sites.0
-            func with(_ next: Int32, _ messages: Lanes) -> World {
-                World(sites: place == 0 ? (next, other) : (other, next), messages: messages)
-            }
-            for next in alone(site) { all.append(with(next, world.messages)) }
-            let poll = poll(of: site)
-            if let more = inserting(poll, into: world.messages) { all.append(with(site, more)) }
-            for message in underWay {
-                guard messages[Int(message)].to == place else { continue }
-                for (next, sent) in deliver(message, to: site) {
-                    if next != site { all.append(with(next, world.messages)) }
-                    for one in sent {
-                        if let more = inserting(one, into: world.messages) { all.append(with(next, more)) }
-                    }
+    /// This runs for every state. It counts with `while`, because a `for` loop is slow in an unoptimised build.
+    private mutating func forEachSuccessor(of world: World, _ visit: (World) -> Void) {
+        forEachStep(at: 0, in: world, visit)
+        forEachStep(at: 1, in: world, visit)
+        var lane = 0
+        while lane < messagesMax, world.messages[lane] != SmallModel.none {
+            var fewer = world.messages
+            fewer[lane] = SmallModel.none
+            visit(World(sites: world.sites, messages: fewer.sorted))
+            lane += 1
+        }
+    }
+
+    /// What the site at `place` can do: act alone, poll, or take a message.
+    private mutating func forEachStep(at place: Int, in world: World, _ visit: (World) -> Void) {
+        let site = place == 0 ? world.sites.0 : world.sites.1
+        let other = place == 0 ? world.sites.1 : world.sites.0
+        func with(_ next: Int32, _ messages: Lanes) -> World {
+            World(sites: place == 0 ? (next, other) : (other, next), messages: messages)
+        }
+        for next in alone(site) { visit(with(next, world.messages)) }
+        let poll = poll(of: site)
+        if let more = inserting(poll, into: world.messages) { visit(with(site, more)) }
+        var lane = 0
+        while lane < messagesMax, world.messages[lane] != SmallModel.none {
+            let message = world.messages[lane]
+            lane += 1
+            guard messages[Int(message)].to == place else { continue }
+            for (next, sent) in deliver(message, to: site) {
+                if next != site { visit(with(next, world.messages)) }
+                for one in sent {
+                    if let more = inserting(one, into: world.messages) { visit(with(next, more)) }
                 }
             }
         }
-        for lane in 0..<messagesMax where world.messages[lane] != SmallModel.none {
-            var fewer = world
-            fewer.messages[lane] = SmallModel.none
-            fewer.messages = fewer.messages.sorted
-            all.append(fewer)
-        }
-        return all
     }
 
     private func inserting(_ message: Int32, into set: Lanes) -> Lanes? {
@@ -196,7 +202,8 @@ struct SmallModel {
         var steps: [Step] = []
         func add(_ step: (SmallSite, [SmallMessage])) {
             let place = intern(step.0)
-            steps.append((place, step.1.map { intern($0) }))
+            let sent = step.1.map { intern($0) }
+            if !steps.contains(where: { $0.site == place && $0.sent == sent }) { steps.append((place, sent)) }
         }
         let now = sites[Int(site)]
         for waits in [false, true] {

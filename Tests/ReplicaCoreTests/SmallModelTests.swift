@@ -74,12 +74,17 @@ import Testing
     private static func notHealed(_ left: SmallSite, _ right: SmallSite) -> String? {
         var sites = [left, right]
         for rejoins in [false, true] {
-            for round in 0..<16 {
+            // Once a poll of each site has changed nothing, further polls do the same.
+            var roundsWithoutChange = 0
+            for round in 0..<16 where roundsWithoutChange < 2 {
+                roundsWithoutChange += 1
                 let (asking, asked) = (round % 2, 1 - round % 2)
                 guard case .answer(let answer, let feed) = sites[asked].answer(to: sites[asking].report).content else {
                     continue
                 }
-                sites[asking] = sites[asking].answered(answer, feed: feed, rejoins: rejoins).0
+                let next = sites[asking].answered(answer, feed: feed, rejoins: rejoins).0
+                if next != sites[asking] { roundsWithoutChange = 0 }
+                sites[asking] = next
             }
             let primaries = sites.filter { $0.record.role == .primary }
             if primaries.count > 1 { return "two primaries that hear each other" }
