@@ -16,10 +16,13 @@ package func becomesTrue(within seconds: Int, _ condition: () async throws -> Bo
     let deadline = ContinuousClock.now + .seconds(seconds)
     // Many conditions ask every node for its status. So the pauses grow, or the asking takes the nodes' processors.
     var pauseMilliseconds = 5
-    while try await !condition() {
+    while true {
+        let begin = ContinuousClock.now
+        if try await condition() { return true }
         guard ContinuousClock.now < deadline else { return false }
-        try await Task.sleep(for: .milliseconds(pauseMilliseconds))
+        // A costly condition, such as one that starts a process, gets a third of the time.
+        let rest = min(begin.duration(to: .now) * 2, .milliseconds(300))
+        try await Task.sleep(for: max(rest, .milliseconds(pauseMilliseconds)))
         pauseMilliseconds = min(pauseMilliseconds + 5, 50)
     }
-    return true
 }
