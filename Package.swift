@@ -140,7 +140,13 @@ let package = Package(
                 "Holdfast", "Linearizability", "Processes", "TestSupport", logging,
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
             ], path: "Tests/Campaign"),
-        .testTarget(name: "EndToEndTests", dependencies: ["HoldfastCLI", "Processes", "TestSupport"]),
+        // It names the targets that no test imports, so that they are built with the tests.
+        .testTarget(
+            name: "EndToEndTests",
+            dependencies: [
+                "HoldfastCLI", "Processes", "TestSupport", "Campaign", "SimulationProgram", "RaftBenchmark",
+                "LogBenchmark", "ReleasedAPI",
+            ]),
         .testTarget(
             name: "RepairTests", dependencies: ["HoldfastCLI", "Processes", "Storage", "ReplicaCore", "TestSupport"]),
         .testTarget(

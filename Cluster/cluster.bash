@@ -60,11 +60,11 @@ need_packages() {
         'apt-get update && apt-get install -y --no-install-recommends "$@"' sh "${missing[@]}"
 }
 
-# The libraries that the package links, and python3 for the scripts themselves.
+# The libraries that the package links, a faster allocator for the compilers, and python3 for the scripts themselves.
 need_build_packages() {
     command -v swift >/dev/null ||
         fail "no swift in PATH; install Swift 6.3 (https://www.swift.org/install/linux)"
-    need_packages librocksdb-dev libzstd-dev libssl-dev pkg-config zlib1g-dev
+    need_packages librocksdb-dev libzstd-dev libssl-dev pkg-config zlib1g-dev libjemalloc2
     command -v python3 >/dev/null || need_packages python3
 }
 
