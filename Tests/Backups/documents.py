@@ -30,6 +30,7 @@ def extract(world, place, version):
 @test
 def the_script_gets_a_model_out_without_holdfast(world):
     """It has at most 100 lines, writes exactly the files that were pushed, and fails if an object is damaged."""
+    world.use_real_program()
     site, place = world.site(), world.folder()
     one = site.publish("acme/model@1", content={"big.bin": os.urandom(9 << 20), "empty": b"", "deep/er/small": b"small" * 999})
     two = site.publish("acme/model@2")
@@ -39,6 +40,7 @@ def the_script_gets_a_model_out_without_holdfast(world):
         found = extract(world, place, version)
         expect(found == files, f"for {version}, the script gave {found if isinstance(found, str) else sorted(found)}")
     expect(extract(world, place, "--program") == {"holdfast": world.program.read_bytes()}, "the script gave another program")
+    world("backup", "verify", "--level", "all", *place.options)
     [name] = place.holding(two["0.bin"])
     place.write(name, place.read(name)[:-1])
     expect("damaged" in extract(world, place, "acme/model@2"), "the script did not notice the damage")

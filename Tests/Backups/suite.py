@@ -8,6 +8,7 @@ import pathlib
 import random
 import shutil
 import signal
+import subprocess
 import sys
 import tempfile
 import threading
@@ -27,6 +28,19 @@ def once(make):
         with lock:
             return cached()
     return result
+
+
+def use_stand_in(work):
+    """Makes the program put a small file into its backups in place of itself. See `World.use_real_program`.
+
+    Each backup hashes the whole program, and each verification reads it. That would be most of the work of the tests.
+    """
+    source = pathlib.Path(__file__).resolve().parents[1] / "Released/stand-in.c"
+    library, stand_in = work / "stand-in.so", work / "stand-in"
+    subprocess.run([shutil.which("cc") or "clang", "-shared", "-fPIC", "-DKEEPS_HOST_NAME", "-o", library, source, "-ldl"],
+                   check=True)
+    stand_in.write_text("This file stands in for the program.\n" * 2000)
+    os.environ.update(LD_PRELOAD=str(library), HOLDFAST_STAND_IN=str(stand_in))
 
 
 def run_test(test, world):
@@ -51,12 +65,13 @@ def run_test(test, world):
 
 
 def run_all(tests, work, options):
+    path = program()
+    use_stand_in(work)
     # The tests wait for elections, schedules and disks about as long as they compute.
     with concurrent.futures.ThreadPoolExecutor(1) as early, \
             concurrent.futures.ThreadPoolExecutor(min(3 * os.cpu_count(), 12)) as pool:
         seaweed = early.submit(Seaweed) if any(test.run in options.with_seaweed for test in tests) else None
         try:
-            path = program()
             seed = once(lambda: make_seed(World(path, work / "seed")))
 
             def run(test):

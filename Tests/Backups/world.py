@@ -20,7 +20,7 @@ TESTS = []
 Test = collections.namedtuple("Test", "name rule file run")
 # The keys, and the files of each version.
 State = collections.namedtuple("State", "keys models")
-# A repository without backups that has the program already, because sending it takes longer than most tests.
+# A repository without backups that has the program already. Tests copy it, which saves them an init.
 Seed = collections.namedtuple("Seed", "directory key objects")
 
 
@@ -117,6 +117,10 @@ class World(Caller):
 
     @property
     def seed(self): return self.find_seed()
+
+    def use_real_program(self):
+        """From now on, the backups that a command writes by itself hold the program and not its stand-in."""
+        del self.environment["LD_PRELOAD"]
 
     def path(self, name): return self.work / f"{name}-{next(self.numbers)}"
 

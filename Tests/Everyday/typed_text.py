@@ -220,6 +220,7 @@ def root_leaves_no_files_that_the_owner_of_a_store_cannot_read(world):
     if os.geteuid() != 0:
         return print("root_leaves_no_files tried nothing: only root can act as another user")
     # The other user may be unable to reach the program and the directory of the test by their paths.
+    world.environment.pop("LD_PRELOAD", None)
     with tempfile.TemporaryDirectory(dir="/tmp") as name, open(world.program, "rb") as program:
         home = pathlib.Path(name)
         os.chown(home, NOBODY, NOBODY)

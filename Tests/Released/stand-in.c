@@ -2,6 +2,7 @@
 //
 // Every backup holds the program, which is far too large for these tests. So the program gets the file
 // HOLDFAST_STAND_IN when it opens itself. And RocksDB writes the name of the host into its tables.
+// Tests/Backups uses this library too, with KEEPS_HOST_NAME.
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <fcntl.h>
@@ -24,7 +25,9 @@ int open(const char *path, int flags, ...) {
     return next(stand_in && strcmp(path, "/proc/self/exe") == 0 ? stand_in : path, flags, mode);
 }
 
+#ifndef KEEPS_HOST_NAME
 int gethostname(char *name, size_t count) {
     snprintf(name, count, "localhost");
     return 0;
 }
+#endif
