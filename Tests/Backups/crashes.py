@@ -76,8 +76,12 @@ def interrupt(place, begin, step, act):
 def kill_at_every_step(scene, begin, judge):
     """Kills before and after the server carries each request out. Calls `judge` after each kill that leaves something
     new: a kill at a read leaves what the kill before it left."""
-    liar, judged = scene.base.liar, set()
-    for step, is_carried_out in ((step, is_late) for step in itertools.count(1) for is_late in (False, True)):
+    liar, judged, request = scene.base.liar, set(), None
+    for step, is_carried_out in ((step, is_late) for step in itertools.count(1) for is_late in (True, False)):
+        # A read changes nothing, and its answer never arrives. So the kill after it was also the kill before it.
+        if not is_carried_out and request.method in ("GET", "LIST"):
+            continue
+
         def kill(process, request, reached):
             if is_carried_out:
                 with liar.lock:
