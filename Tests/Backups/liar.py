@@ -30,6 +30,7 @@ As a program, `liar.py [CERTIFICATE KEY]` prints its port. Each line of its inpu
 import base64
 import calendar
 import dataclasses
+import functools
 import hashlib
 import hmac
 import http.server
@@ -160,6 +161,19 @@ def spoil(body, fault):
     return body[:middle] if fault == "cut" else body
 
 
+@functools.cache
+def signing_key(secret_key, scope):
+    key = f"AWS4{secret_key}".encode()
+    for part in scope.split("/"):
+        key = hmac.digest(key, part.encode(), "sha256")
+    return key
+
+
+@functools.cache
+def seconds_of(date):
+    return calendar.timegm(time.strptime(date, "%Y%m%dT%H%M%SZ"))
+
+
 class Server(http.server.ThreadingHTTPServer):
     request_queue_size = 128
 
@@ -178,9 +192,25 @@ class Server(http.server.ThreadingHTTPServer):
 
 class Handler(http.server.BaseHTTPRequestHandler):
     protocol_version, disable_nagle_algorithm = "HTTP/1.1", True
+    # The head and the body of an answer leave in one piece, when the request has been served.
+    wbufsize = 1 << 16
 
     def log_message(self, *arguments):
         pass
+
+    def parse_request(self):
+        """The standard library reads headers with its parser for e-mail, which takes longer than all the rest."""
+        self.command, self.path, self.request_version = self.raw_requestline.decode("latin-1").split()
+        self.requestline, self.headers = self.path, {}
+        while line := self.rfile.readline().decode("latin-1").strip():
+            name, _, value = line.partition(":")
+            name, value = name.lower(), value.strip()
+            self.headers[name] = f"{self.headers[name]},{value}" if name in self.headers else value
+        self.close_connection = self.headers.get("connection") == "close"
+        if self.headers.get("expect") == "100-continue":
+            self.handle_expect_100()
+            self.wfile.flush()
+        return True
 
     def date_time_string(self, timestamp=None):
         return super().date_time_string(time.time() + self.server.liar.skew_seconds)
@@ -255,13 +285,10 @@ class Handler(http.server.BaseHTTPRequestHandler):
         request = "\n".join([
             self.command, path, "&".join(f"{k}={urllib.parse.quote(v, safe='')}" for k, v in sorted(query.items())),
             "".join(f"{name}:{header(name)}\n" for name in names.split(";")), names, header("x-amz-content-sha256")])
-        key = f"AWS4{liar.secret_key}".encode()
         text = f"AWS4-HMAC-SHA256\n{header('x-amz-date')}\n{scope}\n{hashlib.sha256(request.encode()).hexdigest()}"
-        for part in [*scope.split("/"), text]:
-            key = hmac.digest(key, part.encode(), "sha256")
-        if key.hex() != signature:
+        if hmac.digest(signing_key(liar.secret_key, scope), text.encode(), "sha256").hex() != signature:
             return 403, "SignatureDoesNotMatch"
-        if abs(calendar.timegm(time.strptime(header("x-amz-date"), "%Y%m%dT%H%M%SZ")) - time.time() - liar.skew_seconds) > 900:
+        if abs(seconds_of(header("x-amz-date")) - time.time() - liar.skew_seconds) > 900:
             return 403, "RequestTimeTooSkewed"
         digest = hashlib.sha256(body).digest()
         if header("x-amz-content-sha256") != digest.hex():
