@@ -21,7 +21,9 @@ class Place:
     @property
     def options(self): return ["--repository", self.url, *(["--key", self.key] if self.key else [])]
 
-    def names(self, folder=""): return sorted(name for name in self.all_names() if name.startswith(folder))
+    def names(self, folder=""):
+        """The objects. A file that the program is still writing is none."""
+        return sorted(name for name in self.all_names() if name.startswith(folder) and ".draft~" not in name)
 
     def plain(self, name):
         """An object as the program `age` opens it."""

@@ -277,5 +277,5 @@ def the_target_sees_no_bytes_and_no_names(world):
         site.archived(place)
     site.close()
     for place in places.values():
-        everything = b"".join(name.encode() + place.read(name) for name in place.names())
+        everything = b"".join(name.encode() + place.read(name) for name in place.all_names())
         same([word for word in words if word in everything], [] if place.key else words, f"{place.url} shows")
