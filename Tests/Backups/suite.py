@@ -37,8 +37,8 @@ def use_stand_in(work):
     """
     source = pathlib.Path(__file__).resolve().parents[1] / "Released/stand-in.c"
     library, stand_in = work / "stand-in.so", work / "stand-in"
-    subprocess.run([shutil.which("cc") or "clang", "-shared", "-fPIC", "-DKEEPS_HOST_NAME", "-o", library, source, "-ldl"],
-                   check=True)
+    compiler = shutil.which("cc") or "clang"
+    subprocess.run([compiler, "-shared", "-fPIC", "-DKEEPS_HOST_NAME", "-o", library, source, "-ldl"], check=True)
     stand_in.write_text("This file stands in for the program.\n" * 2000)
     os.environ.update(LD_PRELOAD=str(library), HOLDFAST_STAND_IN=str(stand_in))
 
