@@ -10,7 +10,7 @@ from keys import Keys
 from kinds import envelope
 from node import BACKTRACE, SOON, Broken, Node, until
 from ports import free_ports
-from wire import CLIENT, REQUEST, TOKENS, Closed, Connection, Reader, Refused, Silence, text, u8, u32, v
+from wire import CALL, CLIENT, REQUEST, TOKENS, Closed, Connection, Reader, Refused, Silence, call, text, u8, u32, v
 
 # A node under attack may be slow. The attacks have their own limits for that.
 os.environ.setdefault("HOLDFAST_TIMEOUT", "30")
@@ -32,7 +32,7 @@ class Cluster:
 
     def __init__(self, program, work, members=3, starts=True, writes=True, **options):
         self.program, self.work, self.options = program, work, options
-        self.kept, self.prepared, self.siblings = {}, False, []
+        self.kept, self.prepared, self.siblings, self.stolen_keys = {}, False, [], {}
         self.random = random.Random()  # The runner seeds it for each attack.
         work.mkdir(parents=True)
         self.nodes = [Node(number, port, work / f"n{number}") for number, port in enumerate(free_ports(members), 1)]
@@ -124,7 +124,9 @@ class Cluster:
 
     def stolen(self, node):
         """The identity of `node` with a certificate, for somebody who has its disk."""
-        return self.identity(node).but(keys=Keys(node, stolen=True))
+        if node not in self.stolen_keys:
+            self.stolen_keys[node] = Keys(node, stolen=True)
+        return self.identity(node).but(keys=self.stolen_keys[node])
 
     def others(self, node):
         """The identities of all members except `node`, for a liar."""
@@ -168,7 +170,7 @@ class Cluster:
     def leader(self):
         """The node that leads; waits until there is one."""
         def find():
-            leader = self.status()["leader"]
+            leader = json.loads(self.ask(CALL, call("cluster.status"))).get("leader")
             return next((node for node in self.nodes if node.number == leader), None)
         return until("a node led", find)
 

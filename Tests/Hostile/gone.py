@@ -40,4 +40,5 @@ def machines_that_are_gone(cluster):
     """A node notices within a minute that the machine at the other end of a connection has disappeared."""
     node = cluster.nodes[0]
     dead = DeadPeer([cluster.connect(node, purpose) for purpose in (REQUEST, BULK) for _ in range(5)])
-    until("the node gave up connections to machines that are gone", lambda: not dead.known(node), 75)
+    # The kernel's list is slow to read, because it has the thousands of connections of the other attacks.
+    until("the node gave up connections to machines that are gone", lambda: not dead.known(node), 75, pause=2)

@@ -34,7 +34,7 @@ def program():
     return path
 
 
-def until(what, condition, seconds=SOON):
+def until(what, condition, seconds=SOON, pause=0.02):
     """Waits for a condition, and returns the value that fulfilled it."""
     deadline = time.monotonic() + seconds
     while True:
@@ -43,7 +43,7 @@ def until(what, condition, seconds=SOON):
             return value
         if time.monotonic() > deadline:
             raise Broken(f"{seconds} s were not enough until {what}")
-        time.sleep(0.02)
+        time.sleep(pause)
 
 
 def end_all():

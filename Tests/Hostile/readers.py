@@ -106,7 +106,7 @@ def all_clients_together(cluster):
         return found and int(found[1]) >= 40
 
     with Crowd([node], 40, unfinished):
-        until("the node had closed many connections", given_up, 120)
+        until("the node had closed many connections", given_up, 120, pause=0.5)
         cluster.put("other", "write", seconds=60)
     for connection in readers:
         connection.close()

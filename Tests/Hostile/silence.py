@@ -2,6 +2,7 @@
 
 import concurrent.futures
 import contextlib
+import selectors
 import socket
 import ssl
 import threading
@@ -30,14 +31,21 @@ class Crowd:
         return self
 
     def _crowd(self, node, count):
-        sockets = [self._open(node) for _ in range(count)]
-        self.arrived.wait()
-        while not self.left.wait(0.01):
-            for place, each in enumerate(sockets):
-                if not self.left.is_set() and (each is None or closed(each)):
-                    sockets[place] = self._open(node)
-        for each in filter(None, sockets):
-            each.close()
+        with selectors.DefaultSelector() as present:
+            def fill():
+                for _ in range(count - len(present.get_map())):
+                    if not self.left.is_set() and (each := self._open(node)):
+                        present.register(each, selectors.EVENT_READ)
+
+            fill()
+            self.arrived.wait()
+            while not self.left.wait(0.01):
+                for key, _ in present.select(0):
+                    if closed(key.fileobj):
+                        present.unregister(key.fd)
+                fill()
+            for key in present.get_map().values():
+                key.fileobj.close()
 
     def _open(self, node):
         try:

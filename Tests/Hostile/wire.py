@@ -13,6 +13,8 @@ import struct
 import time
 from dataclasses import dataclass, replace
 
+from checksum import crc32c
+
 CONSENSUS, REQUEST, BULK = 1, 2, 3
 PURPOSES = {CONSENSUS: "consensus", REQUEST: "request", BULK: "bulk"}
 HELLO, WELCOME, REFUSAL = 1, 2, 3
@@ -109,27 +111,7 @@ class Reader:
 
 # --- frames ----------------------------------------------------------------------------------------------------------
 
-def _table():
-    for byte in range(256):
-        value = byte
-        for _ in range(8):
-            value = value >> 1 ^ (0x82F63B78 if value & 1 else 0)
-        yield value
-
-
-TABLE = tuple(_table())
-
-
-def crc32c(data, value=0):
-    """CRC32C (Castagnoli); `value` is that of the bytes before."""
-    value ^= 0xFFFFFFFF
-    table = TABLE
-    for byte in data:
-        value = table[(value ^ byte) & 0xFF] ^ value >> 8
-    return value ^ 0xFFFFFFFF
-
-
-@functools.lru_cache(maxsize=1024)  # The same ones go to every node, and a checksum takes a second for 5 MiB.
+@functools.lru_cache(maxsize=1024)  # The same ones go to every node.
 def frame(kind, number=0, payload=b"", flags=0, summed=0, length=None, magic=b"HF", layout=1, checksum=None):
     """The bytes of a frame. `length` announces another payload than the one that follows."""
     length = len(payload) if length is None else length
@@ -207,6 +189,8 @@ def tls(side=ssl.PROTOCOL_TLS_CLIENT, protocol="holdfast/1"):
 
 
 ANONYMOUS = tls()
+# The node prefers this curve. If a client begins with another one, the node makes it begin again.
+ANONYMOUS.set_ecdh_curve("prime256v1")
 
 
 def preamble(purpose): return b"" if purpose == REQUEST else b"HF\2" + u8(purpose)
