@@ -186,13 +186,13 @@ extension EndToEndTests {
             for id in cluster.others(leader) {
                 let target = scratch.path + "/t\(id)"
                 #expect(try await cluster.run("model", "pull", "killed", target, at: [id]).status == 0)
-                #expect(try tree(target) == tree(path))
+                #expect(try dataTree(target) == dataTree(path))
             }
             try await cluster.start(leader)
             try await cluster.wait("complete")
             let target = scratch.path + "/t\(leader)"
             #expect(try await cluster.run("model", "pull", "killed", target, at: [leader]).status == 0)
-            #expect(try tree(target) == tree(path))
+            #expect(try dataTree(target) == dataTree(path))
         }
 
         @Test func aFlippedByteIsReplacedAndNeverServed() async throws {
@@ -203,7 +203,7 @@ extension EndToEndTests {
             let target = scratch.path + "/t"
             let pull = try await cluster.run("model", "pull", "flipped", target, at: [2])
             #expect(pull.status == 0, "\(pull.error)")
-            #expect(try tree(target) == ["flip.bin": scratch.read("flip.bin")])
+            #expect(try dataTree(target) == ["flip.bin": Data(scratch.read("flip.bin"))])
             #expect(
                 try Data(contentsOf: URL(fileURLWithPath: chunk.path)) == chunk.bytes,
                 "the node has the right bytes again")

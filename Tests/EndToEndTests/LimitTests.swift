@@ -28,14 +28,14 @@ extension EndToEndTests {
         @Test(arguments: [64, 256, 511]) func `too few open files are refused before anything is opened`(
             _ files: Int
         ) async throws {
-            let before = try tree(data)
+            let before = try dataTree(data)
             let outcome = try await limited("-n \(files)", ["serve", "--data", data, "--json"]).outcome()
             #expect(outcome.status == 1)
             #expect(outcome.output.isEmpty)
             #expect(try outcome.failure.text("code") == "resourceExhausted")
             let message = try #require(try outcome.failure.text("message"))
             #expect(message.contains("\(files) open files") && message.contains("LimitNOFILE=65536"))
-            #expect(try tree(data) == before)
+            #expect(try dataTree(data) == before)
         }
 
         @Test(arguments: ["-n 512", "-S -n 64"])

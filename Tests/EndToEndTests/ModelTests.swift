@@ -66,7 +66,7 @@ extension EndToEndTests {
             for file in files { #expect(file.names == ["bytes", "content", "marked", "path", "sha256"]) }
             #expect(
                 files[1].text("sha256") == "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855")
-            #expect(try tree(target) == tree(path))
+            #expect(try dataTree(target) == dataTree(path))
             #expect(
                 try await cluster.run("model", "verify", "org/m", "--json").document.names == [
                     "files", "name", "version",
@@ -240,7 +240,7 @@ extension EndToEndTests {
             #expect(try #require(logged?.number("newBytes")) >= 20_000_000, "the log counts both attempts")
             let target = scratch.path + "/t"
             #expect(try await cluster.run("model", "pull", "halves", target, at: [3]).status == 0)
-            #expect(try tree(target) == tree(path))
+            #expect(try dataTree(target) == dataTree(path))
         }
 
         @Test func anUploadIsListedAndAborted() async throws {
@@ -275,7 +275,7 @@ extension EndToEndTests {
             _ = try await pull.outcome()
             let again = try await cluster.run("model", "pull", "pulled", target, "--json")
             #expect(again.status == 0, "\(again.error)")
-            #expect(try tree(target) == tree(path), "complete, and no temporary file stays")
+            #expect(try dataTree(target) == dataTree(path), "complete, and no temporary file stays")
         }
     }
 }

@@ -169,11 +169,11 @@ extension EndToEndTests {
             let first = try await Program.run(line)
             #expect(first.status == 0, "\(first.error)")
             let bootstrapID = try #require(first.text.firstMatch(of: /[0-9a-f]{64}/)).output
-            let before = try tree(data)
+            let before = try dataTree(data)
             let again = try await Program.run(line + ["--json"])
             #expect(again.status == 2)
             #expect(try again.failure.text("code") == "alreadyExists")
-            #expect(try tree(data) == before)
+            #expect(try dataTree(data) == before)
             // All first members share the bootstrap ID.
             let other = try await Program.run([
                 "node", "format", "--data", scratch.path + "/n2", "--id", "1", "--cluster", "c", "--members",

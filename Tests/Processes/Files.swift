@@ -2,28 +2,35 @@ package import Foundation
 internal import TestSupport
 
 /// Every regular file below a directory, with its bytes, by its relative path. A pull's own list is left out.
-package func tree(_ path: String) throws -> [String: [UInt8]] {
-    var files: [String: [UInt8]] = [:]
+package func tree(_ path: String) throws -> [String: [UInt8]] { try dataTree(path).mapValues { Array($0) } }
+
+/// The same as `tree`, for large files: unoptimised code compares `Data` at once, and arrays byte by byte.
+package func dataTree(_ path: String) throws -> [String: Data] {
+    var files: [String: Data] = [:]
     for name in try FileManager.default.subpathsOfDirectory(atPath: path) where name != ".holdfast-pull" {
         let attributes = try FileManager.default.attributesOfItem(atPath: "\(path)/\(name)")
         guard attributes[.type] as? FileAttributeType == .typeRegular else { continue }
-        files[name] = try Array(Data(contentsOf: URL(fileURLWithPath: "\(path)/\(name)")))
+        files[name] = try Data(contentsOf: URL(fileURLWithPath: "\(path)/\(name)"))
     }
     return files
 }
 
 /// Bytes that look random and depend on the seed alone.
 package func noise(_ count: Int, seed: UInt64) -> [UInt8] {
-    var bytes: [UInt8] = []
-    bytes.reserveCapacity(count + 8)
-    var state = seed &+ 0x9E37_79B9_7F4A_7C15
-    while bytes.count < count {
-        state ^= state << 13
-        state ^= state >> 7
-        state ^= state << 17
-        withUnsafeBytes(of: state.littleEndian) { bytes.append(contentsOf: $0) }
+    // Unoptimised code is slow with ranges and with `append`, and the tests make hundreds of megabytes.
+    var words = [UInt64](repeating: 0, count: count / 8 + 1)
+    words.withUnsafeMutableBufferPointer { words in
+        var (state, index) = (seed &+ 0x9E37_79B9_7F4A_7C15, 0)
+        let end = words.count
+        while index < end {
+            state ^= state &<< 13
+            state ^= state &>> 7
+            state ^= state &<< 17
+            words[index] = state
+            index += 1
+        }
     }
-    return Array(bytes.prefix(count))
+    return words.withUnsafeBytes { Array(UnsafeRawBufferPointer(rebasing: $0[..<count])) }
 }
 
 /// A safetensors file of one header and its data.

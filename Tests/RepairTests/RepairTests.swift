@@ -199,7 +199,7 @@ extension Trait where Self == WithCluster {
 
     @Test func aChunkThatRotsIsFoundByTheScrubAndFetchedByName() async throws {
         let scratch = try ScratchDirectory()
-        let bytes = (0..<(9 << 20)).map { UInt8(truncatingIfNeeded: $0 &* 31 >> 3) }
+        let bytes = noise(9 << 20, seed: 1)
         try FileManager.default.createDirectory(atPath: scratch.path + "/model", withIntermediateDirectories: true)
         try Data(bytes).write(to: URL(fileURLWithPath: scratch.path + "/model/weights.bin"))
         let pushed = try await cluster.run("model", "push", "rot", scratch.path + "/model")
