@@ -13,9 +13,9 @@ extension FaultTests {
 
         /// A cluster each of whose nodes has a small disk of its own.
         private func withSmallDisks(
-            _ members: Int = 3, _ body: (Cluster, [SmallDisk]) async throws -> Void
+            _ members: Int = 3, mebibytes: Int = Self.mebibytes, _ body: (Cluster, [SmallDisk]) async throws -> Void
         ) async throws {
-            let disks = try (0..<members).map { _ in try SmallDisk(mebibytes: Self.mebibytes) }
+            let disks = try (0..<members).map { _ in try SmallDisk(mebibytes: mebibytes) }
             var layout = Cluster.Layout()
             layout.members = members
             layout.data = { disks[$0 - 1].path + "/data" }
@@ -145,7 +145,8 @@ extension FaultTests {
         }
 
         @Test func aDiskFilledByTheStoreItselfIsEmptiedByDeletions() async throws {
-            try await withSmallDisks(1) { cluster, disks in
+            // The reserve, the write buffers and the segments shrink with the disk, so the rows are still compacted.
+            try await withSmallDisks(1, mebibytes: 112) { cluster, disks in
                 // Values that do not compress, until they are refused.
                 let storm = try await Storm.begin("k", on: cluster, writers: 2, valueBytes: 400_000, isNoise: true)
                 try await eventually("a refusal", seconds: 60) { storm.refused(.resourceExhausted) > 0 }
