@@ -6,6 +6,7 @@ let nio: [Target.Dependency] = [
     .product(name: "NIOPosix", package: "swift-nio"),
     .product(name: "NIOConcurrencyHelpers", package: "swift-nio"),
 ]
+let http: Target.Dependency = .product(name: "NIOHTTP1", package: "swift-nio")
 let logging: Target.Dependency = .product(name: "Logging", package: "swift-log")
 let metrics: Target.Dependency = .product(name: "CoreMetrics", package: "swift-metrics")
 let lifecycle: Target.Dependency = .product(name: "ServiceLifecycle", package: "swift-service-lifecycle")
@@ -16,6 +17,7 @@ let package = Package(
     products: [
         .library(name: "Holdfast", targets: ["Holdfast"]),
         .library(name: "HoldfastService", targets: ["HoldfastService"]),
+        .library(name: "HoldfastGateways", targets: ["Gateways"]),
         .executable(name: "holdfast", targets: ["HoldfastCLI"]),
     ],
     dependencies: [
@@ -45,13 +47,13 @@ let package = Package(
         .target(
             name: "Transport",
             dependencies: [
-                "CHoldfast", logging, .product(name: "NIOHTTP1", package: "swift-nio"),
+                "CHoldfast", logging, http,
                 .product(name: "NIOTLS", package: "swift-nio"), .product(name: "NIOSSL", package: "swift-nio-ssl"),
             ] + nio),
         .target(
             name: "ObjectStores",
             dependencies: [
-                "ReplicaCore", "Storage", "CHoldfast", "CAge", .product(name: "NIOHTTP1", package: "swift-nio"),
+                "ReplicaCore", "Storage", "CHoldfast", "CAge", http,
                 .product(name: "NIOSSL", package: "swift-nio-ssl"),
             ] + nio),
 
@@ -73,10 +75,14 @@ let package = Package(
                 "Certificates", "Storage", "Transport", "ObjectStores", "CHoldfast", logging, metrics, lifecycle,
             ] + nio),
         .target(name: "HoldfastService", dependencies: ["Holdfast", lifecycle]),
+        // C: hashes from libcrypto, and the LZ4 frames of Xet.
+        .target(name: "CGateways", linkerSettings: [.linkedLibrary("crypto"), .linkedLibrary("lz4")]),
+        // The Hub, S3 and OCI, on the public library alone.
+        .target(name: "Gateways", dependencies: ["Holdfast", "CGateways", http, logging] + nio),
         .executableTarget(
             name: "HoldfastCLI",
             dependencies: [
-                "Holdfast", "CHoldfast", logging,
+                "Holdfast", "Gateways", "CHoldfast", logging,
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
             ], plugins: ["CommitPlugin"]),
         .plugin(name: "CommitPlugin", capability: .buildTool(), path: "Sources/CommitPlugin"),
@@ -129,6 +135,7 @@ let package = Package(
                 "Holdfast", "HoldfastService", "TestRows", "TestSupport",
                 .product(name: "NIOEmbedded", package: "swift-nio"),
             ]),
+        .testTarget(name: "GatewaysTests", dependencies: ["Gateways", "TestSupport"]),
         .testTarget(name: "CLITests", dependencies: ["HoldfastCLI", "Processes", "TestSupport"]),
 
         // Real processes of the built program; the tests depend on the program so that it is built with them.
