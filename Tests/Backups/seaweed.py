@@ -21,6 +21,7 @@ import subprocess
 import sys
 import tempfile
 import time
+import unittest
 import urllib.error
 import urllib.request
 
@@ -30,7 +31,7 @@ sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "Hostile"))
 from ports import free_ports
 
 
-class NoSeaweed(Exception):
+class NoSeaweed(unittest.SkipTest):
     """This machine has no SeaweedFS, and cannot install it."""
 
 

@@ -14,9 +14,10 @@ import tempfile
 import threading
 import time
 import traceback
+import unittest
 
 from node import Broken, end_all, program
-from seaweed import NoSeaweed, Seaweed
+from seaweed import Seaweed
 from world import TESTS, World, make_seed
 
 
@@ -48,7 +49,7 @@ def run_test(test, world):
     begin, why = time.monotonic(), None
     try:
         test.run(world)
-    except NoSeaweed as error:
+    except unittest.SkipTest as error:
         why = str(error)
         if os.environ.get("HOLDFAST_EVERY_SUITE") != "1":
             world.close()

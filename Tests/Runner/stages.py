@@ -88,7 +88,7 @@ SHORT = [
           packages=("patch", "shellcheck", "python3-venv")),
     tests("cores", "Raft, the state machine, the simulator", Phase.COMPUTE),
     tests("storage", "log, rows, chunks, certificates", Phase.COMPUTE, packages=("openssl",)),
-    tests("formats", "model files and backup repositories", Phase.COMPUTE, packages=("openssl", "age")),
+    tests("formats", "model files, backups, the gateways' parsers", Phase.COMPUTE, packages=("openssl", "age")),
     tests("cli", "the command line", Phase.WAIT),
     tests("library", "network, chunks, clusters in one process", Phase.WAIT, packages=("openssl", "age")),
 ]
@@ -111,13 +111,15 @@ LONG = [
     outside("backups", "backups and restores from outside", "Tests/Backups/run", phase=Phase.ALONE, packages=("age",)),
     outside("everyday", "ordinary folders, text, disks and mishaps", "Tests/Everyday/run", "--seed", "1",
             phase=Phase.ALONE, packages=("age", "openssl", "strace")),
+    outside("gateways", "the real clients of the Hub, S3 and OCI", "Tests/Gateways/run", phase=Phase.ALONE,
+            packages=("curl", "openssl", "python3-venv")),
     outside("attacks", "a hostile client against real nodes", "Tests/Hostile/run", phase=Phase.ALONE,
             packages=("openssl",)),
 ]
 
 # Only by its name. CI runs it first, as a newcomer does.
 QUICKSTART = Stage("quickstart", "a newcomer's first command", Phase.BUILD,
-                   script("Cluster/quickstart", seconds_max=BUILD_SECONDS_MAX), packages=("curl",))
+                   script("Cluster/quickstart", seconds_max=BUILD_SECONDS_MAX), packages=("curl", "python3-venv"))
 
 ALL = {stage.name: stage for stage in [QUICKSTART, *SHORT, *LONG]}
 

@@ -21,7 +21,7 @@ CLUSTERS = "HoldfastTests.ClusterTests/"
 HOMES = {
     "cores": ("SimulationTests.", "ReplicaCoreTests.", "RaftCoreTests.", "LinearizabilityTests."),
     "storage": ("StorageTests.", "StorageLogTests.", "CertificatesTests."),
-    "formats": ("BackupTests.", "ModelTests."),
+    "formats": ("BackupTests.", "ModelTests.", "GatewaysTests."),
     "disasters": tuple(f"{CLUSTERS}{suite}/" for suite in (
         "SiteTests", "SeedTests", "Outsiders", "HostileFrames", "SetBackTests", "QuarantineTests", "NodeOrphanTests",
         "FoundingTests")),

@@ -1,0 +1,118 @@
+#!/usr/bin/env python3
+"""Installs other people's clients at pinned versions, and prints the path of one.
+
+    Cluster/real_clients.py SET/PROGRAM        such as hf/hf or conda/rclone
+
+Each set is installed once, into ~/.cache/holdfast/clients/SET: the Python sets by pip from PyPI, and the set `conda`
+by micromamba from conda-forge. PyTorch is always a build without CUDA. HOLDFAST_CLIENTS names a directory that has
+some sets ready.
+"""
+
+import concurrent.futures
+import fcntl
+import functools
+import os
+import pathlib
+import shutil
+import subprocess
+import sys
+import unittest
+
+XET = "hf-xet==1.8.2"
+HUB = ["huggingface_hub==2.8.0", XET]
+TORCH = "torch==2.13.0+cpu"
+SETS = {
+    # For the quickstart and the benchmark, which should not wait for PyTorch.
+    "hf": HUB,
+    "hub2": [*HUB, "transformers==5.27.1", "boto3==1.43.117", "aiobotocore==3.10.0", "s3fs==2026.9.0",
+             "runai-model-streamer==0.18.0", "runai-model-streamer-s3==0.18.0"],
+    "hub1": ["huggingface_hub==1.33.0", XET],
+    "hub036": ["huggingface_hub==0.36.2", XET],
+    "conda": ["rclone=1.73.3", "skopeo=1.22.0", "crane=0.21.6", "ollama=0.24.0=cpu*", "llama.cpp=9222=cpu*"],
+}
+CACHE = pathlib.Path(os.environ.get("XDG_CACHE_HOME") or pathlib.Path.home() / ".cache") / "holdfast"
+
+
+class Missing(unittest.SkipTest):
+    """This machine lacks a client, and cannot install it."""
+
+
+def call(*words: str | pathlib.Path) -> None:
+    if not shutil.which(words[0]):
+        raise Missing(f"PATH has no `{words[0]}`")
+    done = subprocess.run(words, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+    if done.returncode != 0:
+        raise Missing(" ".join(done.stdout.split())[-400:])
+
+
+def from_conda_forge(place: pathlib.Path, *packages: str) -> None:
+    shutil.rmtree(place, ignore_errors=True)
+    call("micromamba", "create", "-q", "-y", "--no-pyc", "-r", CACHE / "micromamba", "-p", place,
+         "--override-channels", "-c", "conda-forge", *packages)
+
+
+def from_pypi(place: pathlib.Path, *packages: str) -> None:
+    # Python compiles only the files that a client imports, which is a small part.
+    call(place / "bin/python", "-m", "pip", "install", "-q", "--no-compile", "--only-binary", ":all:", *packages)
+
+
+def install(name: str, place: pathlib.Path) -> None:
+    if name == "conda":
+        from_conda_forge(place, *SETS[name])
+        return
+    call(sys.executable, "-m", "venv", "--clear", place)
+    if name == "hub2":
+        # The Run:ai streamer needs PyTorch, and PyPI's own build would bring gigabytes of CUDA.
+        try:
+            from_pypi(place, TORCH)
+        except Missing:
+            print(f"pip does not find {TORCH}, so PyTorch comes from conda-forge.", file=sys.stderr, flush=True)
+            from_conda_forge(place, "python=3.11", "pip", "pytorch-cpu>=2.6")
+    from_pypi(place, *SETS[name])
+
+
+@functools.cache
+def provide(name: str) -> pathlib.Path | str:
+    """The directory of a set, or the reason why there is none."""
+    if (ready := os.environ.get("HOLDFAST_CLIENTS")) and pathlib.Path(ready, name).is_dir():
+        return pathlib.Path(ready, name).absolute()
+    place, wanted = CACHE / "clients" / name, " ".join(SETS[name])
+    place.parent.mkdir(parents=True, exist_ok=True)
+    stamp = place / "installed"
+    with open(place.with_suffix(".lock"), "w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        # The link to Python breaks when that Python is removed.
+        if stamp.exists() and stamp.read_text() == wanted and (name == "conda" or (place / "bin/python").exists()):
+            return place
+        source = "conda-forge" if name == "conda" else "PyPI"
+        print(f"Installing {wanted} from {source} into {place}.", file=sys.stderr, flush=True)
+        try:
+            install(name, place)
+        except Missing as error:
+            return f"the clients '{name}' cannot be installed from {source}: {error}"
+        stamp.write_text(wanted)
+    return place
+
+
+def provide_all(*names: str) -> None:
+    """Installs these sets side by side. `find` reports a failure."""
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        list(pool.map(provide, names))
+
+
+def find(client: str) -> pathlib.Path:
+    """The path of a program, such as "hub2/hf". Raises `Missing`."""
+    name, program = client.split("/")
+    place = provide(name)
+    if isinstance(place, str):
+        raise Missing(place)
+    return place / "bin" / program
+
+
+if __name__ == "__main__":
+    if len(sys.argv) != 2 or sys.argv[1].count("/") != 1 or sys.argv[1].split("/")[0] not in SETS:
+        sys.exit(f"{__doc__}\nThe sets are: {', '.join(SETS)}.")
+    try:
+        print(find(sys.argv[1]))
+    except Missing as error:
+        sys.exit(str(error))

@@ -1,0 +1,183 @@
+"""Gateways and nodes as HTTP servers, and the callers that use them."""
+
+import collections
+import functools
+import http.client
+import json
+import re
+import shlex
+import socket
+import ssl
+import subprocess
+import textwrap
+
+from node import BACKTRACE, Node, processes, until
+from real_clients import find
+from world import Caller, Command, Site, State, expect
+
+# A client gets no variable of this machine, and asks no server but the one under test.
+QUIET = {"PATH": "/usr/bin:/bin", "LANG": "C.UTF-8", "NO_COLOR": "1", "HF_HUB_DISABLE_TELEMETRY": "1",
+         "HF_HUB_DISABLE_UPDATE_CHECK": "1", "HF_HUB_DISABLE_PROGRESS_BARS": "1", "AWS_EC2_METADATA_DISABLED": "true",
+         "OLLAMA_NO_CLOUD": "1", "OMP_NUM_THREADS": "1"}
+
+
+def present(values):
+    """Headers or variables as text, without those that are None."""
+    return {name: value if isinstance(value, bytes) else str(value)
+            for name, value in values.items() if value is not None}
+
+
+class Local(Caller):
+    """A store without a node. Its commands get --local."""
+
+    publish, state = Site.publish, Site.state
+
+    def __init__(self, world):
+        self.world, self.path, self.written = world, world.path, State({}, {})
+        self.directory = world.path("store")
+
+    def begin(self, *arguments, **environment):
+        return self.world.begin(*arguments, "--local", self.directory, **environment)
+
+
+def new_token(store, name, role="reader", *options):
+    """Makes a token. `options` are those of `access token create`, such as "--models", "team/*"."""
+    return store("access", "token", "create", name, "--role", role, *options).output.decode().strip()
+
+
+class Answer(collections.namedtuple("Answer", "status headers body")):
+    @property
+    def json(self): return json.loads(self.body)
+
+
+class Client(Command):
+    """A process of a real client."""
+
+    def __init__(self, world, words, environment):
+        self.words = list(map(str, words))
+        self.process = subprocess.Popen(self.words, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
+                                        stderr=subprocess.PIPE, env=environment, cwd=world.work)
+        processes.append(self.process)
+        world.commands.append(self.process)
+
+    def end(self, status=0, says=""):
+        """As for a command, but a failure shows the last words, where Python puts the cause."""
+        self.output, errors = self.process.communicate(timeout=240)
+        self.status = self.process.returncode
+        self.text = " ".join((self.output + errors).decode(errors="replace").split())
+        fits = status is None or self.status == status or (status == "failure" and self.status > 0)
+        expect(fits and says in self.text, f"'{' '.join(self.words)[:120]}' ended with status {self.status}, and "
+                                           f"{status} with '{says}' was expected: {self.text[-1200:]}")
+        return self
+
+
+class Door:
+    """One caller at one address, with a token or without. Its clients share a home directory, and so their caches."""
+
+    def __init__(self, store, host, token=None, authority=None):
+        self.store, self.world, self.host, self.token, self.authority = store, store.world, host, token, authority
+        self.url = f"{'https' if authority else 'http'}://{host}"
+        self.home = self.world.path("home")
+        self.home.mkdir()
+
+    def acting(self, token):
+        """Another caller at the same address, with empty caches."""
+        return Door(self.store, self.host, token, self.authority)
+
+    # --- plain HTTP
+
+    @functools.cached_property
+    def tls(self): return ssl.create_default_context(cafile=self.authority)
+
+    def socket(self, seconds=30):
+        """A connection for bytes that no HTTP library would send."""
+        name, port = self.host.rsplit(":", 1)
+        connection = socket.create_connection((name, int(port)), seconds)
+        return self.tls.wrap_socket(connection, server_hostname=name) if self.authority else connection
+
+    def open(self, method, path, body=None, headers=None):
+        """Sends a request, and returns the response unread. `path` goes out as it is. A dict or list goes as JSON."""
+        headers = ({"Authorization": f"Bearer {self.token}"} if self.token else {}) | (headers or {})
+        if isinstance(body, (dict, list)):
+            body, headers = json.dumps(body).encode(), {"Content-Type": "application/json"} | headers
+        connection = http.client.HTTPConnection(self.host)
+        with self.socket() as connection.sock:  # The response keeps the socket open until it is closed itself.
+            connection.request(method, path, body, present(headers))
+            return connection.getresponse()
+
+    def request(self, method, path, body=None, headers=None, status=200):
+        """The whole answer. `status` is the expected one, or None for any. A header that is None is left out."""
+        with self.open(method, path, body, headers) as response:
+            answer = Answer(response.status, response.headers, response.read())
+        expect(status in (None, answer.status),
+               f"{method} {path[:200]} got {answer.status} instead of {status}: {answer.body[:400]}")
+        return answer
+
+    def get(self, path, headers=None, status=200): return self.request("GET", path, None, headers, status)
+
+    # --- real clients
+
+    @functools.cached_property
+    def environment(self):
+        """What a user sets. For a node that is the output of `holdfast env`, and for a gateway its address."""
+        own = QUIET | {"HOME": str(self.home), "TMPDIR": str(self.home)}
+        if self.authority:
+            printed = self.store("env", HOLDFAST_TOKEN=self.token, HOLDFAST_ENDPOINT=self.host).output.decode()
+            return own | dict(word.split("=", 1) for word in shlex.split(printed, comments=True) if word != "export")
+        return own | {"HF_ENDPOINT": self.url, "AWS_ENDPOINT_URL": self.url, "AWS_ACCESS_KEY_ID": "foreign",
+                      "AWS_SECRET_ACCESS_KEY": "foreign", "AWS_REGION": "us-east-1",
+                      "RUNAI_STREAMER_S3_USE_VIRTUAL_ADDRESSING": "0"} | present({"HF_TOKEN": self.token})
+
+    def begin(self, client, *arguments, **environment):
+        """Starts a client, such as "hub2/hf" or "conda/rclone". A variable that is None is left out."""
+        return Client(self.world, [find(client), *arguments], present(self.environment | environment))
+
+    def run(self, client, *arguments, status=0, says="", **environment):
+        return self.begin(client, *arguments, **environment).end(status, says)
+
+    def python(self, clients, script, *arguments, **options):
+        """Runs an indented script with the packages of "hub2", "hub1" or "hub036"."""
+        return self.run(f"{clients}/python", "-c", textwrap.dedent(script), *arguments, **options)
+
+
+def node_door(site, node=None):
+    """The administrator at the TLS port of a node, by default the first."""
+    authority = site.path("authority")
+    authority.write_bytes(site("access", "certificate").output)
+    return Door(site, (node or site.nodes[0]).endpoint, site.token, authority)
+
+
+class Gateway(Door, Node):
+    """A process of `holdfast gateway`, and a caller without a token. A test fails if the process ends by itself.
+
+    `store` is a site or a `Local`. The gateway has the administrator's token, unless HOLDFAST_TOKEN names another.
+    """
+
+    def __init__(self, store, *arguments, **environment):
+        world = store.world
+        if isinstance(store, Local):
+            arguments += ("--local", store.directory)
+        else:
+            endpoints = ",".join(node.endpoint for node in store.nodes)
+            environment = {"HOLDFAST_TOKEN": store.token, "HOLDFAST_ENDPOINT": endpoints} | environment
+        self.directory = world.path("gateway")  # Its cache and its temporary files.
+        self.directory.mkdir()
+        self.log, self.nodes = self.directory.with_suffix(".log"), [self]
+        inherited = {name: value for name, value in world.environment.items() if not name.lower().endswith("_proxy")}
+        own = {"XDG_CACHE_HOME": self.directory, "TMPDIR": self.directory} | environment
+        with open(self.log, "wb") as log:
+            self.process = subprocess.Popen(
+                [world.program, "gateway", "--listen", "127.0.0.1:0", *map(str, arguments)], stdin=subprocess.DEVNULL,
+                stdout=log, stderr=log, cwd=world.work,
+                env=present(inherited | BACKTRACE | own))
+        processes.append(self.process)
+        world.sites.append(self)
+
+        def ready():
+            expect(not self.ended, self.ended and f"the gateway ended by {self.last_words()}")
+            return re.search(r"ready endpoint=(\S+)\s", self.log.read_text(errors="replace"))
+        Door.__init__(self, store, until("the gateway was ready", ready, 60)[1])
+
+    def __str__(self): return "the gateway"
+
+    def close(self, keeps_data): self.kill()
