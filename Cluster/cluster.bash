@@ -112,6 +112,12 @@ fetch_model() {
     exec {lock}>&-
 }
 
+# Sets $hf to Hugging Face's command line, which it installs from PyPI once. Returns false if that fails.
+need_hf() {
+    python3 -c 'import ensurepip' 2>/dev/null || need_packages python3-venv
+    hf=$("$repository/Cluster/real_clients.py" hf/hf)
+}
+
 has_sha256() { [[ -f $1 && $(sha256sum <"$1") == "$2 "* ]]; }
 
 # download URL FILE PART: FILE appears only when it is whole. Until then, the bytes go to PART.
