@@ -9,12 +9,15 @@ struct RoutedUploads: UploadPlane {
     let store: Store
     /// The message and the labels of what is published.
     private let notes: VersionNotes
+    /// As `Publication.ifLatest`.
+    private let ifLatest: String?
     /// All requests of a push belong to this history. The push ends if the client has to go on with another one.
     private let history: ClientHistory
 
     /// The uploads of the cluster that the store uses now.
-    init(store: Store, notes: VersionNotes = VersionNotes()) {
+    init(store: Store, notes: VersionNotes = VersionNotes(), ifLatest: ModelAlias.Condition? = nil) {
         self.notes = notes
+        self.ifLatest = ifLatest.map { if case .names(let version) = $0 { version } else { "" } }
         self.store = store
         history = store.router.history
     }
@@ -138,16 +141,18 @@ struct RoutedUploads: UploadPlane {
         let request = PublishRequest(
             upload: upload, name: name, version: version, root: root, bytes: totals.bytes, files: UInt64(totals.files),
             chunks: UInt64(totals.chunks),
-            notes: VersionNotes(message: notes.message, labels: notes.labels, newBytes: totals.newBytes))
+            notes: VersionNotes(message: notes.message, labels: notes.labels, newBytes: totals.newBytes),
+            ifLatest: ifLatest)
+        let kind = ifLatest == nil ? ModelRequests.publish : ModelRequests.publishIf
         do throws(HoldfastError) {
             return try await Inspector.patiently { () async throws(HoldfastError) in
-                try await router.call(
-                    ModelRequests.publish, request, deadline: store.deadline, attempt: patience, in: history)
+                try await router.call(kind, request, deadline: store.deadline, attempt: patience, in: history)
             }
         } catch let failure {
             do throws(HoldfastError) {
-                // The same files would be refused again, so nothing can be resumed.
-                if failure.details[Store.policyDetail] != nil { try await abort(upload) }
+                // The same push would be refused again, so nothing can be resumed.
+                let isOvertaken = ifLatest != nil && failure.code == .preconditionFailed
+                if isOvertaken || failure.details[Store.policyDetail] != nil { try await abort(upload) }
             } catch {
                 router.logger.warning("A refused upload stays open until it expires.", metadata: ["error": "\(error)"])
             }

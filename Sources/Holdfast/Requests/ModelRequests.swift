@@ -23,6 +23,10 @@ enum ModelRequests {
         "model.publish", PublishRequest.self, answers: ModelVersion.self, for: .somewhere(.push),
         on: { .model(.push, $0.name) }, at: .leader, isWrite: true,
         isOfPrimary: true)
+    /// The same with `ifLatest`. It has a name of its own, so that an older leader cannot overlook the condition.
+    static let publishIf = Request(
+        "model.publishIf", PublishRequest.self, answers: ModelVersion.self, for: .somewhere(.push),
+        on: { .all([.model(.push, $0.name), .model(.pull, $0.name)]) }, at: .leader, isWrite: true, isOfPrimary: true)
 
     /// More items than this are written as JSON on a thread of their own: 100 take about 2 ms.
     private static let sharedItemsMax = 100
@@ -48,16 +52,9 @@ enum ModelRequests {
                 if call.parts.chunks.sweeper.bell.isRecent { return PushRoom([]) { _ in false } }
                 return PushRoom(await call.parts.clusterStatus().nodes, isQuorum: call.parts.state.now.members.isQuorum)
             },
-            .task(publish) { (asked, call) async throws(HoldfastError) in
-                let totals = try asked.totals
-                let model = try await call.gate.publish(asked, deadline: call.deadline) {
-                    (number) async throws(HoldfastError) in
-                    try await call.parts.chunks.publish(
-                        asked.upload, number: number, name: asked.name, version: asked.version, root: asked.root,
-                        totals: totals, notes: asked.notes ?? VersionNotes(), deadline: call.deadline,
-                        inspect: call.inspect)
-                }
-                return ModelVersion(model)
+            .task(publish) { (asked, call) async throws(HoldfastError) in try await make(asked, if: nil, call) },
+            .task(publishIf) { (asked, call) async throws(HoldfastError) in
+                try await make(asked, if: asked.ifLatest, call)
             },
             .frame(.chunkMessage, "chunk.message", for: .clients) { (payload, call) async throws(HoldfastError) in
                 try await answer(payload, call)
@@ -65,6 +62,27 @@ enum ModelRequests {
             Handler(.putChunk, "chunk.put", for: .somewhere(.push), at: .bulk),
             Handler(.getChunk, "chunk.get", for: .somewhere(.pull), at: .bulk),
         ]
+    }
+
+    /// Makes a version of an upload.
+    private static func make(
+        _ asked: PublishRequest, if latest: String?, _ call: Call
+    ) async throws(HoldfastError) -> ModelVersion {
+        let totals = try asked.totals
+        let model = try await call.gate.publish(asked, deadline: call.deadline) {
+            (number) async throws(HoldfastError) in
+            guard latest == nil || call.parts.state.now.featureVersion >= FeatureVersion.fourth else {
+                throw HoldfastError(.unavailable, "No push can have a condition until every node runs this release.")
+            }
+            return try await call.parts.chunks.publish(
+                asked.upload, number: number, name: asked.name, version: asked.version, root: asked.root,
+                totals: totals, notes: asked.notes ?? VersionNotes(), deadline: call.deadline
+            ) { (publication) async throws(HoldfastError) in
+                publication.ifLatest = latest
+                try await call.inspect(&publication)
+            }
+        }
+        return ModelVersion(model)
     }
 
     /// One page of versions; nil if it is too long for a thread that others share. All pages of a list show one revision.
@@ -152,6 +170,8 @@ struct PublishRequest: Codable, Sendable {
     var files: UInt64
     var chunks: UInt64
     var notes: VersionNotes?
+    /// For `model.publishIf`: the version that `latest` must name, or empty if there must be none.
+    var ifLatest: String?
 
     /// The totals, if a manifest can have them.
     var totals: UploadTotals {

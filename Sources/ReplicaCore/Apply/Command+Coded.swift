@@ -185,7 +185,8 @@ extension Publication: Coded {
         notes.encode(into: &writer)
         marks.encode(into: &writer)
         signed.encode(into: &writer)
-        writer.bool(reusesLatest)
+        writer.byte((reusesLatest ? 1 : 0) | (ifLatest == nil ? 0 : 2))
+        if let ifLatest { writer.text(ifLatest) }
         writer.bool(uploadNumber != nil)
         if let uploadNumber { writer.varint(uploadNumber) }
         writer.varint(storedBytes)
@@ -205,7 +206,10 @@ extension Publication: Coded {
         publication.notes = try .decode(from: &reader)
         publication.marks = try .decode(from: &reader)
         publication.signed = try .decode(from: &reader)
-        publication.reusesLatest = try reader.bool()
+        let flags = try reader.byte()
+        guard flags < 4 else { throw .unknownTag(what: codedName, flags) }
+        publication.reusesLatest = flags & 1 != 0
+        publication.ifLatest = flags & 2 != 0 ? try reader.text() : nil
         publication.uploadNumber = try reader.bool() ? try reader.varint() : nil
         publication.storedBytes = try reader.varint()
         return publication

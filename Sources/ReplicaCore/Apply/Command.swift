@@ -188,6 +188,8 @@ package struct Publication: Sendable, Hashable {
     package var notes = VersionNotes()
     /// If no version is named and the highest one has the same content, the answer is that version.
     package var reusesLatest = false
+    /// The version that `latest` must name, or empty if there must be none. It needs `FeatureVersion.fourth`.
+    package var ifLatest: String?
     /// What the leader found in the bytes.
     package var marks = FileMarks()
     package var signed = Endorsement()

@@ -26,7 +26,7 @@ extension Command {
                 return Refusal(.invalidArgument, "\(publication.durableOn.count) receipts; a cluster is smaller")
             }
             return Check.name(publication.name) ?? publication.version.flatMap(Check.version)
-                ?? publication.notes.refusal
+                ?? publication.notes.refusal ?? publication.ifLatest.flatMap { $0.isEmpty ? nil : Check.version($0) }
         case .deletion(let deletion):
             return deletion.refusal ?? Check.name(deletion.name) ?? deletion.versions.compactMap(Check.version).first
         case .free(let name, let version, _): return Check.name(name) ?? Check.version(version)

@@ -4,6 +4,13 @@ extension Applier {
         guard let place = openPlace(of: wanted.upload) else { return try publishAgain(wanted, &group) }
         let upload = uploads[place]
         if let refusal = try refusal(of: wanted, from: upload, &group) { return .refused(refusal) }
+        if let expected = wanted.ifLatest, try (latest(of: wanted.name, &group)?.version ?? "") != expected {
+            return .refused(
+                Refusal(
+                    .preconditionFailed,
+                    "The latest version of \(wanted.name) has changed, so nothing was published. See what happened "
+                        + "with: holdfast model log \(wanted.name)"))
+        }
         let version: String
         if let chosen = wanted.version ?? upload.version {
             guard chosen != AliasTable.latest, try aliases(of: wanted.name, &group)[chosen] == nil else {
