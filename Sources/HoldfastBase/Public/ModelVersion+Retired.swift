@@ -30,6 +30,8 @@ extension ModelVersion {
 extension [ModelVersion] {
     /// What `latest` names among the versions of one model: the highest that is neither deleted nor retired.
     package var latest: ModelVersion? {
-        filter { !$0.isDeleted && !$0.retired }.max { ModelName.precedes($0.version, $1.version) }
+        let visible = filter { !$0.isDeleted && !$0.retired }
+        return visible.filter { $0.fetched == nil }.max { ModelName.precedes($0.version, $1.version) }
+            ?? FetchedVersion.newest(of: visible) { ($0.fetched, $0.revision) }
     }
 }

@@ -48,20 +48,22 @@ package enum ModelReader {
     }
 
     /// The highest version that is neither deleted nor retired; nil if there is none, or if `bytesMax` of versions do
-    /// not show which.
+    /// not show which. A version that was pushed ranks above all that were fetched.
     static func latest<Rows: RowReader & ~Copyable>(
         of name: String, bytesMax: Int, at point: ReadPoint, rows: borrowing Rows
     ) throws(RowError) -> StoredVersion? {
         let features = try featureVersion(rows: rows)
         // A standby may get retired versions while some of its members do not know them.
-        let (order, skipsRetired) = (VersionOrder(featureVersion: features), features >= FeatureVersion.fourth)
+        let (order, isFourth) = (VersionOrder(featureVersion: features), features >= FeatureVersion.fourth)
         // Whole numbers rank above all others, and so do their keys: usually the first one found is the answer.
         for limit: UInt64 in [1, 64, 0] {
             let query = RangeQuery(.prefix(ModelName.keys(of: name)), space: .system, limit: limit, order: .descending)
             let page = try History.read(query, at: point, bytesMax: bytesMax, rows: rows)
-            let highest = try page.kvs.map(model)
-                .filter { $0.name == name && !$0.record.isDeleted && !(skipsRetired && $0.record.isRetired) }
-                .max { order.precedes($0.version, $1.version) }
+            let visible = try page.kvs.map(model)
+                .filter { $0.name == name && !$0.record.isDeleted && !(isFourth && $0.record.isRetired) }
+            let highest =
+                visible.filter { !isFourth || $0.fetched == nil }.max { order.precedes($0.version, $1.version) }
+                ?? FetchedVersion.newest(of: visible) { ($0.fetched, $0.publishedRevision) }
             if !page.more || highest.flatMap({ ModelName.wholeNumber($0.version) }) != nil { return highest }
         }
         return nil
