@@ -72,7 +72,7 @@ let package = Package(
             name: "Holdfast",
             dependencies: [
                 "HoldfastBase", "ModelFiles", "ChunkReplication", "BackupFormat", "RaftCore", "ReplicaCore",
-                "Certificates", "Storage", "Transport", "ObjectStores", "CHoldfast", logging, metrics, lifecycle,
+                "Certificates", "Storage", "Transport", "ObjectStores", "CHoldfast", http, logging, metrics, lifecycle,
             ] + nio),
         .target(name: "HoldfastService", dependencies: ["Holdfast", lifecycle]),
         // C: hashes from libcrypto, and the LZ4 frames of Xet.

@@ -1,9 +1,10 @@
 // One listening address.
 //
 //                                               TLS runs on        the handler runs on
-//   accept and first bytes ─┬─ request, HTTPS   the client loop    the control loop, through the `Relay`
+//   accept and first bytes ─┬─ request          the client loop    the control loop, through the `Relay`
 //   on the client loop      ├─ consensus        the control loop   the control loop
-//   (`Entrance`)            └─ bulk             the bulk loop      the bulk loop
+//   (`Entrance`)            ├─ bulk             the bulk loop      the bulk loop
+//                           └─ HTTPS            the HTTP loop      a task for each request
 //
 // `ConnectionSlots` decides who may be connected, and `ClientBudget` how much memory they may hold. Admission runs on
 // the control loop, so it sees the node's state between two turns.

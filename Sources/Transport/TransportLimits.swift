@@ -62,6 +62,8 @@ package enum TransportLimits {
     static let handshakeSpan = TimeAmount.milliseconds(200)
     /// What each handshake costs beyond the steps that are measured: making it and ending it.
     static let handshakeBaseCost = TimeAmount.microseconds(300)
+    /// What it costs to read up to 64 KiB and throw them away.
+    static let discardedReadCost = TimeAmount.microseconds(30)
     /// How long a loop works on handshakes without a pause.
     static let handshakeTurn = TimeAmount.milliseconds(2)
     /// How long somebody without a valid token or certificate waits for the refusal. A connection has one attempt.

@@ -21,8 +21,8 @@ package struct TransportSettings: Sendable {
     package var memberConnectionsMax = TransportLimits.memberConnectionsMax
     /// Accepted connections whose handshake is not over.
     package var handshakesMax = TransportLimits.handshakesMax
-    /// What a listener answers over HTTP; nil if it speaks only frames.
-    package var pages: Pages?
+    /// What a listener answers over HTTPS; nil if it speaks only frames.
+    package var http: HTTPService?
     /// How much memory all connections of clients may use together, and how much those of members.
     package var clientBudget = ClientBudget(bytesMax: TransportLimits.clientBytesMax)
     package var memberBudget = ClientBudget(bytesMax: TransportLimits.memberBytesMax)

@@ -36,8 +36,7 @@ def wrong_requests_for_metrics(cluster):
         for wrong in ("", "Bearer ", "Bearer " + TOKENS[node.endpoint][:-1]):
             if get(node, "/metrics", Authorization=wrong)[0] != 401:
                 raise Broken(f"{node} does not ask for a token")
-        with contextlib.suppress(OSError):
-            get(node, "/metrics", padding="a" * 100_000)
+        if get(node, "/metrics", padding="a" * 100_000)[0] != 431:
             raise Broken(f"{node} keeps a request of 100 kB for somebody who has not said hello")
         status, text = get(node, "/metrics")
         if status != 200 or f'node="{node.number}"' not in text or "# HELP holdfast_term " not in text:

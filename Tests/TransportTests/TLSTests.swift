@@ -93,7 +93,10 @@ import Testing
     @Test func `HTTPS hands the token to the node, and never runs on the control loop`() async throws {
         try await Loops.run { loops in
             var settings = loops.settings
-            settings.pages = { $0.token == "good" ? .text("at \($0.path)") : .unauthenticated("Who are you?") }
+            settings.http = HTTPService(on: loops.bulk) {
+                let isGood = $0.head.headers["Authorization"] == ["Bearer good"]
+                return isGood ? HTTPAnswer(.ok, "at \($0.head.uri)") : HTTPAnswer(.unauthorized, "Who are you?")
+            }
             let listener = try await loops.listen(settings: settings) { _, _ in Self.welcome }
             func get(_ header: String, _ purpose: Purpose = .request) async throws -> String {
                 var tls = RawPeer.tls
@@ -103,10 +106,10 @@ import Testing
                 try await peer.waitForEnd()
                 return peer.text.value
             }
-            #expect(try await get("authorization: Bearer good").hasSuffix("at /metrics"))
+            #expect(try await get("authorization: Bearer good").hasSuffix("at /metrics?a\n"))
             #expect(try await get("Host: a").hasPrefix("HTTP/1.1 401"))
             #expect(try await get("Authorization: Bearer good", .consensus) == "")
-            #expect(try await get("Host: " + String(repeating: "a", count: 20_000)) == "")
+            #expect(try await get("Host: " + String(repeating: "a", count: 20_000)).hasPrefix("HTTP/1.1 431"))
             await listener.close()
         }
     }

@@ -1,14 +1,29 @@
 internal import NIOCore
+internal import NIOHTTP1
 internal import ReplicaCore
 internal import Transport
 
 extension Inbox {
-    /// What the member answers over HTTPS. The token needs what the same request needs on any other connection.
-    func page(for request: PageRequest) async throws(HoldfastError) -> Page {
-        guard request.path == "/metrics" else { return .notFound }
+    /// What the member answers over HTTPS: its metrics, and on all other paths what `handler` says.
+    func answer(_ exchange: HTTPExchange, orAsk handler: WebHandler?) async -> HTTPAnswer {
+        let isForMetrics = exchange.head.uri.prefix { $0 != "?" } == "/metrics"
+        if !isForMetrics, let handler { return await handler(WebRequest(exchange: exchange)).answer }
+        guard exchange.head.method == .GET else { return Self.page(.methodNotAllowed, "Use GET.\n") }
+        guard isForMetrics else { return Self.page(.notFound, "There is no such page. Try /metrics.\n") }
+        let words = exchange.head.headers.first(name: "Authorization")?.split(separator: " ") ?? []
+        let token = words.count == 2 && words[0].lowercased() == "bearer" ? String(words[1]) : ""
+        do {
+            return try await metrics(for: token, at: exchange.peer)
+        } catch {
+            return Self.page(.serviceUnavailable, "\(error)\n")
+        }
+    }
+
+    /// The token needs what the same request needs on any other connection.
+    private func metrics(for token: String, at address: String) async throws(HoldfastError) -> HTTPAnswer {
         guard let member else { throw HoldfastError(.unavailable, "The node is starting or stopping.") }
         do throws(HoldfastError) {
-            let sender = try await member.service.gate.sender(of: request.token, at: request.address)
+            let sender = try await member.service.gate.sender(of: token, at: address)
             do throws(HoldfastError) {
                 try member.state.require(NodeRequests.metrics.access, of: sender)
             } catch {
@@ -17,14 +32,20 @@ extension Inbox {
             }
         } catch {
             if error.code == .unavailable { throw error }
-            return error.code == .permissionDenied ? .forbidden(error.message) : .unauthenticated(error.message)
+            return Self.page(error.code == .permissionDenied ? .forbidden : .unauthorized, error.message + "\n")
         }
         do {
-            return .text(
-                try await LocalTarget(name: member.endpoint, inbox: self)
-                    .call(NodeRequests.metrics, Nothing(), deadline: .now() + .seconds(10)).text)
+            let metrics = try await LocalTarget(name: member.endpoint, inbox: self)
+                .call(NodeRequests.metrics, Nothing(), deadline: .now() + .seconds(10))
+            return Self.page(.ok, metrics.text)
         } catch {
             throw error.error
         }
+    }
+
+    private static func page(_ status: HTTPResponseStatus, _ text: String) -> HTTPAnswer {
+        var headers: HTTPHeaders = ["Content-Type": "text/plain; version=0.0.4; charset=utf-8"]
+        if status == .unauthorized { headers.add(name: "WWW-Authenticate", value: "Bearer") }
+        return HTTPAnswer(status, headers: headers, body: ByteBuffer(string: text))
     }
 }

@@ -17,6 +17,8 @@ struct MemberOpening: Sendable {
     private let registry: MetricsRegistry
     private let factory: any MetricsFactory
     private let logger: Logger
+    /// Answers HTTPS on every path but `/metrics`.
+    var webHandler: WebHandler?
 
     init(
         _ directory: String, isLocal: Bool, configuration: NodeConfiguration, registry: MetricsRegistry,
@@ -34,16 +36,20 @@ struct MemberOpening: Sendable {
 
     /// Returns the running member, and the threads of its connections. If it throws, nothing stays open.
     func run() async throws(HoldfastError) -> (Member, MultiThreadedEventLoopGroup) {
-        let group = MultiThreadedEventLoopGroup(numberOfThreads: isLocal ? 2 : 3)
+        let group = MultiThreadedEventLoopGroup(numberOfThreads: isLocal ? 2 : 4)
         let loops = ClientLoops(request: group.next(), bulk: group.next(), clients: isLocal ? nil : group.next())
+        let inbox = Inbox(loop: loops.request)
         var settings = TransportSettings(logger: logger)
+        if !isLocal {
+            settings.http = HTTPService(on: group.next()) { [webHandler] in await inbox.answer($0, orAsk: webHandler) }
+        }
         settings.connectionsMax = budget.clientConnections
         settings.bulkConnectionsMax = budget.bulkConnections
         settings.memberConnectionsMax = budget.memberConnections
         settings.handshakesMax = budget.handshakes
         let held = Mutex<HeldStores?>(nil)
         do throws(HoldfastError) {
-            let member = try await startMember(loops, settings, held)
+            let member = try await startMember(loops, settings, inbox, held)
             // This comes only now: if the directory was refused, standard error must show nothing but the refusal.
             if !isLocal {
                 logger.info(
@@ -64,14 +70,12 @@ struct MemberOpening: Sendable {
 
     /// Opens the stores and starts the member on them; tells in `held` what it opened.
     private func startMember(
-        _ loops: ClientLoops, _ settings: TransportSettings, _ held: borrowing Mutex<HeldStores?>
+        _ loops: ClientLoops, _ settings: TransportSettings, _ inbox: Inbox, _ held: borrowing Mutex<HeldStores?>
     ) async throws(HoldfastError) -> Member {
-        let inbox = Inbox(loop: loops.request)
         var settings = settings
         let passes = KnownPasses(inbox)
         settings.passes = { passes.own }
         settings.knowsPass = { passes.contains($0) }
-        settings.pages = { try await inbox.page(for: $0) }
         let doorway = Doorway(configuration: configuration, loops: loops, settings: settings, inbox: inbox)
         let first = FirstStart(directory: directory, configuration: configuration, doorway: doorway, logger: logger)
         var door = isLocal ? nil : try await first.run()

@@ -5,7 +5,7 @@ internal import Transport
 ///
 /// | Files of a member | Most | Least |
 /// |---|---|---|
-/// | `ownFiles`: streams 3, event loops 9, listener 3, lock, reserve and marks 5, log 16, RocksDB's own 8, libraries 20 | 64 | 64 |
+/// | `ownFiles`: streams 3, event loops 12, listener 3, lock, reserve and marks 5, log 16, RocksDB's own 8, libraries 17 | 64 | 64 |
 /// | `chunkFiles`: 16 being taken, 8 being fetched, 4 being sent on each of 48 bulk connections | 216 | 216 |
 /// | `snapshotFiles`: a state snapshot that is sent, one that is received, and their directories | 32 | 32 |
 /// | `peerFiles`: three connections to each of 16 members | 48 | 48 |

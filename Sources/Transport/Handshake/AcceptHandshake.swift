@@ -45,11 +45,12 @@ final class AcceptHandshake: WireReader {
 
     func secured(speaksFrames: Bool) {
         guard !speaksFrames else { return }
-        guard purpose == .request, let pages = settings.pages else {
+        guard stage == .listening, purpose == .request, let service = settings.http else {
             return failed(.local("it speaks another protocol"))
         }
         do {
-            try wire.channel.pipeline.syncOperations.addHandlers(PageHandler.handlers(pages), position: .before(wire))
+            let stranger = HTTPStranger(id: id, entrance: entrance, gate: gate)
+            try HTTPConnection(over: wire, service, stranger: stranger, account: nil)
         } catch {
             failed(.failed("\(error)"))
         }

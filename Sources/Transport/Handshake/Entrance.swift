@@ -24,7 +24,11 @@ final class Entrance: @unchecked Sendable {
     let relay: Relay?
     /// Those with a pass have time of their own, so that others cannot use it up.
     private let times = (withPass: HandshakeTime(), without: HandshakeTime())
+    /// Throwing away what refused strangers still send has time of its own too.
+    let discardingTime = HandshakeTime()
     let turns: (clients: LoopTurns, control: LoopTurns, bulk: LoopTurns)
+    /// These turns are long, because one round of many downloads is.
+    private let httpTurns: LoopTurns?
     private var settings: TransportSettings { core.settings }
     private var strangers: Strangers
     private var entries: [UInt64: Entry] = [:]
@@ -38,6 +42,7 @@ final class Entrance: @unchecked Sendable {
         self.relay = relay
         let turn = TransportLimits.handshakeTurn
         turns = (LoopTurns(loop, turn: turn), LoopTurns(core.controlLoop, turn: turn), LoopTurns(bulkLoop, turn: turn))
+        httpTurns = core.settings.http.map { LoopTurns($0.loop) }
         strangers = Strangers(placesMax: core.settings.handshakesMax)
     }
 
@@ -141,8 +146,10 @@ final class Entrance: @unchecked Sendable {
             return allowNext()
         }
         let channel = opening.channel
-        let staysHere = purpose == .request && !channel.isUnixSocket
-        let turns = staysHere ? turns.clients : purpose == .bulk ? turns.bulk : turns.control
+        let isOfClient = purpose == .request && !channel.isUnixSocket
+        let httpTurns = isOfClient && Opening.isForHTTP(bytes) ? httpTurns : nil
+        let staysHere = isOfClient && httpTurns == nil
+        let turns = httpTurns ?? (staysHere ? turns.clients : purpose == .bulk ? turns.bulk : turns.control)
         time.charge(TransportLimits.handshakeBaseCost, now: .now())
         let prepare: @Sendable (any Channel) -> EventLoopFuture<Void> = { channel in
             channel.eventLoop.makeCompletedFuture {
@@ -157,7 +164,8 @@ final class Entrance: @unchecked Sendable {
             self.noteFailure(.failed("\(error)"))
             self.left(id, isAdmitted: false)
         }
-        guard !staysHere else { return allowNext() }
+        // Nobody waits for the HTTP loop, which downloads may keep busy.
+        guard !isOfClient else { return allowNext() }
         // The next one waits until the other loop has done the first step. Otherwise a flood hands that loop sockets
         // faster than it can close them, and it sends no more heartbeats.
         prepared.hop(to: turns.loop).whenComplete { _ in

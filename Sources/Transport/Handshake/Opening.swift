@@ -44,6 +44,31 @@ enum Opening: Hashable {
         return isWhole ? .ready(purpose, preambleBytes: skipped) : .incomplete
     }
 
+    /// The extensions of the ClientHello in a TLS record (RFC 8446, 4.1.2); nil if they are not there in full.
+    static func extensions(in record: ByteBuffer) -> ByteBuffer? {
+        var rest = record
+        // Two headers, the version and the random number; then session ID, ciphers and compression.
+        guard rest.readSlice(length: 5 + 4 + 2 + 32) != nil, rest.readLengthPrefixedSlice(as: UInt8.self) != nil,
+            rest.readLengthPrefixedSlice(as: UInt16.self) != nil, rest.readLengthPrefixedSlice(as: UInt8.self) != nil
+        else { return nil }
+        return rest.readLengthPrefixedSlice(as: UInt16.self)
+    }
+
+    /// Whether a handshake that begins with these bytes cannot agree on frames, because it does not offer them.
+    static func isForHTTP(_ bytes: ByteBuffer) -> Bool {
+        guard let length = bytes.getInteger(at: bytes.readerIndex + 3, as: UInt16.self),
+            let record = bytes.getSlice(at: bytes.readerIndex, length: recordHeaderBytes + Int(length)),
+            var extensions = extensions(in: record)
+        else { return false }
+        while let kind: UInt16 = extensions.readInteger(),
+            let body = extensions.readLengthPrefixedSlice(as: UInt16.self)
+        {
+            // The names of protocols (RFC 7301, 3.1).
+            if kind == 16 { return body.readableBytesView.firstRange(of: TLSIdentity.protocolName.utf8) == nil }
+        }
+        return true
+    }
+
     /// The one sentence that somebody without TLS gets, in a form that they can read.
     var answer: ByteBuffer {
         var answer = ByteBuffer()

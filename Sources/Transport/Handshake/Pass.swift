@@ -23,12 +23,7 @@ package struct Pass: Sendable, Hashable {
 
     /// The passes in a TLS record with a ClientHello (RFC 8446, 4.1.2, and RFC 6066, 3).
     static func all(in record: ByteBuffer) -> [Pass] {
-        var rest = record
-        // Two headers, the version and the random number; then session ID, ciphers and compression.
-        guard rest.readSlice(length: 5 + 4 + 2 + 32) != nil, rest.readLengthPrefixedSlice(as: UInt8.self) != nil,
-            rest.readLengthPrefixedSlice(as: UInt16.self) != nil, rest.readLengthPrefixedSlice(as: UInt8.self) != nil,
-            var extensions = rest.readLengthPrefixedSlice(as: UInt16.self)
-        else { return [] }
+        guard var extensions = Opening.extensions(in: record) else { return [] }
         while let kind: UInt16 = extensions.readInteger(),
             let body = extensions.readLengthPrefixedSlice(as: UInt16.self)
         {
