@@ -1,4 +1,5 @@
 package import HoldfastBase
+internal import ModelFiles
 package import NIOCore
 package import ReplicaCore
 package import Storage
@@ -199,6 +200,7 @@ package final class ChunkKeeper: Sendable {
                 try store.write(id, buffer, isVerified: isVerified)
             }
             countWriting(since: begun)
+            BlockSums.note(id, checked: bytes)
             return isNew
         } catch let error as ChunkError {
             counters.count { figures in

@@ -14,6 +14,12 @@ package protocol ChunkSource: Sendable {
     func doubt(_ id: ChunkID) async
     /// The source for the chunks of one version. A node gives a client only those of a version that it may pull.
     func source(for model: ModelVersion) -> any ChunkSource
+    /// Throws unless the caller may still read the chunk, and records the read of `bytes` of it. A reader calls this before
+    /// it uses bytes that did not just come from `readChunk`: those of a `localFile`, or those that it has kept.
+    func permit(_ id: ChunkID, bytes: Int) async throws(HoldfastError)
+    /// Equal only for sources that read from the same cluster with the same rights. They share the chunks that streams
+    /// keep in memory. Nil shares nothing.
+    var caller: String? { get }
 }
 
 extension ChunkSource {
@@ -21,6 +27,10 @@ extension ChunkSource {
     package func doubt(_ id: ChunkID) async {}
 
     package func source(for model: ModelVersion) -> any ChunkSource { self }
+
+    package func permit(_ id: ChunkID, bytes: Int) async throws(HoldfastError) {}
+
+    package var caller: String? { nil }
 }
 
 /// The calls that a push makes to a cluster. They are listed in the order of their use.

@@ -29,6 +29,25 @@ package enum ModelLimits {
     package static let uploadIdleMin = Duration.seconds(3_600)
     /// Chunks fetched at once by a pull.
     package static let fetchesMax = 8
+    /// Chunk bytes that a push from streams holds at once. A server may run several such pushes.
+    package static let streamPushBytesMax = 2 * batchBytesMax
+    /// The most that such a push holds of a file's beginning: the longest header, and what a parser reads behind it.
+    package static let streamedHeadBytesMax = headerBytesMax + UInt64(blockBytes)
+    /// The most bytes that streams may state: a manifest takes more than 32 bytes for each chunk.
+    package static let streamedBytesMax = modelBytesMax / 32
+    /// What a stream reads and gives out at a time. 100 readers with two blocks each hold 50 MiB.
+    package static let blockBytes = 256 << 10
+    /// Chunks that a stream checks or fetches ahead. A node works on 4 requests of a connection at once.
+    package static let chunksAhead = 3
+    /// How often a stream that has begun asks for one chunk. Each time, it tries the nodes until its deadline.
+    package static let readAttemptsMax = 3
+    /// Fetched chunks that a process keeps for its streams (40 MiB), and how many of them may be fetched ahead.
+    package static let recentChunksMax = 10
+    package static let expectedChunksMax = 2 * chunksAhead
+    /// How long a chunk that was fetched ahead keeps its place.
+    package static let expectedMilliseconds: Int64 = 2_000
+    /// Chunks whose block sums a process keeps: 128 GiB of models in about 7 MB.
+    package static let summedChunksMax = 32_768
     /// The encoded manifest: at 33 to 36 bytes a chunk, 64 MiB names 7 TiB of files. The leader holds it whole.
     package static let manifestBytesMax = 64 << 20
     /// Tensors, their dimensions and metadata of one manifest together. They take far more memory than bytes.

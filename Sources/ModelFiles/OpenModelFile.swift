@@ -1,5 +1,6 @@
 package import Glibc
 package import HoldfastBase
+internal import NIOCore
 
 /// What tells that a file is still the one that was looked at.
 package struct FileIdentity: Sendable, Hashable {
@@ -72,6 +73,21 @@ package final class OpenModelFile: Sendable {
         }
         if let failure { throw failure }
         return bytes
+    }
+
+    /// Replaces the content of `buffer` with `count` bytes at `offset`, or fewer where the file ends.
+    func read(count: Int, at offset: UInt64, into buffer: inout ByteBuffer) throws(HoldfastError) {
+        var failure: HoldfastError?
+        buffer.clear(minimumCapacity: count)
+        buffer.writeWithUnsafeMutableBytes(minimumWritableBytes: count) { space in
+            do throws(HoldfastError) {
+                return try read(into: UnsafeMutableRawBufferPointer(rebasing: space[..<count]), at: offset)
+            } catch {
+                failure = error
+                return 0
+            }
+        }
+        if let failure { throw failure }
     }
 
     /// Writes all of `bytes` at `offset`.

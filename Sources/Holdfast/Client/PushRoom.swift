@@ -37,7 +37,7 @@ extension Store {
         var (needed, unread) = (UInt64(0), plan.totalBytes)
         for file in plan.files {
             var offset: UInt64 = 0
-            for length in file.chunks.map(UInt64.init) {
+            for length in file.layout.chunks.map(UInt64.init) {
                 let id = try await WorkThreads.models.run { [offset] () throws(HoldfastError) in
                     try plan.open(file).read(count: Int(length), at: offset).withUnsafeBytes { SHA256.digest(of: $0) }
                 }

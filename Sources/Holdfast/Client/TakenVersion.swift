@@ -23,10 +23,8 @@ private struct TakenVersion: UploadPlane {
 }
 
 extension Store {
-    /// Throws before a push begins if the cluster would refuse the name of the version at the end.
-    func checkVersion(_ version: String, of name: String, for path: String, _ selection: FileSelection)
-        async throws(HoldfastError)
-    {
+    /// The version that has this name already, if the caller may see it. Throws if no push can have that name.
+    func takenVersion(_ version: String, of name: String) async throws(HoldfastError) -> ModelVersion? {
         try NameRules.check(name)
         try NameRules.check(version: version)
         let isAlias = HoldfastError(Refusal.isAlias(name, version))
@@ -38,11 +36,19 @@ extension Store {
         } catch {
             // A token may be allowed to push, and not to pull.
             guard error.code == .permissionDenied else { throw error }
-            return
+            return nil
         }
-        guard let model = found else { return }
+        guard let model = found else { return nil }
         guard model.version == version else { throw isAlias }
         guard !model.isDeleted else { throw HoldfastError(Refusal.wasDeleted(name, version)) }
+        return model
+    }
+
+    /// Throws before a push begins if the cluster would refuse the name of the version at the end.
+    func checkVersion(_ version: String, of name: String, for path: String, _ selection: FileSelection)
+        async throws(HoldfastError)
+    {
+        guard let model = try await takenVersion(version, of: name) else { return }
         let plan = try await WorkThreads.models.run { () throws(HoldfastError) in
             try PushPlan(path: path, selection: selection)
         }

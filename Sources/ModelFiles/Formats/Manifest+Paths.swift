@@ -15,3 +15,15 @@ extension Manifest {
         return files.indices.filter { ModelPath.parts(of: files[$0].path).starts(with: parts) }
     }
 }
+
+extension Array {
+    /// How many elements at the front meet a condition that all later ones fail. It searches by halving.
+    func count(ofLeading isLeading: (Element) -> Bool) -> Int {
+        var (low, high) = (0, count)
+        while low < high {
+            let middle = (low + high) / 2
+            if isLeading(self[middle]) { low = middle + 1 } else { high = middle }
+        }
+        return low
+    }
+}

@@ -21,20 +21,16 @@ package final class ChunkBuffer: Sendable {
     package func read(
         _ count: Int, of file: OpenModelFile, at offset: UInt64, changed: @autoclosure () -> HoldfastError
     ) throws(HoldfastError) {
-        var failure: HoldfastError?
-        let done = buffer.withLock { buffer in
-            buffer.clear()
-            return buffer.writeWithUnsafeMutableBytes(minimumWritableBytes: count) { space in
-                do throws(HoldfastError) {
-                    return try file.read(into: UnsafeMutableRawBufferPointer(rebasing: space[..<count]), at: offset)
-                } catch {
-                    failure = error
-                    return 0
-                }
-            }
+        try buffer.withLock { (buffer) throws(HoldfastError) in try file.read(count: count, at: offset, into: &buffer) }
+        guard bytes.readableBytes == count else { throw changed() }
+    }
+
+    /// Puts `bytes` behind the first `index` bytes, in place of what stood there.
+    func write(_ bytes: ByteBuffer, at index: Int) {
+        buffer.withLock { buffer in
+            buffer.moveWriterIndex(to: index)
+            buffer.writeImmutableBuffer(bytes)
         }
-        if let failure { throw failure }
-        guard done == count else { throw changed() }
     }
 
     /// Moves the memory out: a reference left here would make its next user allocate anew.

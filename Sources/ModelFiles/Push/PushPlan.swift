@@ -6,8 +6,7 @@ internal import Storage
 /// What a push will read: the files of a directory in a fixed order, what each one was when it was looked at, and where
 /// it will be cut. Making it reads directories and headers only.
 ///
-/// Invariants: (1) `files` are in the order of their paths' bytes and every path passes `ModelPath`; (2) a file's chunk
-/// lengths add up to its bytes.
+/// Invariant: (1) `files` are in the order of their paths' bytes and every path passes `ModelPath`.
 package struct PushPlan: Sendable {
     /// One file to be read.
     package struct File: Sendable {
@@ -15,12 +14,7 @@ package struct PushPlan: Sendable {
         package var path: String
         /// What the file was when the plan was made.
         package var identity: FileIdentity
-        package var kind = Manifest.Kind.plain
-        /// Its tensors; their index of the file is set when the manifest is made.
-        package var tensors: [Manifest.Tensor] = []
-        package var notes: [SafetensorsHeader.Note] = []
-        /// The lengths of its chunks.
-        package var chunks: [UInt32]
+        package var layout: FileLayout
     }
 
     /// The files.
@@ -112,7 +106,7 @@ package struct PushPlan: Sendable {
     private func digest(of file: File) throws(HoldfastError) -> Digest {
         let opened = try open(file)
         var (whole, offset) = (SHA256(), UInt64(0))
-        for length in file.chunks {
+        for length in file.layout.chunks {
             try opened.read(count: Int(length), at: offset).withUnsafeBytes { whole.update($0) }
             offset += UInt64(length)
         }
@@ -134,13 +128,44 @@ package struct PushPlan: Sendable {
         {
             return kind
         }
-        let table = try TensorTable(path: entry.path, fileBytes: bytes, from: opened.read(count:at:))
-        if let text = table.warning { warnings.append(PushWarning(.noTensorTable, text, paths: [entry.path])) }
-        files.append(
-            File(
-                path: entry.path, identity: entry.identity, kind: table.kind, tensors: table.tensors,
-                notes: table.notes, chunks: table.cuts()))
+        let layout = try FileLayout(path: entry.path, bytes: bytes, from: opened.read(count:at:))
+        if let warning = layout.warning { warnings.append(warning) }
+        files.append(File(path: entry.path, identity: entry.identity, layout: layout))
         totalBytes += bytes
         return nil
+    }
+}
+
+extension PushPlan: PushInput {
+    var fileCount: Int { files.count }
+    func reader(of index: Int) -> any PushReader { Reader(files[index], of: self) }
+    func changed(at index: Int) -> HoldfastError { Self.changed(files[index]) }
+
+    func confirm(_ manifest: Manifest) async throws(HoldfastError) {
+        try await WorkThreads.models.run { () throws(HoldfastError) in try check(manifest) }
+    }
+
+    private final class Reader: PushReader {
+        private let file: File
+        private let plan: PushPlan
+        private var opened: OpenModelFile?
+
+        init(_ file: File, of plan: PushPlan) {
+            self.file = file
+            self.plan = plan
+        }
+
+        func layout() -> FileLayout { file.layout }
+
+        func read(_ count: Int, at offset: UInt64, into buffer: ChunkBuffer) async throws(HoldfastError) {
+            opened = try await WorkThreads.models.run { [file, plan, opened] () throws(HoldfastError) in
+                let source = if let opened { opened } else { try plan.open(file) }
+                // Advice only: a file system that ignores it is no fault.
+                if opened == nil { _ = posix_fadvise(source.descriptor, 0, 0, POSIX_FADV_SEQUENTIAL) }
+                try buffer.read(count, of: source, at: offset, changed: PushPlan.changed(file))
+                if offset + UInt64(count) == file.identity.bytes { try plan.checkUnchanged(file, source) }
+                return source
+            }
+        }
     }
 }

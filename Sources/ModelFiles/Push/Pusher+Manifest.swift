@@ -6,14 +6,14 @@ internal import Storage
 /// The end of a push: the manifest, and the chunks that a lost node took with it.
 extension Pusher {
     /// The manifest of what was read.
-    func manifest(digests: [Digest], chunks: [Manifest.Chunk]) -> Manifest {
+    func manifest(_ layouts: [FileLayout], digests: [Digest], chunks: [Manifest.Chunk]) -> Manifest {
         var files: [Manifest.File] = []
         var tensors: [Manifest.Tensor] = []
         var firstChunk = 0
-        for (index, file) in plan.files.enumerated() {
+        for (index, file) in layouts.enumerated() {
             files.append(
                 Manifest.File(
-                    path: file.path, bytes: file.identity.bytes, sha256: digests[index],
+                    path: file.path, bytes: file.bytes, sha256: file.stored?.sha256 ?? digests[index],
                     kind: file.kind, firstChunk: firstChunk,
                     chunkCount: file.chunks.count, notes: file.notes))
             firstChunk += file.chunks.count
@@ -54,11 +54,13 @@ extension Pusher {
         let count = ledger.count
         var first = 0
         var lost = 0
+        // Ordinals follow the order of the files, so a stream is opened once for all that it has lost.
+        var opened: OpenInput?
         while first < count {
             let asked = min(count - first, ModelLimits.haveChunksMax)
             let present = try await upload.have(firstOrdinal: first, count: asked)
             for (index, isPresent) in present.enumerated() where !isPresent {
-                try await resend(first + index, tail)
+                try await resend(first + index, tail, &opened)
                 lost += 1
             }
             first += asked
@@ -66,25 +68,21 @@ extension Pusher {
         return lost
     }
 
-    private func resend(_ ordinal: Int, _ tail: ManifestChunks) async throws(HoldfastError) {
+    private typealias OpenInput = (index: Int, reader: any PushReader)
+
+    private func resend(_ ordinal: Int, _ tail: ManifestChunks, _ opened: inout OpenInput?) async throws(HoldfastError)
+    {
         let chunk = ledger[ordinal]
         switch chunk.place {
         case .manifest(let part):
             try await sendOne(ordinal, chunk.id, part.map { tail.parts[$0].bytes } ?? tail.root.bytes)
         case .file(let index, let offset, let bytes):
-            let file = plan.files[index]
+            if opened?.index != index { opened = (index, input.reader(of: index)) }
             let buffer = try await buffers.take(bytes)
-            try await ChunkCopy<ChunkID>(
-                rate: rate, id: { $0 },
-                read: { (_) throws(HoldfastError) in
-                    try await WorkThreads.models.run { () throws(HoldfastError) in
-                        try buffer.read(bytes, of: try plan.open(file), at: offset, changed: PushPlan.changed(file))
-                        return buffer.bytes
-                    }
-                },
-                doubt: { (_) throws(HoldfastError) in throw PushPlan.changed(file) },
-                write: { (id, bytes) throws(HoldfastError) in try await sendOne(ordinal, id, bytes) }
-            ).copy(one: chunk.id)
+            try await opened?.reader.read(bytes, at: offset, into: buffer)
+            guard await Self.digest(buffer.bytes) == chunk.id else { throw input.changed(at: index) }
+            try await rate?.wait(for: bytes)
+            try await sendOne(ordinal, chunk.id, buffer.bytes)
             buffers.give(buffer)
         }
     }

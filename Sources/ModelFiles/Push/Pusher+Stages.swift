@@ -1,4 +1,3 @@
-internal import Glibc
 internal import HoldfastBase
 internal import NIOCore
 internal import ReplicaCore
@@ -10,17 +9,24 @@ extension Pusher {
     private struct Piece: Sendable {
         /// Index of the file in the plan.
         var file: Int
-        /// Index of the chunk in the file.
-        var index: Int
         /// Where it begins in the file.
         var offset: UInt64
         var bytes: Int
-        var buffer: ChunkBuffer
+        var isLast: Bool
+        var content: Content
+    }
+
+    private enum Content: Sendable {
+        case read(ChunkBuffer)
+        /// A chunk of another version.
+        case stored(ChunkID)
     }
 
     private struct Hashed: Sendable {
-        var piece: Piece
-        var id: ChunkID
+        var place: PushLedger.Place
+        var chunk: Manifest.Chunk
+        /// Nil for a chunk of another version.
+        var buffer: ChunkBuffer?
     }
 
     private struct Unsent: Sendable {
@@ -32,7 +38,8 @@ extension Pusher {
     /// What a stage leaves behind.
     private enum Outcome: Sendable {
         case done
-        /// The SHA-256 of every file.
+        case layouts([FileLayout])
+        /// The SHA-256 of every file that was read.
         case digests([Digest])
         /// Every chunk of every file in order.
         case chunks([Manifest.Chunk])
@@ -49,17 +56,19 @@ extension Pusher {
                 group.addTask { try await hash(read, into: hashed) }
                 group.addTask { try await announce(hashed, into: unsent) }
                 group.addTask { try await send(unsent) }
+                var layouts: [FileLayout] = []
                 var digests: [Digest] = []
                 var chunks: [Manifest.Chunk] = []
                 // The first stage that fails ends this loop, and leaving the group cancels the others.
                 for try await outcome in group {
                     switch outcome {
                     case .done: break
+                    case .layouts(let found): layouts = found
                     case .digests(let found): digests = found
                     case .chunks(let found): chunks = found
                     }
                 }
-                return manifest(digests: digests, chunks: chunks)
+                return manifest(layouts, digests: digests, chunks: chunks)
             }
         } catch {
             throw HoldfastError(wrapping: error)
@@ -67,65 +76,63 @@ extension Pusher {
     }
 
     private func readFiles(into queue: ChunkQueue<Piece>) async throws(HoldfastError) -> Outcome {
-        for (index, file) in plan.files.enumerated() {
-            var opened: OpenModelFile?
-            var offset: UInt64 = 0
-            if file.chunks.isEmpty {
-                _ = try await WorkThreads.models.run { () throws(HoldfastError) in
-                    try plan.checkUnchanged(file, try plan.open(file))
-                }
+        var layouts: [FileLayout] = []
+        for index in 0..<input.fileCount {
+            let reader = input.reader(of: index)
+            let layout = try await reader.layout()
+            layouts.append(layout)
+            if layout.chunks.isEmpty, layout.stored == nil {
+                let buffer = try await buffers.take(0)
+                try await reader.read(0, at: 0, into: buffer)
+                buffers.give(buffer)
             }
-            for (chunk, length) in file.chunks.enumerated() {
-                let buffer = try await buffers.take(Int(length))
-                let (source, start, isLast) = (opened, offset, chunk == file.chunks.count - 1)
-                opened = try await WorkThreads.models.run { () throws(HoldfastError) in
-                    let source = if let source { source } else { try openForReading(file) }
-                    try buffer.read(Int(length), of: source, at: start, changed: PushPlan.changed(file))
-                    if isLast { try plan.checkUnchanged(file, source) }
-                    return source
+            var offset: UInt64 = 0
+            for (chunk, length) in layout.chunks.enumerated() {
+                let content: Content
+                if let stored = layout.stored {
+                    content = .stored(stored.chunks[chunk])
+                } else {
+                    let buffer = try await buffers.take(Int(length))
+                    try await reader.read(Int(length), at: offset, into: buffer)
+                    content = .read(buffer)
                 }
-                queue.push(Piece(file: index, index: chunk, offset: offset, bytes: Int(length), buffer: buffer))
+                let isLast = chunk == layout.chunks.count - 1
+                queue.push(Piece(file: index, offset: offset, bytes: Int(length), isLast: isLast, content: content))
                 offset += UInt64(length)
             }
         }
         queue.finish()
-        return .done
-    }
-
-    private func openForReading(_ file: PushPlan.File) throws(HoldfastError) -> OpenModelFile {
-        let source = try plan.open(file)
-        // Advice only: a file system that ignores it is no fault.
-        _ = posix_fadvise(source.descriptor, 0, 0, POSIX_FADV_SEQUENTIAL)
-        return source
+        return .layouts(layouts)
     }
 
     private func hash(
         _ queue: ChunkQueue<Piece>, into next: ChunkQueue<Hashed>
     ) async throws(HoldfastError) -> Outcome {
-        var digests = [Digest](repeating: SHA256.digest(of: ByteBuffer()), count: plan.files.count)
+        var digests = [Digest](repeating: SHA256.digest(of: ByteBuffer()), count: input.fileCount)
         var whole = SHA256()
         while let piece = try await queue.next() {
-            let count = plan.files[piece.file].chunks.count
-            let bytes = piece.buffer.bytes
             let id: ChunkID
-            if count == 1 {
-                id = await Self.digest(bytes)
+            var held: ChunkBuffer?
+            switch piece.content {
+            case .stored(let stored): id = stored
+            case .read(let buffer) where piece.offset == 0 && piece.isLast:
+                (id, held) = (await Self.digest(buffer.bytes), buffer)
                 digests[piece.file] = id
-            } else {
-                if piece.index == 0 { whole = SHA256() }
-                let before = whole
+            case .read(let buffer):
+                let (before, bytes) = (piece.offset == 0 ? SHA256() : whole, buffer.bytes)
                 async let chunkID = Self.digest(bytes)
                 async let running = before.adding(bytes)
-                (id, whole) = await (chunkID, running)
-                if piece.index == count - 1 { digests[piece.file] = whole.finish() }
+                (id, whole, held) = await (chunkID, running, buffer)
+                if piece.isLast { digests[piece.file] = whole.finish() }
             }
-            next.push(Hashed(piece: piece, id: id))
+            let place = PushLedger.Place.file(index: piece.file, offset: piece.offset, bytes: piece.bytes)
+            next.push(Hashed(place: place, chunk: Manifest.Chunk(id: id, bytes: UInt32(piece.bytes)), buffer: held))
         }
         next.finish()
         return .digests(digests)
     }
 
-    private static func digest(_ bytes: ByteBuffer) async -> Digest {
+    static func digest(_ bytes: ByteBuffer) async -> Digest {
         await WorkThreads.models.compute { SHA256.digest(of: bytes) }
     }
 
@@ -133,19 +140,17 @@ extension Pusher {
         _ queue: ChunkQueue<Hashed>, into next: ChunkQueue<Unsent>
     ) async throws(HoldfastError) -> Outcome {
         var chunks: [Manifest.Chunk] = []
-        var batch: [Unsent] = []
+        var batch: [(ordinal: Int, hashed: Hashed)] = []
         var batchBytes = 0
         while let hashed = try await queue.next() {
-            let piece = hashed.piece
-            chunks.append(Manifest.Chunk(id: hashed.id, bytes: UInt32(piece.bytes)))
-            let place = PushLedger.Place.file(index: piece.file, offset: piece.offset, bytes: piece.bytes)
-            if let ordinal = ledger.enter(hashed.id, at: place) {
-                batch.append(Unsent(ordinal: ordinal, id: hashed.id, buffer: piece.buffer))
-            } else {
-                buffers.give(piece.buffer)  // Keeps (2).
+            chunks.append(hashed.chunk)
+            if let ordinal = ledger.enter(hashed.chunk.id, at: hashed.place) {
+                batch.append((ordinal, hashed))
+            } else if let buffer = hashed.buffer {
+                buffers.give(buffer)  // Keeps (2).
             }
             // Repeated bytes count too: they are done only when their first chunk has left the batch.
-            batchBytes += piece.bytes
+            if hashed.buffer != nil { batchBytes += Int(hashed.chunk.bytes) }
             if batchBytes >= ModelLimits.batchBytesMax || batch.count >= ModelLimits.batchChunksMax {
                 try await announce(batch, into: next)
                 (batch, batchBytes) = ([], 0)
@@ -156,15 +161,19 @@ extension Pusher {
         return .chunks(chunks)
     }
 
-    private func announce(_ batch: [Unsent], into next: ChunkQueue<Unsent>) async throws(HoldfastError) {
+    /// A chunk of another version that the node lacks is left to `resendLost`.
+    private func announce(
+        _ batch: [(ordinal: Int, hashed: Hashed)], into next: ChunkQueue<Unsent>
+    ) async throws(HoldfastError) {
         guard let first = batch.first else { return }
-        let present = try await announce(batch.map(\.id), firstOrdinal: first.ordinal)
-        for (item, isPresent) in zip(batch, present) {
+        let present = try await announce(batch.map(\.hashed.chunk.id), firstOrdinal: first.ordinal)
+        for ((ordinal, hashed), isPresent) in zip(batch, present) {
+            if isPresent { ledger.known(ordinal) }
+            guard let buffer = hashed.buffer else { continue }
             if isPresent {
-                ledger.known(item.ordinal)
-                buffers.give(item.buffer)
+                buffers.give(buffer)
             } else {
-                next.push(item)
+                next.push(Unsent(ordinal: ordinal, id: hashed.chunk.id, buffer: buffer))
             }
         }
     }

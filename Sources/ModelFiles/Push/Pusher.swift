@@ -1,20 +1,20 @@
 internal import CHoldfast
 package import HoldfastBase
 internal import NIOCore
-internal import ReplicaCore
+package import ReplicaCore
 internal import Storage
 
-/// Pushes a directory or file as a new version of a model.
+/// Pushes a directory, a file or streams as a new version of a model.
 ///
 /// Four stages run at once, each a task, joined by queues whose elements hold their bytes from one pool:
 ///
 ///     read ──► hash ──► announce (add, have) ──► send ──► publish
 ///
 /// Invariants: (1) a chunk's ID is added to the upload before its bytes are sent; (2) an ID is sent once, unless the node
-/// that takes the bytes lost it; (3) publish is called only after the whole directory was found unchanged and the node has said
+/// that takes the bytes lost it; (3) publish is called only after the input has confirmed the manifest and the node has said
 /// that it holds every chunk; (4) no more than `ModelLimits.pushBytesMax` of chunks are held.
 package struct Pusher<Plane: UploadPlane>: Sendable {
-    let plan: PushPlan
+    let input: any PushInput
     let upload: PushUpload<Plane>
     let buffers: ChunkBuffers
     let ledger: PushLedger
@@ -32,11 +32,7 @@ package struct Pusher<Plane: UploadPlane>: Sendable {
         progress: (@Sendable (TransferProgress) -> Void)? = nil, began: (@Sendable (_ upload: String) -> Void)? = nil,
         admit: (PushPlan) async throws(HoldfastError) -> Void = { (_) in }
     ) async throws(HoldfastError) -> PushResult {
-        try NameRules.check(name)
-        if let version { try NameRules.check(version: version) }
-        if rateLimitBytesPerSecond == 0 {
-            throw HoldfastError(.invalidArgument, "The rate limit must be at least 1 byte per second.")
-        }
+        try check(name, version, rateLimitBytesPerSecond)
         let upload = try uploadID(upload)
         let plan = try await WorkThreads.models.run { () throws(HoldfastError) in
             try PushPlan(path: path, selection: selection)
@@ -44,23 +40,62 @@ package struct Pusher<Plane: UploadPlane>: Sendable {
         try await admit(plan)
         // Not before: a path that cannot be pushed leaves no upload that could be resumed.
         began?(upload.hex)
-        let ledger = PushLedger(totalBytes: plan.totalBytes, progress: progress)
         let pusher = Pusher(
-            plan: plan, upload: PushUpload(upload, name: name, version: version, plane: plane, ledger: ledger),
-            buffers: buffers ?? ChunkBuffers(bytes: ModelLimits.pushBytesMax), ledger: ledger,
-            rate: rateLimitBytesPerSecond.map(SendRate.init))
+            plan, upload, name, version, plane, buffers ?? ChunkBuffers(bytes: ModelLimits.pushBytesMax),
+            rateLimitBytesPerSecond, progress)
         do throws(HoldfastError) {
             return try await pusher.run()
         } catch {
-            var failure = error
-            // Every step of a push may be repeated, so nobody has to check first.
-            failure.message.trimPrefix(HoldfastError.unansweredWrite)
-            if error.code == .outcomeUnknown {
-                failure.message = "It is not known whether the version was published. " + failure.message
-            }
+            var failure = explained(error)
             failure.details["upload"] = upload.hex
             throw failure
         }
+    }
+
+    /// Pushes streams. If that fails, `giveUp` gets the upload, unless the cluster has refused to begin it.
+    package static func push(
+        _ plan: StreamPlan, as name: String, version: String? = nil, rateLimitBytesPerSecond: UInt64? = nil,
+        plane: Plane, progress: (@Sendable (TransferProgress) -> Void)? = nil, giveUp: (UploadID) async -> Void
+    ) async throws(HoldfastError) -> PushResult {
+        try check(name, version, rateLimitBytesPerSecond)
+        let pusher = Pusher(
+            plan, try uploadID(nil), name, version, plane, ChunkBuffers(bytes: ModelLimits.streamPushBytesMax),
+            rateLimitBytesPerSecond, progress)
+        do throws(HoldfastError) {
+            return try await pusher.run()
+        } catch {
+            if pusher.upload.lives > 0 || error.code == .unavailable { await giveUp(pusher.upload.id) }
+            throw explained(error)
+        }
+    }
+
+    private init(
+        _ input: any PushInput, _ id: UploadID, _ name: String, _ version: String?, _ plane: Plane,
+        _ buffers: ChunkBuffers, _ bytesPerSecond: UInt64?, _ progress: (@Sendable (TransferProgress) -> Void)?
+    ) {
+        self.input = input
+        self.buffers = buffers
+        ledger = PushLedger(totalBytes: input.totalBytes, progress: progress)
+        upload = PushUpload(id, name: name, version: version, plane: plane, ledger: ledger)
+        rate = bytesPerSecond.map(SendRate.init)
+    }
+
+    private static func check(_ name: String, _ version: String?, _ bytesPerSecond: UInt64?) throws(HoldfastError) {
+        try NameRules.check(name)
+        if let version { try NameRules.check(version: version) }
+        if bytesPerSecond == 0 {
+            throw HoldfastError(.invalidArgument, "The rate limit must be at least 1 byte per second.")
+        }
+    }
+
+    private static func explained(_ error: HoldfastError) -> HoldfastError {
+        var failure = error
+        // Every step of a push may be repeated, so nobody has to check first.
+        failure.message.trimPrefix(HoldfastError.unansweredWrite)
+        if error.code == .outcomeUnknown {
+            failure.message = "It is not known whether the version was published. " + failure.message
+        }
+        return failure
     }
 
     private static func uploadID(_ text: String?) throws(HoldfastError) -> UploadID {
@@ -89,7 +124,7 @@ package struct Pusher<Plane: UploadPlane>: Sendable {
         }
         let tail = ManifestChunks(encoded)
         try await place(tail)
-        try await WorkThreads.models.run { () throws(HoldfastError) in try plan.check(manifest) }  // Keeps (3).
+        try await input.confirm(manifest)  // Keeps (3).
         return try await publish(tail)
     }
 
@@ -98,7 +133,7 @@ package struct Pusher<Plane: UploadPlane>: Sendable {
     /// If the answer to a publish is lost, the push publishes again. This publishes the upload only once: every later
     /// publish gets the answer of the first one.
     private func publish(_ tail: ManifestChunks) async throws(HoldfastError) -> PushResult {
-        var totals = UploadTotals(bytes: plan.totalBytes, files: plan.files.count, chunks: ledger.count)
+        var totals = UploadTotals(bytes: input.totalBytes, files: input.fileCount, chunks: ledger.count)
         var refusal: HoldfastError?
         // An earlier publish may have succeeded, and no answer has said whether it did.
         var unknown: HoldfastError?
@@ -118,7 +153,7 @@ package struct Pusher<Plane: UploadPlane>: Sendable {
             do throws(HoldfastError) {
                 let model = try await upload.publish(root: tail.root.id, totals: totals)
                 var result = PushResult(model: model, newBytes: ledger.newBytes, upload: upload.id.hex)
-                result.warnings = plan.warnings
+                result.warnings = input.warnings
                 // Whoever may not see the version must send all of it, and is told that all of it is new.
                 if result.isUnchanged, totals.newBytes == 0 { result.mendedBytes = ledger.sentBytes }
                 return result

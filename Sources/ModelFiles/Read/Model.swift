@@ -17,7 +17,8 @@ public struct Model: Sendable {
     package let manifest: Manifest
     /// Where each of `tensors` lies.
     let entries: [Manifest.Tensor]
-    package let chunks: VerifiedChunks
+    package private(set) var chunks: VerifiedChunks
+    private(set) var recent: RecentChunks
     private let indexes: [String: [Int]]
 
     /// A file without a tensor table, such as one in a format that is newer than this release.
@@ -41,6 +42,14 @@ public struct Model: Sendable {
         }
     }
 
+    /// The same lists, with bytes from another source.
+    package func reading(from source: any ChunkSource) -> Model {
+        var model = self
+        model.chunks = VerifiedChunks(source.source(for: version))
+        model.recent = RecentChunks(model.chunks, of: version)
+        return model
+    }
+
     private init(
         _ version: ModelVersion, _ manifest: Manifest, _ files: [ModelFile], _ tables: HeaderTables,
         _ chunks: VerifiedChunks
@@ -48,6 +57,7 @@ public struct Model: Sendable {
         self.version = version
         self.manifest = manifest
         self.chunks = chunks
+        recent = RecentChunks(chunks, of: version)
         self.files = files
         unlistedFiles = tables.unlisted
         entries = tables.tensors
@@ -86,23 +96,36 @@ public struct Model: Sendable {
         let entry = entries[index]
         let range = entry.offset..<(entry.offset + entry.bytes)
         let pieces = pieces(of: manifest.files[entry.file], covering: range)
-        if let tensor = try await mapped(tensors[index], pieces, from: range.lowerBound) { return tensor }
+        if let tensor = try await mapped(tensors[index], pieces, from: range.lowerBound) {
+            for piece in pieces {
+                let used = range.clamped(to: piece.start..<piece.end)
+                try await chunks.source.permit(piece.chunk.id, bytes: used.count)
+            }
+            return tensor
+        }
         let memory = try await read(range, pieces, of: tensors[index].file)
         return Tensor(info: tensors[index], memory: memory, offset: 0, isMapped: false)
     }
 
     /// Reads a whole file, checked; meant for the small ones (`config.json`).
     public func data(of path: String) async throws(HoldfastError) -> [UInt8] {
-        guard let file = manifest.indexes(ofFilesAt: path).first.map({ manifest.files[$0] }) else {
-            throw version.lacks(file: path)
-        }
-        guard ModelPath.tidied(path.replacing("\\", with: "/")) == file.path.replacing("\\", with: "/") else {
-            throw HoldfastError(
-                .notFound, "'\(path)' is a folder of \(version.reference). Name a file, such as '\(file.path)'.")
-        }
+        let file = manifest.files[try index(ofFile: path)]
         let range = 0..<file.bytes
         let memory = try await read(range, pieces(of: file, covering: range), of: path)
         return memory.withBytes(from: 0, count: Int(file.bytes)) { Array($0) }
+    }
+
+    /// The index of the file that a typed path names.
+    func index(ofFile path: String) throws(HoldfastError) -> Int {
+        let place = manifest.files.count(ofLeading: { ModelPath.precedes($0.path, path) })
+        if place < manifest.files.count, manifest.files[place].path.utf8.elementsEqual(path.utf8) { return place }
+        guard let index = manifest.indexes(ofFilesAt: path).first else { throw version.lacks(file: path) }
+        let found = manifest.files[index].path
+        guard ModelPath.tidied(path.replacing("\\", with: "/")) == found.replacing("\\", with: "/") else {
+            throw HoldfastError(
+                .notFound, "'\(path)' is a folder of \(version.reference). Name a file, such as '\(found)'.")
+        }
+        return index
     }
 
     /// A chunk that holds a part of what is read.

@@ -91,7 +91,12 @@ extension Store {
 
     /// Refuses a push that has no signature and needs one, before any byte is sent.
     func checkPolicies(of name: String, for plan: PushPlan) async throws(HoldfastError) {
-        guard !plan.files.contains(where: { $0.path == SignatureBundle.path }),
+        try await checkPolicies(of: name, for: plan.files.map(\.path))
+    }
+
+    /// The same for the paths of any files.
+    func checkPolicies(of name: String, for paths: [String]) async throws(HoldfastError) {
+        guard !paths.contains(SignatureBundle.path),
             let policy = try await policyTable(of: name).all.first(where: \.requiresSignature)
         else { return }
         throw SignatureFault.missing.refusal(byPolicyFor: policy.models)

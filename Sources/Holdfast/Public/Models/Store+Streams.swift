@@ -1,0 +1,68 @@
+internal import Logging
+internal import ReplicaCore
+
+extension Store {
+    /// How long a failed push waits for the end of its upload, and how long the attempt then goes on in the background.
+    private static let abortMilliseconds = [1_000, 60_000]
+
+    /// Pushes streams as a new version of a model, with constant memory. It returns when a quorum holds every byte and
+    /// the version is visible.
+    ///
+    /// The version is the same as from a directory with these files, but this push leaves nothing out. It cannot be
+    /// resumed: if it fails or is cancelled, it aborts its upload. So `options` must have no `upload` and no patterns.
+    ///
+    /// - Parameter progress: told of bytes that the cluster has.
+    /// - Throws: `invalidArgument` for a bad path, a malformed file, or a wrong length or hash; `alreadyExists` where the
+    ///   version has another content. If a stream throws, its `HoldfastError` is passed on, and any other error becomes
+    ///   `unavailable`.
+    @discardableResult
+    public func push(
+        _ files: [FileSource], as name: String, options: PushOptions = PushOptions(),
+        progress: (@Sendable (TransferProgress) -> Void)? = nil
+    ) async throws(HoldfastError) -> PushResult {
+        guard options.upload == nil, options.include.isEmpty, options.exclude.isEmpty else {
+            throw HoldfastError(.invalidArgument, "A push from streams takes no upload to resume, and no patterns.")
+        }
+        let notes = VersionNotes(message: options.message, labels: options.labels)
+        if let refusal = notes.refusal { throw HoldfastError(refusal) }
+        try NameRules.check(name)
+        var taken: ModelVersion?
+        if let version = options.version { taken = try await takenVersion(version, of: name) }
+        try await checkPolicies(of: name, for: files.map(\.path))
+        let plan = try await StreamPlan(files)
+        if let taken, taken.bytes != plan.totalBytes || taken.files != plan.fileCount {
+            throw HoldfastError(Refusal.hasOtherContent(name, taken.version))
+        }
+        var result = try await Pusher.push(
+            plan, as: name, version: options.version, rateLimitBytesPerSecond: options.rateLimitBytesPerSecond,
+            plane: RoutedUploads(store: self, notes: notes), progress: progress,
+            // In a task of its own, because the caller's may be cancelled.
+            giveUp: { upload in await Task { await giveUp(upload, patience: Self.abortMilliseconds[...]) }.value })
+        if options.version != nil { result.warnings += await warningsIfNotLatest(result) }
+        return result
+    }
+
+    /// Opens a version that `resolve` or a list has given, without asking for it again.
+    public func open(_ version: ModelVersion) async throws(HoldfastError) -> Model {
+        try await Model.load(version, from: chunkSource)
+    }
+
+    /// The same model, whose bytes are read with this store's token and deadline. It asks no node. So a server that
+    /// shares one model among its callers must find out first whether a caller may see it, with `resolve`.
+    public func reopen(_ model: Model) -> Model { model.reading(from: chunkSource) }
+
+    private func giveUp(_ upload: UploadID, patience: ArraySlice<Int>) async {
+        guard let milliseconds = patience.first else { return }
+        do throws(HoldfastError) {
+            try await RoutedUploads(store: withTimeout(milliseconds: milliseconds)).abort(upload)
+        } catch {
+            if patience.count > 1, Attempts.isWorthRepeating(error.code) {
+                Task { await giveUp(upload, patience: patience.dropFirst()) }
+                return
+            }
+            router.logger.warning(
+                "The upload of a failed push stays open until it expires.",
+                metadata: ["upload": "\(upload)", "error": "\(error)"])
+        }
+    }
+}

@@ -1,0 +1,102 @@
+internal import HoldfastBase
+internal import NIOCore
+
+/// Cuts one stream into the chunks of a push, and holds it against its stated length.
+///
+/// Invariant: (1) `held` has the bytes from `position` on that were pulled and not yet used.
+final class StreamReader: PushReader {
+    private let file: StreamPlan.File
+    private let warn: (PushWarning) -> Void
+    private var pull: ByteOrigin.Pull?
+    private var position: UInt64 = 0
+    private var held = ByteBuffer()
+
+    /// Ends a look at a header that is longer than the bytes at hand.
+    private static let headerGoesOn = HoldfastError(.unavailable, "The header goes on.")
+
+    init(_ file: StreamPlan.File, warn: @escaping (PushWarning) -> Void) {
+        self.file = file
+        self.warn = warn
+    }
+
+    /// A GGUF header does not state its length, and the parsers cannot wait. So they get more bytes each time.
+    func layout() async throws(HoldfastError) -> FileLayout {
+        if let layout = file.layout { return layout }
+        let limit = Int(min(file.bytes, ModelLimits.streamedHeadBytesMax))
+        var wanted = ModelLimits.blockBytes
+        while true {
+            while held.readableBytes < min(wanted, limit) { held.writeImmutableBuffer(try await more()) }
+            let layout = try await WorkThreads.models.run { [file, held] () throws(HoldfastError) in
+                try Self.layout(of: file, head: held, isAll: held.readableBytes >= limit)
+            }
+            if let layout {
+                if let warning = layout.warning { warn(warning) }
+                return layout
+            }
+            wanted = 2 * held.readableBytes
+        }
+    }
+
+    func read(_ count: Int, at offset: UInt64, into buffer: ChunkBuffer) async throws(HoldfastError) {
+        if offset < position || (offset > position && file.origin.canSeek) {
+            (pull, position, held) = (nil, file.origin.canSeek ? offset : 0, ByteBuffer())
+        }
+        let end = offset + UInt64(count)
+        while position < end {
+            if held.readableBytes == 0 { held = try await more() }
+            let length = Int(min(UInt64(held.readableBytes), (position < offset ? offset : end) - position))
+            if let bytes = held.readSlice(length: length), position >= offset {
+                buffer.write(bytes, at: Int(position - offset))
+            }
+            position += UInt64(length)
+        }
+        guard end == file.bytes else { return }
+        if held.readableBytes == 0, try await next() == nil { return }
+        throw StreamPlan.refusal(of: file.path, "has more than the \(file.bytes) bytes that were stated")
+    }
+
+    /// Nil if the header goes on behind `head`.
+    private static func layout(
+        of file: StreamPlan.File, head: ByteBuffer, isAll: Bool
+    ) throws(HoldfastError) -> FileLayout? {
+        let source: GGUFHeader.Source = { (count, offset) throws(HoldfastError) in
+            let start = Int(min(offset, UInt64(head.readableBytes)))
+            let length = min(count, head.readableBytes - start)
+            guard length == count || isAll else { throw headerGoesOn }
+            return head.getBytes(at: head.readerIndex + start, length: length) ?? []
+        }
+        do throws(HoldfastError) {
+            var layout = try FileLayout(path: file.path, bytes: file.bytes, from: source)
+            if file.bytes < MissingParts.pointerBytesMax, let kind = MissingParts.pointerKind(of: Array(buffer: head)) {
+                let text = "'\(file.path)' is a \(kind.tool) pointer, and not the file itself."
+                layout.warning = PushWarning(.placeholder, text, paths: [file.path])
+            }
+            return layout
+        } catch {
+            guard error == headerGoesOn else { throw error }
+            return nil
+        }
+    }
+
+    /// More bytes, which the file must have.
+    private func more() async throws(HoldfastError) -> ByteBuffer {
+        if let bytes = try await next() { return bytes }
+        let count = position + UInt64(held.readableBytes)
+        throw StreamPlan.refusal(of: file.path, "ends after \(count) bytes, but \(file.bytes) were stated")
+    }
+
+    /// The next bytes, never none; nil at the end.
+    private func next() async throws(HoldfastError) -> ByteBuffer? {
+        do {
+            if pull == nil { pull = try await file.origin.open(at: position) }
+            while true {
+                let bytes = try await pull?()
+                // Many sequences just end when their task is cancelled.
+                try Task.checkCancellation()
+                if bytes?.readableBytes != 0 { return bytes }
+            }
+        } catch {
+            throw HoldfastError(wrapping: error)
+        }
+    }
+}
