@@ -9,7 +9,8 @@ package struct Signer: Sendable {
 
     /// From 1970 to the date that means "no end" (RFC 5280, 4.1.2.5), so that no clock matters.
     package static let always: ClosedRange<Int64> = 0...253_402_300_799
-    private static let hostsMax = 8
+    /// A node has up to six of its own, and 16 from its operator.
+    private static let hostsMax = 22
 
     /// Signs as an authority.
     package init(authority key: PrivateKey) {
@@ -42,9 +43,11 @@ package struct Signer: Sendable {
         return certificate
     }
 
-    private static func alternativeName(_ host: String) -> String? {
-        guard (1...253).contains(host.utf8.count),
-            host.allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber || ".-_:".contains($0)) })
+    /// How a certificate has a host; nil if it is neither an IP address nor a name, which may begin with `*.`.
+    package static func alternativeName(_ host: String) -> String? {
+        let rest = host.trimmingPrefix("*.")
+        guard !rest.isEmpty, host.utf8.count <= 253,
+            rest.allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber || ".-_:".contains($0)) })
         else { return nil }
         var address = in6_addr()
         if inet_pton(AF_INET, host, &address) == 1 || inet_pton(AF_INET6, host, &address) == 1 { return "IP:" + host }

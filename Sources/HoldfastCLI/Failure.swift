@@ -59,7 +59,7 @@ struct Failure: Error, Equatable {
 
     /// Errors repeat wrong arguments, and a token may have been typed in the wrong place.
     private static func withoutSecrets(_ text: String) -> String {
-        text.replacing(/(hold[js]?_[0-9A-Za-z]{8})[0-9A-Za-z]{32,}/) { "\($0.1)…" }
+        text.replacing(/((?:hold[js]?_|hf_hold)[0-9A-Za-z]{8})[0-9A-Za-z]{32,}/) { "\($0.1)…" }
     }
 
     /// `command` with the cluster or directory that `arguments` name, if it needs one and names none.

@@ -27,8 +27,8 @@ REQUESTS = [(each.name, each.purpose, each.kind, each.field.honest) for each in 
 # No node has these requests.
 NONSENSE = re.compile("unknown|nobody asked|state [04]")
 # Every valid token may send these. The answers tell it only about itself, and where the nodes are.
-FOR_EVERY_TOKEN = re.compile("access, (whoami|ping|tokens|check)|cluster, (members|authority)|model, (uploads|policies)|"
-                             "site, epoch|stopWatch|session|chunkMessage, (have|locate|suspect)")
+FOR_EVERY_TOKEN = re.compile("access, (whoami|ping|tokens|check|doors)|cluster, (members|authority)|acting|"
+                             "model, (uploads|policies)|site, epoch|stopWatch|session|chunkMessage, (have|locate|suspect)")
 
 
 def token(cluster, *arguments): return cluster.run("access", "token", "create", *arguments).stdout.decode().strip()

@@ -11,6 +11,8 @@ internal import Storage
 struct ChunkGate: Sendable {
     let parts: NodeParts
     let sender: Sender
+    /// Whether the sender gets only the chunks of versions, also if it may take snapshots.
+    var readsOnlyVersions = false
 
     private var keeper: ChunkKeeper { parts.chunks.keeper }
 
@@ -28,7 +30,7 @@ struct ChunkGate: Sendable {
         if sender.isMember { return nil }
         let rights = rights
         var model = try await version(of: get)
-        if rights.seesEveryChunk {
+        if rights.seesEveryChunk, !readsOnlyVersions {
             if model == nil { try await logProtected([get.id], action: "model.read") }
             return model
         }

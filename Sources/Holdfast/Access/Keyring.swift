@@ -34,6 +34,7 @@ final class Keyring: Sendable {
         var keys: NodeKeys
         var endMilliseconds: UInt64 = 0
         var failure: String?
+        var hosts: [String] = []
         /// The keys of the nodes that this node has found at their addresses.
         var met: [UInt64: PublicKey] = [:]
     }
@@ -42,6 +43,7 @@ final class Keyring: Sendable {
     let firstToken: (id: String, secretHash: Digest)?
     private let files: KeyFiles
     private let formattedEndpoint: String?
+    private let moreHosts: [String]
     private let lifetime: UInt64
     private let logger: Logger
     /// Held during work on the disk, so the control loop never takes it.
@@ -58,6 +60,7 @@ final class Keyring: Sendable {
         let keys = try NodeKeys(node: identity.node, key: try files.readKey(), trust: try files.readTrust())
         firstToken = try files.readSecrets().firstToken
         formattedEndpoint = identity.members.first { $0.node == identity.node }?.endpoint
+        moreHosts = configuration.certificateNames
         lifetime = UInt64(configuration.certificateMilliseconds)
         self.files = files
         self.logger = logger
@@ -79,6 +82,9 @@ final class Keyring: Sendable {
     var daysLeft: Double {
         max(0, Double(facts.withLock { $0.endMilliseconds }) - Double(WallClock.milliseconds)) / 86_400_000
     }
+
+    /// The names and addresses in the TLS certificate.
+    var hosts: [String] { facts.withLock { $0.hosts } }
 
     /// Why the last renewal failed, if so.
     var failure: String? { facts.withLock { $0.failure } }
@@ -128,7 +134,7 @@ final class Keyring: Sendable {
             facts.withLock { $0.keys = keys }
         }
         let named = [state.roster[keys.node]?.endpoint, formattedEndpoint].map { $0.flatMap { Endpoint($0)?.host } }
-        let hosts = (named + [work.listeningHost]).compactMap { $0 } + ["localhost", "127.0.0.1", "::1"]
+        let hosts = (named + [work.listeningHost]).compactMap { $0 } + ["localhost", "127.0.0.1", "::1"] + moreHosts
         let content = Content(
             chain: trust.chain(of: keys.node), hosts: Set(hosts).sorted(), otherSite: state.site.trust.certificates)
         // Keeps (2).
@@ -156,6 +162,6 @@ final class Keyring: Sendable {
         try work.tls?.replace(chain: Array(all), key: key.der)
         work.shown = content
         work.fresh = now..<now + UInt64.random(in: lifetime / 2...lifetime * 2 / 3)
-        facts.withLock { $0.endMilliseconds = end }
+        facts.withLock { ($0.endMilliseconds, $0.hosts) = (end, content.hosts) }
     }
 }

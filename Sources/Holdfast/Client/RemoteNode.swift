@@ -306,7 +306,7 @@ extension FrameKind {
     var purpose: Purpose {
         switch self {
         case .consensus, .logFloor, .snapshotRefused: .consensus
-        case .putChunk, .getChunk, .siteChunk, .snapshotPart, .backupObject: .bulk
+        case .putChunk, .getChunk, .siteChunk, .snapshotPart, .backupObject, .actingBulk: .bulk
         default: .request
         }
     }

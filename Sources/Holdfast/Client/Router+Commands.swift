@@ -83,19 +83,25 @@ extension Router {
 
     // MARK: Sessions
 
+    /// The tokens whose sessions are kept. Another one takes the place of any of them, which then opens a new session.
+    private static let sessionsMax = 1_024
+
+    /// The session under which commands are sent now.
+    var session: ClientSession? { state.withLock { $0.sessions[credential?.id] } }
+
     private func openSession(deadline: NIODeadline) async throws(HoldfastError) -> ClientSession {
         var attempts = Attempts()
         while true {
-            if let session = state.withLock({ $0.session }) { return session }
+            if let session { return session }
             let isOpener = Mutex(false)
             let result = await withCheckedContinuation { (continuation: SessionContinuation) in
                 let opens = state.withLock { state -> Bool in
-                    if let session = state.session {
+                    if let session = state.sessions[credential?.id] {
                         continuation.resume(returning: .success(session))
                         return false
                     }
-                    defer { state.sessionOpening = (state.sessionOpening ?? []) + [continuation] }
-                    return state.sessionOpening == nil
+                    defer { state.sessionOpenings[credential?.id, default: []].append(continuation) }
+                    return state.sessionOpenings[credential?.id] == nil
                 }
                 isOpener.withLock { $0 = opens }
                 if opens { Task { await self.open(deadline: deadline) } }
@@ -128,16 +134,18 @@ extension Router {
         }
         let made = result
         let waiting = state.withLock { state -> [SessionContinuation] in
-            if case .success(let session) = made { state.session = session }
-            defer { state.sessionOpening = nil }
-            return state.sessionOpening ?? []
+            if case .success(let session) = made {
+                if state.sessions.count >= Self.sessionsMax { state.sessions.remove(at: state.sessions.startIndex) }
+                state.sessions[credential?.id] = session
+            }
+            return state.sessionOpenings.removeValue(forKey: credential?.id) ?? []
         }
         for continuation in waiting { continuation.resume(returning: made) }
     }
 
     private func drop(_ session: ClientSession) {
         state.withLock { state in
-            if state.session === session { state.session = nil }
+            if state.sessions[credential?.id] === session { state.sessions[credential?.id] = nil }
         }
     }
 }

@@ -23,7 +23,7 @@ extension Router {
             state.history = next
             // Calls to the old history must get no more answers.
             state.targets = left.map { old in Endpoint(old.name).map { makeTarget($0, next) } ?? old }
-            (state.leader, state.session, state.word, state.told) = (nil, nil, nil, [])
+            (state.leader, state.sessions, state.word, state.told) = (nil, [:], nil, [])
             state.nextLearning = .now()
             return left
         }

@@ -115,7 +115,7 @@ extension Router {
                 (state.preferred, state.uploads, state.leader) = (first, first, nil)
                 state.detour = (standby, names, state.detour?.isAnswered ?? false)
                 // Sessions do not cross sites.
-                state.session = nil
+                state.sessions = [:]
             }
             return old.filter { place(of: $0) == nil }
         }

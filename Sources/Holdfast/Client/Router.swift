@@ -21,7 +21,7 @@ final class Router: Sendable {
         case uploads
     }
 
-    struct State {
+    struct State: Sendable {
         /// The target that answered last.
         var preferred = 0
         /// The target that was last known to lead.
@@ -51,8 +51,22 @@ final class Router: Sendable {
         var outage: Outage?
         /// What requests fail with once the router is closed.
         var closure = Router.closed
-        var session: ClientSession?
-        var sessionOpening: [CheckedContinuation<Result<ClientSession, HoldfastError>, Never>]?
+        /// The router's own session under nil, and those of the tokens for which it acts.
+        var sessions: [TokenID?: ClientSession] = [:]
+        var sessionOpenings: [TokenID?: [CheckedContinuation<Result<ClientSession, HoldfastError>, Never>]] = [:]
+        var session: ClientSession? { sessions[nil] }
+    }
+
+    /// The state that a router shares with those that act for tokens.
+    final class SharedState: Sendable {
+        private let mutex: Mutex<State>
+
+        init(_ state: State) { mutex = Mutex(state) }
+
+        func withLock<Value: Sendable, Failure>(_ body: (inout State) throws(Failure) -> Value) throws(Failure) -> Value
+        {
+            try mutex.withLock { state throws(Failure) in try body(&state) }
+        }
     }
 
     /// Makes the target for an address. The target asks only nodes of this history.
@@ -63,7 +77,9 @@ final class Router: Sendable {
     /// A client that lives no longer than this need not learn.
     static let firstLearningPause = TimeAmount.seconds(1)
 
-    let state: Mutex<State>
+    let state: SharedState
+    /// For whom the requests are; nil for the process itself.
+    let credential: Credential?
     let logger: Logger
     /// All requests, and those that only a quorum can answer.
     let requests = Tally()
@@ -77,12 +93,20 @@ final class Router: Sendable {
         makeTarget: @escaping MakeTarget
     ) {
         precondition(!targets.isEmpty, "a router needs a target")
-        state = Mutex(
+        state = SharedState(
             State(
                 targets: targets, given: Set(targets.map(\.name)),
                 nextLearning: learns ? .now() + Self.firstLearningPause : nil, makeTarget: makeTarget, history: history)
         )
         self.logger = logger
+        credential = nil
+    }
+
+    /// A router with the nodes and connections of another, which asks them for somebody else.
+    init(_ other: Router, actingAs credential: Credential?) {
+        state = other.state
+        logger = other.logger
+        self.credential = credential
     }
 
     /// A client's router over these addresses.
@@ -126,6 +150,7 @@ final class Router: Sendable {
     ) async throws(HoldfastError) -> ByteBuffer {
         let needsNewest = needsNewest ?? Self.needsNewest(kind, body)
         let needsQuorum = needsQuorum || needsNewest || route == .leader
+        let (sentKind, sentBody) = credential?.wrap(kind, body) ?? (kind, body)
         return try await ask(
             route, isWrite: isWrite, needsQuorum: needsQuorum, deadline: deadline, in: history ?? self.history
         ) {
@@ -135,7 +160,7 @@ final class Router: Sendable {
             } else if isOfPrimary || kind == .range {
                 self.state.withLock { $0.staleReader = target.name }
             }
-            let answer = try await target.call(kind, body, deadline: min(deadline, .now() + attempt))
+            let answer = try await target.call(sentKind, sentBody, deadline: min(deadline, .now() + attempt))
             self.answered(target, route)
             if needsNewest { self.answeredAsPrimary(target) }
             return answer
@@ -147,7 +172,10 @@ final class Router: Sendable {
         _ request: WatchRequest, deadline: NIODeadline, in history: ClientHistory,
         take: @escaping @Sendable (Result<WatchFrame, HoldfastError>) -> Void
     ) async throws(HoldfastError) -> (node: any RequestTarget, stop: @Sendable () -> Void) {
-        try await ask(.any, isWrite: false, needsQuorum: false, deadline: deadline, in: history) {
+        guard credential == nil else {
+            return try await watchForToken(request, deadline: deadline, in: history, take: take)
+        }
+        return try await ask(.any, isWrite: false, needsQuorum: false, deadline: deadline, in: history) {
             target throws(CallFailure) in
             self.state.withLock { $0.staleReader = target.name }
             return (target, try await target.watch(request, deadline: deadline, take: take))

@@ -1,7 +1,6 @@
 internal import ChunkReplication
 internal import NIOCore
 internal import ReplicaCore
-internal import Synchronization
 internal import Transport
 
 /// One accepted bulk connection, on the bulk loop: chunks in and out, several at a time.
@@ -17,13 +16,9 @@ final class BulkConnection: ConnectionHandler, @unchecked Sendable {
     /// The most memory that an answer takes.
     private static let answerBytesMax = TransportLimits.bulkPayloadBytesMax
 
-    /// The versions that one connection remembers.
-    private static let pulledMax = 1_024
-
     private let gate: ChunkGate
-    private let table: RequestTable
-    /// The upload numbers of the versions that were read here. Such a pull may finish if its version is deleted.
-    private let pulled = Mutex<Set<UInt64>>([])
+    private let service: RequestService
+    private let pulls = RunningPulls()
     private let account: ConnectionAccount?
     private var connection: Connection?
     private var underWay = 0
@@ -40,7 +35,7 @@ final class BulkConnection: ConnectionHandler, @unchecked Sendable {
     /// Handles a connection that has this account.
     init(service: RequestService, sender: Sender, account: ConnectionAccount?) {
         gate = ChunkGate(parts: service.parts, sender: sender)
-        table = service.table
+        self.service = service
         self.account = account
     }
 
@@ -61,7 +56,7 @@ final class BulkConnection: ConnectionHandler, @unchecked Sendable {
         Task { [account] in
             let answer: BulkAnswer
             do throws(HoldfastError) {
-                try check(header)
+                try Self.check(FrameKind(rawValue: header.kind), in: service.table, gate)
                 answer = try await carryOut(header, payload)
             } catch {
                 answer = .failure(error)
@@ -107,8 +102,8 @@ final class BulkConnection: ConnectionHandler, @unchecked Sendable {
     }
 
     /// Refuses what is no request of a bulk connection. Refuses a sender without its access.
-    private func check(_ header: FrameHeader) throws(HoldfastError) {
-        guard let entry = FrameKind(rawValue: header.kind).flatMap({ table[$0] }), case .bulk = entry.handler.place
+    static func check(_ kind: FrameKind?, in table: RequestTable, _ gate: ChunkGate) throws(HoldfastError) {
+        guard let entry = kind.flatMap({ table[$0] }), case .bulk = entry.handler.place
         else { throw HoldfastError(.incompatible, "This request is unknown on a bulk connection.") }
         entry.count.increment()
         do throws(HoldfastError) {
@@ -122,15 +117,16 @@ final class BulkConnection: ConnectionHandler, @unchecked Sendable {
     private func carryOut(_ header: FrameHeader, _ payload: ByteBuffer) async throws(HoldfastError) -> BulkAnswer {
         var body = payload
         let deadline = try RequestHead.decode(&body)
-        let kind = FrameKind(rawValue: header.kind)
-        guard kind == .getChunk else { return .payload(try await Self.answer(kind, body, deadline: deadline, gate)) }
-        let get = try ChunkGet.decode(body)
-        let model = try await gate.allow(get, running: pulled.withLock { $0 }, deadline: deadline)
-        pulled.withLock { pulled in
-            guard let number = model?.record.uploadNumber, !pulled.contains(number) else { return }
-            if pulled.count >= Self.pulledMax { pulled.removeFirst() }
-            pulled.insert(number)
+        var (kind, gate) = (FrameKind(rawValue: header.kind), self.gate)
+        if kind == .actingBulk {
+            let opened = try await ActingRequests.openBulk(&body, from: gate.sender, at: service)
+            (kind, gate) = (opened.0, opened.1)
         }
+        guard kind == .getChunk else {
+            return .payload(try await Self.answer(kind, body, deadline: deadline, gate, pulls))
+        }
+        let get = try ChunkGet.decode(body)
+        let model = try await pulls.allow(get, at: gate, deadline: deadline)
         do throws(HoldfastError) {
             let chunk = try await gate.parts.chunks.chunk(get.id)
             try gate.serve(chunk.byteCount, of: model)
@@ -150,7 +146,7 @@ final class BulkConnection: ConnectionHandler, @unchecked Sendable {
 
     /// Carries out one request for bytes.
     static func answer(
-        _ kind: FrameKind?, _ payload: ByteBuffer, deadline: NIODeadline, _ gate: ChunkGate
+        _ kind: FrameKind?, _ payload: ByteBuffer, deadline: NIODeadline, _ gate: ChunkGate, _ pulls: RunningPulls
     ) async throws(HoldfastError) -> ByteBuffer {
         let (chunks, snapshots) = (gate.parts.chunks, gate.parts.snapshots)
         switch kind {
@@ -161,7 +157,7 @@ final class BulkConnection: ConnectionHandler, @unchecked Sendable {
             return ByteBuffer()
         case .getChunk:
             let get = try ChunkGet.decode(payload)
-            let model = try await gate.allow(get, running: [], deadline: deadline)
+            let model = try await pulls.allow(get, at: gate, deadline: deadline)
             return try await gate.bytes(of: get.id, in: model, deadline: deadline)
         case .siteChunk:
             guard let id = chunkID(in: payload) else {

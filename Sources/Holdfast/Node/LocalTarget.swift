@@ -75,8 +75,11 @@ final class LocalTarget: RequestTarget {
         do throws(HoldfastError) {
             var body = body
             if kind == .putChunk { _ = try RequestHead.decode(&body) }
-            return try await BulkConnection.answer(
-                kind, body, deadline: deadline, ChunkGate(parts: member.service.parts, sender: Sender(.owner)))
+            var (kind, gate) = (kind, ChunkGate(parts: member.service.parts, sender: Sender(.owner)))
+            if kind == .actingBulk {
+                (kind, gate) = try await ActingRequests.openBulk(&body, from: gate.sender, at: member.service)
+            }
+            return try await BulkConnection.answer(kind, body, deadline: deadline, gate, member.service.pulls)
         } catch {
             throw CallFailure(error: error, mayHaveHappened: false, isAnswer: true)
         }

@@ -16,6 +16,7 @@ extension Member {
             MemberJob("disk use", isAwaited: false) { [use = parts.diskUse] in await use.run() },
             MemberJob("backups", isAwaited: true) { [backups] in await backups.run() },
             MemberJob("trust", isAwaited: false) { [services] in await TrustKeeper(node: services).run() },
+            MemberJob("S3 keys", isAwaited: false) { [s3 = service.s3] in await s3.run() },
             MemberJob("growth", isAwaited: false) { [services] in await Reconfiguration.keepGrowing(at: services) },
         ]
     }

@@ -340,6 +340,7 @@ extension NodeConfiguration {
         guard certificateMilliseconds >= 1_000 else {
             throw HoldfastError(.invalidArgument, "certificateMilliseconds must be 1000 or more.")
         }
+        try checkCertificateNames()
         if joinToken != nil, join.isEmpty {
             throw HoldfastError(.invalidArgument, "A join token does not say where its cluster is. Add --join HOST.")
         }

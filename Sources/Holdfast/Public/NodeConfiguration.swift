@@ -1,3 +1,4 @@
+internal import Certificates
 internal import ReplicaCore
 internal import Storage
 
@@ -43,6 +44,10 @@ public struct NodeConfiguration: Sendable {
     public var timeoutMilliseconds = 30_000
     /// How long this node's certificates are valid. It renews them before two thirds of that time are over.
     public var certificateMilliseconds = 30 * 24 * 3_600_000
+    /// More names and IP addresses for this node's certificates, such as a load balancer's or `*.models.example.com`:
+    /// at most 16, with 2,000 characters in all. HTTPS clients refuse a node under any name but these, its own address
+    /// and `localhost`.
+    public var certificateNames: [String] = []
     /// RocksDB's block cache.
     public var rowCacheBytes = 32 << 20
     /// Whether the node suspends a token that is refused very often, deletes very much, or pulls all that it may read.
@@ -85,4 +90,19 @@ public struct NodeConfiguration: Sendable {
 
     /// A configuration of `kind` with every default.
     public init(_ kind: Kind) { self.kind = kind }
+
+    /// Throws unless `certificateNames` fit into a certificate.
+    func checkCertificateNames() throws(HoldfastError) {
+        guard certificateNames.count <= 16, certificateNames.joined().utf8.count <= 2_000 else {
+            throw HoldfastError(
+                .invalidArgument,
+                "certificateNames may have 16 names, with 2,000 characters in all. Use *.DOMAIN for more.")
+        }
+        if let wrong = certificateNames.first(where: { Signer.alternativeName($0) == nil }) {
+            throw HoldfastError(
+                .invalidArgument,
+                "'\(wrong)' in certificateNames is no host name and no IP address. Write it without a scheme and a port."
+            )
+        }
+    }
 }

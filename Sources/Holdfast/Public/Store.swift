@@ -11,8 +11,8 @@ internal import ReplicaCore
 /// addresses, it was recovered or restored. Then the calls under way throw `incompatible`, and the next calls use the
 /// new cluster.
 public struct Store: Sendable {
-    let router: Router
-    let chunkSource: any ChunkSource
+    private(set) var router: Router
+    private(set) var chunkSource: any ChunkSource
     private(set) var timeout: TimeAmount
 
     init(router: Router, chunkSource: any ChunkSource, timeoutMilliseconds: Int) {
@@ -23,8 +23,16 @@ public struct Store: Sendable {
 
     /// The same store with another deadline for each of its calls; at least 1 ms.
     public func withTimeout(milliseconds: Int) -> Store {
+        changing(router: router, timeout: .milliseconds(Int64(max(milliseconds, 1))))
+    }
+
+    /// The same store with another router and timeout, also for its chunks.
+    func changing(router: Router, timeout: TimeAmount) -> Store {
         var store = self
-        store.timeout = .milliseconds(Int64(max(milliseconds, 1)))
+        (store.router, store.timeout) = (router, timeout)
+        if let chunks = chunkSource as? RoutedChunks {
+            store.chunkSource = RoutedChunks(router: router, timeout: timeout, directory: chunks.directory)
+        }
         return store
     }
 

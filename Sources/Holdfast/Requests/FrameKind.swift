@@ -25,6 +25,10 @@ package enum FrameKind: UInt8, Sendable, CaseIterable {
     case call = 46
     /// Another request, which the node passes on to the leader: see `Relay`.
     case relay = 47
+    /// Another request, for the token or the signature that stands before it: see `Credential`.
+    case acting = 48
+    /// The same on bulk connections.
+    case actingBulk = 49
 
     // Keys.
     case command = 32

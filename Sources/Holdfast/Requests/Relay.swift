@@ -5,7 +5,7 @@ internal import ReplicaCore
 /// that directory knows who the owner is.
 enum Relay {
     /// The kinds that may need the leader.
-    static let kinds: [FrameKind] = [.command, .call, .chunkMessage]
+    static let kinds: [FrameKind] = [.command, .call, .chunkMessage, .acting]
 
     /// Asks the host of a directory, and through it the leader. No error names another node to ask.
     static func call(

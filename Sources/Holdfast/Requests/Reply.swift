@@ -24,7 +24,7 @@ enum Reply: Sendable {
     func fail(_ error: HoldfastError) {
         switch self {
         case .connection(let connection, let id, let bytes):
-            connection.log(error)
+            connection.log(error, of: id)
             connection.send(.failure, id: id) { ErrorCodec.encode(error, into: &$0) }
             connection.answered(bytes)
         case .local(let complete):
@@ -48,7 +48,8 @@ enum Reply: Sendable {
     }
 
     private func succeeded(_ isSent: Bool) {
-        guard case .connection(let connection, _, let bytes) = self else { return }
+        guard case .connection(let connection, let id, let bytes) = self else { return }
+        if !connection.carried.isEmpty { connection.carried[id] = nil }
         guard !isSent else { return connection.answered(bytes) }
         // The answer is too long for a frame, or the connection has no room; then it has none for this error either.
         // The caller must not wait in vain. A command is already applied. If the caller asks again, its session returns

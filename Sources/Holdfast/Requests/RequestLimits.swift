@@ -47,6 +47,7 @@ enum RequestLimits {
     static func cost(of kind: FrameKind?, payloadBytes: Int) -> Int {
         switch kind {
         case .command: recordBytes + 2 * payloadBytes
+        case .acting: taskBytes + 2 * payloadBytes
         case .range, .watch, .stopWatch, nil: recordBytes + payloadBytes
         default: taskBytes + payloadBytes
         }

@@ -18,6 +18,9 @@ final class RequestService: @unchecked Sendable {
     let logger: Logger
     let table: RequestTable
     let gate: TokenGate
+    let s3: S3Secrets
+    /// The pulls that have no bulk connection.
+    let pulls = RunningPulls()
     /// What the handlers of the table use.
     let parts: NodeParts
     private let space: SpaceWatch
@@ -39,6 +42,7 @@ final class RequestService: @unchecked Sendable {
         state = replica.state
         self.figures = figures
         gate = TokenGate(replica: replica, log: parts.accessLog)
+        s3 = S3Secrets(parts)
         table = RequestTable(figures: figures)
         self.logger = logger
     }
@@ -168,7 +172,7 @@ final class RequestService: @unchecked Sendable {
         // Only a member may say for whom it proposes.
         if envelope.sender != .cluster { try state.require(.members, of: sender) }
         // Commands that this node proposes itself do not come over a connection.
-        if case .connection = reply { try checkAuthor(of: envelope.command, sender) }
+        if reply.owner != nil || !sender.isMember { try checkAuthor(of: envelope.command, sender) }
         if let refusal = envelope.command.refusal { throw HoldfastError(refusal) }
         if case .deletion(let asked) = envelope.command, asked.retires, replica.raft.role == .leader,
             state.now.featureVersion < FeatureVersion.fourth

@@ -30,7 +30,7 @@ struct RequestTable: Sendable {
         KeyRequests.handlers + ModelRequests.handlers + ClusterRequests.handlers + JoinRequests.handlers
             + NodeRequests.handlers + PolicyRequests.handlers
             + SiteRequests.handlers + LinkRequests.handlers + ModelLogRequests.handlers + SpaceRequests.handlers
-            + AuditRequests.handlers + AccessRequests.handlers + BackupRequests.handlers
+            + AuditRequests.handlers + AccessRequests.handlers + BackupRequests.handlers + ActingRequests.handlers
     }
 
     /// The request with frames of this kind.

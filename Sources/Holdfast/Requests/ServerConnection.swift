@@ -25,6 +25,8 @@ final class ServerConnection: ConnectionHandler, @unchecked Sendable {
     private var underWay = Tally()
     private var isReadHeld = false
     private var delayed: [ReadJob] = []
+    /// For whom the other end has sent those of its unanswered requests that are not its own, by their IDs.
+    var carried: [UInt64: Sender] = [:]
     /// The numbers of the watches that use this connection.
     var watches: Set<UInt64> = [] { didSet { showUse() } }
 
@@ -111,7 +113,11 @@ final class ServerConnection: ConnectionHandler, @unchecked Sendable {
     var isOpen: Bool { connection != nil }
 
     /// Logs an error for the other end, if it is a refusal.
-    func log(_ error: HoldfastError) { service.parts.accessLog.answered(sender, with: error) }
+    func log(_ error: HoldfastError, of id: UInt64) {
+        let sender = carried.removeValue(forKey: id) ?? sender
+        // A wrong token was logged when it was checked.
+        if sender.who != .stranger { service.parts.accessLog.answered(sender, with: error) }
+    }
 
     /// Why the other end lacks this access now, if so.
     func refusal(of access: Access) -> HoldfastError? {

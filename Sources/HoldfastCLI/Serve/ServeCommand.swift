@@ -36,6 +36,8 @@ struct ServeCommand: AsyncParsableCommand {
                 + "Port 0 lets the system choose.", valueName: "host:port"
         ))
     var listen: String?
+    @Option(help: ArgumentHelp("More names under which HTTPS clients reach the node.", valueName: "host,…"))
+    var certificateNames: String?
     @Flag(help: "Keep the directory encrypted. It must be empty at first.")
     var encrypt = false
     @Flag(help: "Suspend tokens that act as if they were stolen.")
@@ -138,6 +140,7 @@ struct ServeCommand: AsyncParsableCommand {
         flags[.join] = join
         flags[.joinToken] = joinToken
         flags[.certificateMilliseconds] = certificateMilliseconds
+        flags[.certificateNames] = certificateNames
         flags[.replace] = replace
         flags[.heartbeatMilliseconds] = heartbeatMilliseconds
         flags[.electionMilliseconds] = electionMilliseconds

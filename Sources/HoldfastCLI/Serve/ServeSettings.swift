@@ -12,7 +12,7 @@ struct ServeSettings {
         case rowCacheBytes, uploadIdleMilliseconds, sweepMilliseconds, historyMilliseconds, auditMilliseconds
         case logBytesMax, logEntriesMax, absenceMilliseconds, snapshotBytesPerSecond
         case encrypt, keyFile
-        case joinToken, certificateMilliseconds
+        case joinToken, certificateMilliseconds, certificateNames
         case scrubMilliseconds, scrubBytesPerSecond, autoSuspend
         case featureVersionMax, logLevel
 
@@ -72,6 +72,8 @@ struct ServeSettings {
             }
         }
         try set(.certificateMilliseconds, &configuration.certificateMilliseconds)
+        configuration.certificateNames =
+            values[.certificateNames]?.text.split { $0 == "," || $0 == " " }.map(String.init) ?? []
         configuration.replace = try number(.replace).map { UInt64($0) }
         try set(.heartbeatMilliseconds, &configuration.heartbeatMilliseconds)
         try set(.electionMilliseconds, &configuration.electionMilliseconds)

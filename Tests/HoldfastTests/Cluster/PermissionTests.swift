@@ -80,7 +80,7 @@ extension ClusterTests {
                         "command", "key.range", "key.watch", "key.stopWatch", "cluster.members", "site.epoch",
                         "cluster.authority", "access.whoami", "access.ping", "access.tokens", "access.check",
                         "model.policies",
-                        "model.uploads", "chunk.message",
+                        "model.uploads", "chunk.message", "acting", "acting.bulk", "access.doors",
                     ])
                 let forged = Envelope(session: 1, time: 0, command: .openSession, sender: Sender(.owner))
                 #expect(await line.error(of: .command, ByteBuffer(bytes: forged.encoded()))?.code == .permissionDenied)

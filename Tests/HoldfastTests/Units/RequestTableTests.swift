@@ -132,6 +132,11 @@ import Testing
             try same(NodeRequests.orphans, #"{"after":1,"node":1}"#, #"{"orphans":["/w=="]}"#),
             try same(NodeRequests.settleOrphans, #"{"node":1}"#, "{}"),
             try same(NodeRequests.forgetOrphans, #"{"node":1}"#, "{}"),
+            try same(ActingRequests.permit, #"{"bytes":1,"chunk":"\#(zero)","model":"m@1"}"#, "{}"),
+            try same(ActingRequests.secrets, #"{"secrets":["\#(zero)"]}"#, #"{"secrets":[]}"#),
+            try same(
+                ActingRequests.settings, "{}",
+                #"{"authorities":["a"],"certificate":"c","hosts":["h"],"secretKey":"s","tokenID":"i"}"#),
         ]
         let all = kept + (try keptOfSites()) + (try keptOfBackups())
         #expect(Set(all) == Set(RequestTable.handlers.filter { $0.kind == .call }.map(\.name)))

@@ -46,7 +46,7 @@ extension Token {
     /// - Throws: `unauthenticated`.
     public static func list(_ text: String, from source: String) throws(HoldfastError) -> [Token] {
         let words = text.split { SecretText.surroundsToken($0) || $0 == "," }
-        guard words.first?.hasPrefix("hold") == true else {
+        guard let first = words.first, first.hasPrefix("hold") || first.hasPrefix(hubPrefix) else {
             throw HoldfastError(.unauthenticated, "There is no token in \(source). A token begins with 'hold_'.")
         }
         return try words.map { word throws(HoldfastError) in

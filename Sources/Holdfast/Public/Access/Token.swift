@@ -9,7 +9,7 @@ internal import Storage
 /// configuration.tokens = [try Token(text)]
 /// ```
 ///
-/// Printing a token shows only its ID. Only `text` has the secret.
+/// Printing a token shows only its ID. Only `text` and `hubText` have the secret.
 public struct Token: Sendable, Hashable, CustomStringConvertible, CustomReflectable {
     /// What a token is for. The raw value is the start of its text.
     public enum Kind: String, Sendable, CaseIterable {
@@ -29,17 +29,22 @@ public struct Token: Sendable, Hashable, CustomStringConvertible, CustomReflecta
     var authority: Digest
     private let secret: String
 
+    /// llama.cpp drops a token unless it is `hf_` and then letters and digits.
+    static let hubPrefix = "hf_hold"
     private static let idDigits = 8
     /// 62⁴³ is the first power above 2²⁵⁶, and 62⁶ the first above 2³².
     private static let digestDigits = 43
     private static let checksumDigits = 6
 
-    /// Reads a token. White space around it does not matter.
+    /// Reads a token, as `text` or `hubText` has it. White space around it does not matter.
     ///
     /// - Throws: `unauthenticated` if the text is no token or has a typing error. The error never repeats the text.
     public init(_ text: String) throws(HoldfastError) {
         let words = text.split(whereSeparator: SecretText.surroundsToken)
-        guard let word = words.first, let kind = Kind.allCases.first(where: { word.hasPrefix($0.rawValue) }) else {
+        let first = words.first.map {
+            $0.hasPrefix(Self.hubPrefix) ? Kind.client.rawValue + $0.dropFirst(Self.hubPrefix.count) : String($0)
+        }
+        guard let word = first, let kind = Kind.allCases.first(where: { word.hasPrefix($0.rawValue) }) else {
             throw HoldfastError(.unauthenticated, "This is no token of Holdfast. A token begins with 'hold'.")
         }
         let digits = Array(word.utf8.dropFirst(kind.rawValue.utf8.count))
@@ -55,6 +60,12 @@ public struct Token: Sendable, Hashable, CustomStringConvertible, CustomReflecta
         self.authority = authority
         id = String(decoding: digits[..<Self.idDigits], as: UTF8.self)
         secret = String(decoding: digits[Self.idDigits..<secretEnd], as: UTF8.self)
+    }
+
+    /// Reads what a caller has sent as its credential; nil unless that is a whole token of Holdfast, in either spelling.
+    public init?(presented text: String) {
+        guard let token = try? Token(text) else { return nil }
+        self = token
     }
 
     /// Makes a token with a random ID and secret.
@@ -78,6 +89,10 @@ public struct Token: Sendable, Hashable, CustomStringConvertible, CustomReflecta
         let body = kind.rawValue + id + secret + Self.text(of: authority)
         return body + Self.checksum(of: body)
     }
+
+    /// The whole token as `hf_hold…`, for programs that accept only what looks like a token of the Hugging Face Hub. It
+    /// works wherever `text` does. Only a client's token has this second spelling; for another kind this is `text`.
+    public var hubText: String { kind == .client ? Self.hubPrefix + text.dropFirst(kind.rawValue.count) : text }
 
     /// What a cluster stores: the SHA-256 of the secret's 43 characters.
     var secretHash: Digest { SHA256.digest(of: Array(secret.utf8)) }
