@@ -3,9 +3,9 @@
 
     Cluster/real_clients.py SET/PROGRAM        such as hf/hf or conda/rclone
 
-Each set is installed once, into ~/.cache/holdfast/clients/SET: the Python sets by pip from PyPI, and the set `conda`
-by micromamba from conda-forge. PyTorch is always a build without CUDA. HOLDFAST_CLIENTS names a directory that has
-some sets ready.
+Each set is installed once, into ~/.cache/holdfast/clients/SET: the Python sets from PyPI, or from the mirror
+that pip uses, and the set `conda` by micromamba from conda-forge. PyTorch is always a build without CUDA.
+HOLDFAST_CLIENTS names a directory that has some sets ready.
 """
 
 import concurrent.futures
@@ -13,6 +13,7 @@ import fcntl
 import functools
 import os
 import pathlib
+import re
 import shutil
 import subprocess
 import sys
@@ -22,6 +23,8 @@ XET = "hf-xet==1.8.2"
 HUB = ["huggingface_hub==2.8.0", XET]
 TORCH = "torch==2.13.0+cpu"
 SETS = {
+    # It installs the other Python sets in a fraction of pip's processor time.
+    "uv": ["uv==0.13.15"],
     # For the quickstart and the benchmark, which should not wait for PyTorch.
     "hf": HUB,
     "hub2": [*HUB, "transformers==5.27.1", "boto3==1.43.117", "aiobotocore==3.10.0", "s3fs==2026.9.0",
@@ -37,12 +40,13 @@ class Missing(unittest.SkipTest):
     """This machine lacks a client, and cannot install it."""
 
 
-def call(*words: str | pathlib.Path) -> None:
+def call(*words: str | pathlib.Path) -> str:
     if not shutil.which(words[0]):
         raise Missing(f"PATH has no `{words[0]}`")
     done = subprocess.run(words, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
     if done.returncode != 0:
         raise Missing(" ".join(done.stdout.split())[-400:])
+    return done.stdout
 
 
 def from_conda_forge(place: pathlib.Path, *packages: str) -> None:
@@ -51,23 +55,39 @@ def from_conda_forge(place: pathlib.Path, *packages: str) -> None:
          "--override-channels", "-c", "conda-forge", *packages)
 
 
+@functools.cache
+def sources_of_pip() -> list[str]:
+    """Where pip looks for packages, as options. uv does not read pip's settings."""
+    lines = call(find("uv/pip"), "config", "list").splitlines()
+    settings = {}
+    for section in ("global", "install", ":env:"):  # The last one counts.
+        for line in lines:
+            if found := re.fullmatch(f"{section}.(index-url|extra-index-url|find-links)='(.*)'", line):
+                settings[found[1]] = found[2].replace("\\n", " ").split()
+    return [f"--{name}={value}" for name, values in settings.items() for value in values]
+
+
 def from_pypi(place: pathlib.Path, *packages: str) -> None:
-    # Python compiles only the files that a client imports, which is a small part.
-    call(place / "bin/python", "-m", "pip", "install", "-q", "--no-compile", "--only-binary", ":all:", *packages)
+    call(find("uv/uv"), "pip", "install", "--quiet", "--no-cache", "--system-certs", "--only-binary", ":all:",
+         "--python", place / "bin/python", *sources_of_pip(), *packages)
 
 
 def install(name: str, place: pathlib.Path) -> None:
     if name == "conda":
         from_conda_forge(place, *SETS[name])
         return
-    call(sys.executable, "-m", "venv", "--clear", place)
+    if name == "uv":
+        call(sys.executable, "-m", "venv", "--clear", place)
+        call(place / "bin/pip", "install", "--quiet", "--only-binary", ":all:", *SETS[name])
+        return
+    call(sys.executable, "-m", "venv", "--clear", "--without-pip", place)
     if name == "hub2":
         # The Run:ai streamer needs PyTorch, and PyPI's own build would bring gigabytes of CUDA.
         try:
             from_pypi(place, TORCH)
         except Missing:
-            print(f"pip does not find {TORCH}, so PyTorch comes from conda-forge.", file=sys.stderr, flush=True)
-            from_conda_forge(place, "python=3.11", "pip", "pytorch-cpu>=2.6")
+            print(f"pip's sources lack {TORCH}, so PyTorch comes from conda-forge.", file=sys.stderr, flush=True)
+            from_conda_forge(place, "python=3.11", "pytorch-cpu>=2.6")
     from_pypi(place, *SETS[name])
 
 
