@@ -3,6 +3,7 @@ internal import ChunkReplication
 public import CoreMetrics
 public import Logging
 internal import NIOCore
+internal import NIOHTTP1
 internal import NIOPosix
 internal import ReplicaCore
 internal import Storage
@@ -33,6 +34,7 @@ public final class HoldfastNode: Sendable {
         var fault: Member.Fault
         var shared: SharedDirectory?
         var dials: PendingDials?
+        var webHandler: WebHandler?
     }
 
     private let configuration: NodeConfiguration
@@ -295,16 +297,29 @@ public final class HoldfastNode: Sendable {
     }
 
     private func startMember(_ directory: String, isLocal: Bool) async throws(HoldfastError) {
-        let opening = try MemberOpening(
+        var opening = try MemberOpening(
             directory, isLocal: isLocal, configuration: configuration, registry: registry, factory: factory,
             logger: logger)
+        if configuration.webHandler != nil {
+            // Weak, because the store that the handler holds leads back to the listener.
+            opening.webHandler = { [weak self] request in
+                let handler = self?.phase.withLock { phase -> WebHandler? in
+                    if case .running(let running) = phase { running.webHandler } else { nil }
+                }
+                return await handler?(request)
+                    ?? WebResponse(.serviceUnavailable, body: ByteBuffer(string: "The node is starting or stopping.\n"))
+            }
+        }
         let (member, group) = try await opening.run()
         let source = RoutedChunks(
             router: member.router, timeout: .milliseconds(Int64(configuration.timeoutMilliseconds)),
             directory: member.stores.directory.layout)
         let store = Store(
             router: member.router, chunkSource: source, timeoutMilliseconds: configuration.timeoutMilliseconds)
-        began(Running(store: store, member: member, router: member.router, group: group, fault: member.fault))
+        began(
+            Running(
+                store: store, member: member, router: member.router, group: group, fault: member.fault,
+                webHandler: isLocal ? nil : configuration.webHandler?(store)))
     }
 
     private func began(_ running: Running) { phase.withLock { $0 = .running(running) } }

@@ -88,6 +88,10 @@ public struct NodeConfiguration: Sendable {
     /// The program file that this node keeps in its backups, so that a restore has it; nil for none.
     public var program: String?
 
+    /// Makes what answers HTTPS requests on a member's port, for every path but `/metrics`. The node calls it once, when
+    /// it has started. The store acts as the node, so the handler must find out who asks: see `Store.acting(as:from:)`.
+    public var webHandler: (@Sendable (Store) -> WebHandler)?
+
     /// A configuration of `kind` with every default.
     public init(_ kind: Kind) { self.kind = kind }
 
