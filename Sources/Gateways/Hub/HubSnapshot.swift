@@ -1,0 +1,44 @@
+internal import Holdfast
+
+/// The files of a model at one commit, whether the cluster has them or the upstream does. Every Hub read uses one.
+struct HubSnapshot: Sendable {
+    /// A file with at least one of its two hashes.
+    struct File: Sendable, Pathed {
+        var path: String
+        var bytes: UInt64
+        /// A file that has this is shown as one of Git LFS.
+        var sha256: String?
+        /// The SHA-1 by which git knows it.
+        var gitID: String?
+
+        /// Clients name the file by this in their caches.
+        var etag: String { sha256 ?? gitID ?? "" }
+    }
+
+    var commit: String
+    /// When it was made, since 1970.
+    var milliseconds: UInt64
+    /// Sorted by the bytes of their paths.
+    var files: [File]
+    /// Reads a range of a file, which is not empty. It gives out only bytes that it may vouch for.
+    var open: @Sendable (File, Range<UInt64>) async throws -> ByteSource
+    /// The first line is its title.
+    var message = ""
+    /// The version, if the cluster has it whole.
+    var version: ModelVersion?
+}
+
+extension HubSnapshot {
+    /// An opened version. Making `files` takes time for each file, so pass them in where they are at hand.
+    init(_ model: Model, files: [File]? = nil) {
+        self.init(
+            commit: model.version.commit, milliseconds: model.version.publishedMilliseconds,
+            files: files ?? model.files.map { File($0) },
+            open: { file, range in ByteSource(try model.bytes(of: file.path, in: range)) },
+            message: model.version.message, version: model.version)
+    }
+}
+
+extension HubSnapshot.File {
+    init(_ file: ModelFile) { self.init(path: file.path, bytes: file.bytes, sha256: file.sha256, gitID: nil) }
+}

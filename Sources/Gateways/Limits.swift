@@ -1,0 +1,32 @@
+/// The limits of the gateways. Those on heads, connections and stalled peers belong to the server.
+enum Limits {
+    /// A request gets its status after this time at the latest. Hub clients give up after 10 s.
+    static let answerTime = Duration.milliseconds(8_500)
+    /// One call to the cluster ends before `answerTime`, so that the caller learns the cluster's own reason.
+    static let callMilliseconds = 8_000
+    /// A read has two attempts in that time. The second one can go to a standby.
+    static let readAttemptMilliseconds = callMilliseconds / 2
+    /// For so long a standby answers alone, after its primary has been silent.
+    static let standbyTime = Duration.seconds(10)
+
+    /// A body of JSON, or a form. Clients name at most 1,000 paths in one, and a path has at most 4,096 bytes.
+    static let jsonBytesMax = 4 << 20
+    /// Clients nest JSON 4 deep.
+    static let jsonDepthMax = 32
+    /// The part of an error's message that goes into a header.
+    static let headerMessageBytesMax = 1_000
+
+    /// So many opened versions are kept.
+    static let openVersionsMax = 64
+    /// Their files and chunks together, each of which takes about 300 bytes. The newest version is always kept.
+    static let openItemsMax = 300_000
+    /// For so many commit IDs the version is remembered, in about 200 bytes each.
+    static let knownCommitsMax = 10_000
+
+    /// So many items of a list are encoded before other tasks get their turn: about 5 ms.
+    static let listBatchMax = 250
+    /// The models on one page of the Hub's list.
+    static let modelsPageMax = 1_000
+    /// The same if the page names their files, for which each model is opened.
+    static let fullModelsPageMax = 20
+}

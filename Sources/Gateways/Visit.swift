@@ -1,0 +1,185 @@
+internal import FoundationEssentials
+internal import Holdfast
+internal import Logging
+internal import NIOCore
+internal import NIOHTTP1
+
+/// One request: what it asks for, who asks, and how long the answer may take.
+struct Visit: Sendable {
+    let request: WebRequest
+    /// The gateway's own store. A door reads and writes through `reader()` and `writer()`.
+    let store: Store
+    /// Whether a caller without a token reads with the gateway's rights.
+    let readsWithoutToken: Bool
+    let logger: Logger
+    /// The name and port by which the caller knows this server.
+    let host: String
+    private let target: Target
+    private var deadline = ContinuousClock.now + Limits.answerTime
+
+    /// Throws a `Refusal` for a bad URL or a bad `Host`.
+    init(_ request: WebRequest, store: Store, readsWithoutToken: Bool, logger: Logger) throws {
+        (self.request, self.readsWithoutToken, self.logger) = (request, readsWithoutToken, logger)
+        self.store = store.withTimeout(milliseconds: Limits.callMilliseconds)
+        target = try Target(request.head.uri)
+        let named = request.head.headers["host"]
+        let hosts = named + (target.authority.map { [$0] } ?? [])
+        // A web page can point its own name at this machine, and could then read the answers.
+        guard !readsWithoutToken || hosts.allSatisfy(Self.isLoopback) else {
+            throw Refusal(.forbidden, "This gateway answers only as 127.0.0.1, [::1] or localhost. Use one of them.")
+        }
+        guard named.count <= 1, let host = hosts.first, Self.isHost(host) else {
+            throw Refusal(.badRequest, "The request needs one Host header with a name or an address.")
+        }
+        self.host = host
+    }
+
+    var method: HTTPMethod { request.head.method }
+    var headers: HTTPHeaders { request.head.headers }
+    /// See `Target` for these four.
+    var path: [String] { target.path }
+    var query: Query { target.query }
+    var rawPath: String { target.rawPath }
+    var rawQuery: String { target.rawQuery }
+    /// What links to this server begin with, such as `https://HOST:PORT`.
+    var origin: String { "\(request.isTLS ? "https" : "http")://\(host)" }
+
+    // MARK: Who asks
+
+    /// The caller's Holdfast token; nil if it has sent none, or only credentials for another service.
+    ///
+    /// - Throws: a 401 for a damaged token. Its owner must not get the gateway's rights instead of its own.
+    func token() throws -> Token? {
+        for text in headers["authorization"].flatMap(Self.secrets) {
+            if let token = Token(presented: text) { return token }
+            // The tokens of the public Hub have 37 characters, and any letters after `hf_`.
+            let isOurs =
+                Token.Kind.allCases.contains { text.hasPrefix($0.rawValue) }
+                || text.hasPrefix("hf_hold") && text.utf8.count != 37
+            if isOurs { throw Refusal(.unauthorized, "The token has a typing error or is cut off. Copy it again.") }
+        }
+        return nil
+    }
+
+    /// The store with the caller's rights, or with the gateway's where a caller may read without a token.
+    func reader() async throws -> Store {
+        if let token = try token() { return try await acting(as: token) }
+        guard readsWithoutToken else {
+            throw Refusal(.unauthorized, "This node needs a Holdfast token. Set one with: eval \"$(holdfast env)\"")
+        }
+        return store
+    }
+
+    /// The store with the rights of the caller's own token.
+    func writer() async throws -> Store {
+        guard let token = try token() else {
+            throw Refusal(.unauthorized, "Writing needs a Holdfast token of your own. Put it into HF_TOKEN.")
+        }
+        return try await acting(as: token)
+    }
+
+    /// Checks a token, and lets the connection count as this client's.
+    func acting(as token: Token) async throws -> Store {
+        let caller = try await store.acting(as: token, from: request.peer)
+        try await request.admit(as: token.id)
+        return caller.withTimeout(milliseconds: Limits.callMilliseconds)
+    }
+
+    // MARK: Time
+
+    /// The same request with all its time ahead, for a door that has done long work of its own.
+    func renewed() -> Visit {
+        var visit = self
+        visit.deadline = .now + Limits.answerTime
+        return visit
+    }
+
+    /// Runs `work`, and throws a 504 if it is not done `Limits.answerTime` after the request has arrived.
+    ///
+    /// It then cancels the work and does not wait for it, because a call to a silent node ends only at its own deadline.
+    func inTime<Value: Sendable>(_ work: @escaping @Sendable () async throws -> Value) async throws -> Value {
+        let (results, sink) = AsyncThrowingStream.makeStream(of: Value.self)
+        let worker = Task {
+            do { sink.yield(try await work()) } catch { sink.finish(throwing: error) }
+        }
+        let timer = Task { [deadline] in
+            try await Task.sleep(until: deadline)
+            let message = "No answer came in time. Try again, or look at the cluster with: holdfast cluster status"
+            sink.finish(throwing: Refusal(.gatewayTimeout, message))
+        }
+        defer {
+            worker.cancel()
+            timer.cancel()
+        }
+        for try await result in results { return result }
+        throw CancellationError()
+    }
+
+    // MARK: Bodies
+
+    /// Reads the body as JSON. Throws a 413 or a 400.
+    func json<Value: Decodable>(_ type: Value.Type) async throws -> Value {
+        try Self.decode(type, from: try await request.body.collect(upTo: Limits.jsonBytesMax))
+    }
+
+    /// Decodes JSON that is nested at most `Limits.jsonDepthMax` deep. Throws a 400.
+    static func decode<Value: Decodable>(_ type: Value.Type, from json: ByteBuffer) throws -> Value {
+        let data = try json.withUnsafeReadableBytes { bytes in
+            try checkDepth(bytes)
+            return Data(bytes)
+        }
+        do {
+            return try JSONDecoder().decode(type, from: data)
+        } catch DecodingError.keyNotFound(let key, _) {
+            throw Refusal(.badRequest, "The JSON of the request lacks the field '\(key.stringValue)'.")
+        } catch DecodingError.typeMismatch(_, let place), DecodingError.valueNotFound(_, let place) {
+            let field = place.codingPath.last.map { "The field '\($0.stringValue)'" } ?? "The JSON"
+            throw Refusal(.badRequest, "\(field) of the request has the wrong type.")
+        } catch {
+            throw Refusal(.badRequest, "The body of the request is not valid JSON, or has a number that is too large.")
+        }
+    }
+
+    private static func checkDepth(_ json: UnsafeRawBufferPointer) throws {
+        var (index, depth, isInText) = (0, 0, false)
+        while index < json.count {
+            switch json[index] {
+            // The decoder would take such a body for UTF-16, in which these bytes mean something else.
+            case 0: throw Refusal(.badRequest, "The JSON of a request must be UTF-8.")
+            case UInt8(ascii: "\""): isInText.toggle()
+            case UInt8(ascii: "\\"): index += 1
+            case UInt8(ascii: "["), UInt8(ascii: "{"): depth += isInText ? 0 : 1
+            case UInt8(ascii: "]"), UInt8(ascii: "}"): depth -= isInText ? 0 : 1
+            default: break
+            }
+            guard depth <= Limits.jsonDepthMax else {
+                throw Refusal(.badRequest, "The JSON of the request is nested more than \(Limits.jsonDepthMax) deep.")
+            }
+            index += 1
+        }
+    }
+
+    // MARK: Headers
+
+    /// What may be a token in an `Authorization` header: a bearer's word, or the password and the user of `Basic`.
+    private static func secrets(in header: String) -> [String] {
+        let words = header.split(whereSeparator: \.isWhitespace).map(String.init)
+        guard words.count == 2, words[0].lowercased() == "basic" else { return words }
+        let pair = String(decoding: Data(base64Encoded: words[1]) ?? Data(), as: UTF8.self)
+        return pair.split(separator: ":", maxSplits: 1).reversed().map(String.init)
+    }
+
+    private static func isHost(_ host: String) -> Bool {
+        (1...260).contains(host.utf8.count) && host.utf8.allSatisfy { $0.isLetterOrDigit || ".-_:[]".utf8.contains($0) }
+    }
+
+    private static func isLoopback(_ host: String) -> Bool {
+        var name = host.lowercased()
+        if let colon = name.lastIndex(of: ":"), UInt16(name[colon...].dropFirst()) != nil {
+            name.removeSubrange(colon...)
+        }
+        let numbers = name.split(separator: ".", omittingEmptySubsequences: false).map { UInt8($0) }
+        return name == "localhost" || name == "[::1]"
+            || numbers.count == 4 && numbers[0] == 127 && !numbers.contains(nil)
+    }
+}
