@@ -8,7 +8,8 @@ struct HoldfastCommand: AsyncParsableCommand {
         abstract: "Holdfast is a replicated store for AI models and for keys.",
         subcommands: [
             ModelCommand.self, TensorCommand.self, KeyCommand.self, ServeCommand.self, LoginCommand.self,
-            AccessCommand.self, AuditVerb.self, ClusterCommand.self, NodeCommand.self, SiteCommand.self,
+            EnvCommand.self, AccessCommand.self, AuditVerb.self, ClusterCommand.self, NodeCommand.self,
+            SiteCommand.self,
             BackupCommand.self, SnapshotCommand.self, PlanCommand.self, BenchCommand.self, CompletionCommand.self,
             VersionCommand.self,
         ]
