@@ -49,8 +49,8 @@ def signed_get(door, keys, model, status=200):
 
 
 def commit(door, model, status=200):
-    lines = [{"key": "header", "value": {"summary": "first"}},
-             {"key": "file", "value": {"path": "a.txt", "encoding": "base64", "content": base64.b64encode(b"a").decode()}}]
+    file = {"path": "a.txt", "encoding": "base64", "content": base64.b64encode(b"a").decode()}
+    lines = [{"key": "header", "value": {"summary": "first"}}, {"key": "file", "value": file}]
     return door.request("POST", f"/api/models/{model}/commit/main", "\n".join(map(json.dumps, lines)).encode(),
                         {"Content-Type": "application/x-ndjson"}, status)
 
@@ -135,8 +135,8 @@ def a_caller_has_its_own_rights_at_every_node(world):
     site("access", "token", "revoke", "ci")
     for door in doors:
         eventually("the token had ended", lambda door=door: door.get("/api/models", status=None).status == 401)
-    blamed = {each["by"] for each in site.json("audit")["events"] if each["kind"] == "refusal" and "team/m0" not in str(each)}
-    expect("door" not in blamed, "the gateway's token is blamed for its callers")
+    blamed = [each for each in site.json("audit")["events"] if each["by"] == "door" and "team/m0" not in str(each)]
+    same(blamed, [], "the gateway's token is blamed for")
     logs = "".join(each.log.read_text() for each in [gateway, *site.nodes])
     expect(token[20:50] not in logs, "a log has the token")
 
@@ -150,7 +150,8 @@ def s3_keys_work_wherever_their_token_does(world):
     team = new_token(site, "team", "reader", "--models", "team/*")
     keys, widest = keys_of(site, team), keys_of(site, site.token)
     door = node_door(site)
-    wide, narrow = Gateway(site), Gateway(site, HOLDFAST_TOKEN=new_token(site, "door", "reader", "--models", "public/*"))
+    wide = Gateway(site)
+    narrow = Gateway(site, HOLDFAST_TOKEN=new_token(site, "door", "reader", "--models", "public/*"))
     for each in (door, wide):
         same(signed_get(each, keys, "team/m").body, b"{}", "the file is")
         signed_get(each, keys, "public/m", 404)

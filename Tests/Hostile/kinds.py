@@ -256,6 +256,8 @@ MESSAGES = [
     named("model.room"),
     named("model.publish", upload=UPLOAD.hex(), name="hostile", version="1", root=CHUNK.hex(), bytes=1, files=1,
           chunks=1),
+    named("model.publishIf", upload=UPLOAD.hex(), name="hostile", ifLatest="1", root=CHUNK.hex(), bytes=1, files=1,
+          chunks=1),
     # Nobody can make this directory.
     job("backup.add", isKeyNew=False, isPaused=True, location={
         "url": "file:///proc/hostile", "key": "AGE-SECRET-KEY-19ZQFA7UDXG2HSHJK45CZ8UVKXQER8WNTH005QKM6N65SMR0LN2VQLRL4H3", "credentials": {"accessKey": "a", "secretKey": "s", "sessionToken": "t"}}),

@@ -15,14 +15,16 @@ extension ClusterTests {
                 let file = cluster.scratch("weights")
                 try Data("weights".utf8).write(to: URL(fileURLWithPath: file))
                 try await admin.setRole(
-                    AccessRole(name: "team", grants: [.init(["get", "put", "push", "pull"], models: ["a/*"], keys: ["a/*"])]))
+                    AccessRole(
+                        name: "team", grants: [.init(["get", "put", "push", "pull"], models: ["a/*"], keys: ["a/*"])]))
                 let owner = try await cluster.guest(of: follower)
                 for (number, base) in [try cluster.store(follower), owner.store, admin].enumerated() {
                     let token = try await admin.createToken("t\(number)", role: "team")
                     let store = try await base.acting(as: try Token(token.hubText), from: "192.0.2.1:5")
                     let revision = try await store.put("a/key", "1").revision
                     let again = try await base.acting(as: token)
-                    #expect(again.router.session === store.router.session && base.router.session !== store.router.session)
+                    #expect(
+                        again.router.session === store.router.session && base.router.session !== store.router.session)
                     var event: AuditEvent?
                     _ = try await admin.audit(AuditFilter(by: token.id, kind: .change)) {
                         if $0.action == "key.put" { event = $0 }

@@ -132,6 +132,10 @@ import Testing
             try same(NodeRequests.orphans, #"{"after":1,"node":1}"#, #"{"orphans":["/w=="]}"#),
             try same(NodeRequests.settleOrphans, #"{"node":1}"#, "{}"),
             try same(NodeRequests.forgetOrphans, #"{"node":1}"#, "{}"),
+            try same(
+                ModelRequests.publishIf,
+                #"{"bytes":9,"chunks":3,"files":1,"ifLatest":"1","name":"m","root":"\#(zero)","upload":"\#(UploadID(1, 2).hex)"}"#,
+                model),
             try same(ActingRequests.permit, #"{"bytes":1,"chunk":"\#(zero)","model":"m@1"}"#, "{}"),
             try same(ActingRequests.secrets, #"{"secrets":["\#(zero)"]}"#, #"{"secrets":[]}"#),
             try same(
