@@ -1,0 +1,92 @@
+internal import Holdfast
+internal import Logging
+internal import NIOHTTP1
+internal import NIOPosix
+
+extension Limits {
+    /// The digests whose version is remembered, at about 150 bytes each. Others are searched again.
+    static let placedDigestsMax = 65_536
+}
+
+/// Makes the images of versions, and finds the version that has a digest.
+///
+/// It remembers digests only to know which version to open. The caller's own list of versions decides what is served.
+actor OCIImages {
+    /// The digests in the images of a version.
+    private struct Contents {
+        var digests: Set<String>
+        /// False if the ordinary image is missing, because its layers are not hashed yet.
+        var isComplete: Bool
+    }
+
+    private let catalog: Catalog
+    private let hashes: LayerHashes
+    /// By the root of the version.
+    private var contents: [String: Contents] = [:]
+    private var digestCount = 0
+
+    init(catalog: Catalog, directory: String) {
+        (self.catalog, hashes) = (catalog, LayerHashes(directory: directory))
+    }
+
+    /// The ordinary image of a version. The first call takes as long as reading the version.
+    func image(of model: Model, logger: Logger) async throws -> OCIImage {
+        let layers = try await NIOThreadPool.singleton.runIfActive {
+            if let obstacle = OCIImage.obstacle(in: model.files) { throw obstacle }
+            return TarLayer.layers(of: model.files)
+        }
+        if let known = try await hashes.known(layers, of: model) { return OCIImage(layers: layers, hashes: known) }
+        return OCIImage(layers: layers, hashes: try await hashes.computed(layers, of: model, logger: logger))
+    }
+
+    /// The manifest or blob that has this digest in one of the versions, and that version.
+    func find(_ digest: String, isManifest: Bool, in versions: [ModelVersion], as caller: Store, for visit: Visit)
+        async throws -> (part: OCIImage.Part, model: Model)?
+    {
+        // Most people pull a version that has an alias, or a recent one.
+        let order = versions.reversed().filter { !$0.aliases.isEmpty } + versions.reversed().filter(\.aliases.isEmpty)
+        var (visit, damage) = (visit, (any Error)?.none)
+        // From cheap to dear: what is known to have it, what must be opened, and what must be hashed.
+        for round in 0..<3 {
+            for version in order {
+                let known = contents[version.root]
+                guard [known?.digests.contains(digest) == true, known == nil, known?.isComplete != true][round] else {
+                    continue
+                }
+                do {
+                    let model = try await visit.inTime { [catalog] in try await catalog.open(version, as: caller) }
+                    let made = try await images(of: model, hashing: round == 2, visit.logger)
+                    let parts = made.flatMap { isManifest ? [$0.manifest] : $0.blobs }
+                    if let part = parts.first(where: { $0.digest == digest }) { return (part, model) }
+                } catch  where [.badGateway, .notFound].contains(Refusal(error).status) {
+                    // One damaged version must not hide the others.
+                    damage = error
+                }
+                visit = visit.renewed()
+            }
+        }
+        if let damage { throw damage }
+        return nil
+    }
+
+    /// All images of a version. Without `hashing`, the ordinary one is among them only if its layers are hashed.
+    private func images(of model: Model, hashing: Bool, _ logger: Logger) async throws -> [OCIImage] {
+        var (images, layers) = try await NIOThreadPool.singleton.runIfActive {
+            let ollama = OllamaFiles(model.files)
+            let canBeImage = OCIImage.obstacle(in: model.files) == nil
+            return (ollama.weights.map(ollama.image), canBeImage ? TarLayer.layers(of: model.files) : nil)
+        }
+        var isComplete = true
+        if let layers {
+            var found = try await hashes.known(layers, of: model)
+            if found == nil, hashing { found = try await hashes.computed(layers, of: model, logger: logger) }
+            if let found { images.append(OCIImage(layers: layers, hashes: found)) }
+            isComplete = found != nil
+        }
+        let digests = Set(images.flatMap { [$0.manifest] + $0.blobs }.map(\.digest))
+        if digestCount > Limits.placedDigestsMax { (contents, digestCount) = ([:], 0) }
+        let old = contents.updateValue(Contents(digests: digests, isComplete: isComplete), forKey: model.version.root)
+        digestCount += digests.count + 1 - (old.map { $0.digests.count + 1 } ?? 0)
+        return images
+    }
+}

@@ -1,0 +1,167 @@
+internal import Holdfast
+internal import NIOHTTP1
+
+/// S3 for reading. Its one bucket has a key `NAME@VERSION/PATH` for each file, also under each alias and `latest`.
+struct S3Door: Sendable {
+    static let bucket = "models"
+    let catalog: Catalog
+
+    /// Parameters that ask for something else than a listing or the bytes of an object.
+    private static let missingFeatures: Set = [
+        "accelerate", "acl", "analytics", "attributes", "cors", "encryption", "intelligent-tiering", "inventory",
+        "legal-hold", "lifecycle", "logging", "metrics", "notification", "object-lock", "ownershipControls", "policy",
+        "policyStatus", "publicAccessBlock", "replication", "requestPayment", "retention", "session", "tagging",
+        "torrent", "uploadId", "uploads", "versionId", "versions", "website",
+    ]
+    /// Headers that a signed link may choose, each with a parameter `response-NAME`.
+    private static let chosenHeaders = ["content-type", "content-disposition", "content-language", "cache-control"]
+
+    /// Whether the request is signed or names the bucket. Git LFS of a model in the organisation `models` is the Hub's.
+    static func takes(_ visit: Visit) -> Bool {
+        S3Claim(headers: visit.headers, query: visit.query) != nil || visit.path.first == bucket && !visit.isGitLFS
+    }
+
+    func answer(_ visit: Visit) async -> WebResponse {
+        do {
+            return try await visit.inTime { try await route(visit) }
+        } catch {
+            return Self.response(Refusal(error))
+        }
+    }
+
+    /// A refusal as S3 writes it.
+    private static func response(_ refusal: Refusal) -> WebResponse {
+        let codes: [UInt: String] = [
+            400: "InvalidArgument", 401: "AccessDenied", 403: "AccessDenied", 404: "NoSuchKey",
+            412: "PreconditionFailed", 416: "InvalidRange", 500: "InternalError",
+        ]
+        let other = refusal.status.code >= 500 ? "ServiceUnavailable" : "InvalidRequest"
+        var document = S3Document("Error")
+        document.add("Code", refusal.code ?? codes[refusal.status.code] ?? other)
+        document.add("Message", refusal.message)
+        return document.response(
+            refusal.status == .unauthorized ? .forbidden : refusal.status, headers: refusal.headers)
+    }
+
+    private func route(_ visit: Visit) async throws -> WebResponse {
+        // On loopback, keys of the real S3 are ignored like any foreign credential.
+        let claim = S3Claim(headers: visit.headers, query: visit.query)
+            .flatMap { visit.readsWithoutToken && !S3Keys.isAccessKey($0.accessKey) ? nil : $0 }
+        let caller = try await caller(of: visit, claiming: claim)
+        guard visit.method == .GET || visit.method == .HEAD else {
+            throw Refusal(
+                .forbidden, code: "AccessDenied",
+                "Holdfast's S3 is only for reading. Publish a model with 'holdfast model push' or 'hf upload'.")
+        }
+        if visit.path == [""] { return Self.buckets }
+        guard visit.path.first == Self.bucket else {
+            throw Refusal(
+                .notFound, code: "NoSuchBucket",
+                "The only bucket is '\(Self.bucket)'. Put it in the path of the address, and not in the host name.")
+        }
+        if let asked = visit.query.items.first(where: { Self.missingFeatures.contains($0.name) }) {
+            throw Refusal(
+                .notImplemented, code: "NotImplemented",
+                "Holdfast's S3 has no '\(asked.name)'. It only lists keys and reads objects.")
+        }
+        let key = visit.path.dropFirst().joined(separator: "/")
+        guard key.isEmpty else { return try await object(key, for: visit, as: caller, isSigned: claim != nil) }
+        if visit.method == .HEAD { return WebResponse(.ok, headers: ["x-amz-bucket-region": "us-east-1"]) }
+        // An empty location means us-east-1, and an empty configuration that objects have no versions.
+        if visit.query["location"] != nil { return S3Document("LocationConstraint").response() }
+        if visit.query["versioning"] != nil { return S3Document("VersioningConfiguration").response() }
+        return try await S3Listing(visit.query).answer(from: catalog, as: caller)
+    }
+
+    private func caller(of visit: Visit, claiming claim: S3Claim?) async throws -> Store {
+        let advice = "Get the keys of your token with: holdfast env s3"
+        guard let claim else {
+            guard try visit.readsWithoutToken || visit.token() != nil else {
+                throw Refusal(.forbidden, code: "AccessDenied", "The request is not signed. \(advice)")
+            }
+            return try await visit.reader()
+        }
+        let signature = try claim.signature(of: visit.method, path: visit.path, now: S3Clock.now)
+        guard S3Keys.isAccessKey(claim.accessKey) else {
+            throw Refusal(.forbidden, code: "InvalidAccessKeyId", "The access key is not one of Holdfast. \(advice)")
+        }
+        do throws(HoldfastError) {
+            let caller = try await visit.store.acting(signedWith: signature, from: visit.request.peer)
+            try await visit.request.admit(as: String(claim.accessKey.trimmingPrefix("HOLD")))
+            return caller
+        } catch {
+            guard error.code == .unauthenticated else { throw Refusal(error) }
+            throw Refusal(.forbidden, code: "SignatureDoesNotMatch", error.message)
+        }
+    }
+
+    private static var buckets: WebResponse {
+        var document = S3Document("ListAllMyBucketsResult")
+        document.group("Owner") { $0.add("ID", "holdfast") }
+        document.group("Buckets") {
+            $0.group("Bucket") {
+                $0.add("Name", bucket)
+                $0.add("CreationDate", "2000-01-01T00:00:00.000Z")
+            }
+        }
+        return document.response()
+    }
+
+    private func object(_ text: String, for visit: Visit, as caller: Store, isSigned: Bool) async throws -> WebResponse
+    {
+        let missing = Refusal(
+            .notFound, code: "NoSuchKey",
+            "There is no such key, or your token may not read it. Keys are NAME@VERSION/PATH.")
+        guard let key = S3Key(text), let version = try await catalog.version(of: key.name, key.word, as: caller) else {
+            throw missing
+        }
+        let model = try await catalog.open(version, as: caller)
+        guard let file = model.files.file(at: key.path) else { throw missing }
+        let modified = Int(version.publishedMilliseconds / 1_000)
+        var headers: HTTPHeaders = ["ETag": "\"\(file.sha256)\"", "Last-Modified": S3Clock.date(modified)]
+        // A wrong If-Match comes first, and `WebResponse.file` refuses it.
+        if visit.headers.first(name: "if-match").map({ $0 == "*" || $0.contains(file.sha256) }) != false,
+            try Self.isUnchanged(visit.headers, since: modified, canGoBack: key.word != version.version)
+        {
+            return WebResponse(.notModified, headers: headers)
+        }
+        for name in Self.chosenHeaders where isSigned {
+            if let value = visit.query["response-" + name] { headers.replaceOrAdd(name: name, value: value) }
+        }
+        // A file that a browser shows as a page must not be able to read other models.
+        headers.add(name: "Content-Security-Policy", value: "sandbox")
+        guard visit.query["partNumber"] ?? "1" == "1" else {
+            throw Refusal(.rangeNotSatisfiable, code: "InvalidPartNumber", "Every object has one part. Ask for part 1.")
+        }
+        var response = try await WebResponse.file(bytes: file.bytes, headers: headers, for: visit) {
+            ByteSource(try model.bytes(of: file.path, in: $0))
+        }
+        if visit.query["partNumber"] != nil, response.status == .ok, file.bytes > 0 {
+            response.status = .partialContent
+            response.headers.add(name: "Content-Range", value: "bytes 0-\(file.bytes - 1)/\(file.bytes)")
+        }
+        return response
+    }
+
+    /// Applies the conditions on times. Each counts only without its condition on the ETag (RFC 9110, section 13.2.2).
+    ///
+    /// - Parameter canGoBack: an alias can move to an older version, so only the same time shows that it has not moved.
+    private static func isUnchanged(_ headers: HTTPHeaders, since modified: Int, canGoBack: Bool) throws -> Bool {
+        func time(_ name: String, unless stronger: String) -> Int? {
+            headers.contains(name: stronger) ? nil : headers.first(name: name).flatMap(S3Clock.seconds(ofDate:))
+        }
+        if let limit = time("if-unmodified-since", unless: "if-match"), modified > limit {
+            throw Refusal(.preconditionFailed, "The object has changed since the time in If-Unmodified-Since.")
+        }
+        guard let known = time("if-modified-since", unless: "if-none-match") else { return false }
+        return canGoBack ? modified == known : modified <= known
+    }
+}
+
+extension Visit {
+    /// Whether the path is `/NAME.git/info/lfs/…`, whatever the name.
+    var isGitLFS: Bool {
+        guard let end = path.prefix(2).firstIndex(where: { $0.hasSuffix(".git") }) else { return false }
+        return !path[end].contains("@") && path[(end + 1)...].starts(with: ["info", "lfs"])
+    }
+}
