@@ -123,7 +123,7 @@ def the_list_of_requests_is_whole(cluster):
     counted = set(re.findall(r'requests_total\{[^}]*"(\w+\.\w+)"', cluster.run("node", "metrics").stdout.decode()))
     with_own_frames = {"key.range", "key.watch", "key.stopWatch", "chunk.message", "chunk.put", "chunk.get",
                        "snapshot.part", "site.poll", "site.chunks", "site.seed", "site.rows", "site.chunk",
-                       "backup.object"}
+                       "backup.object", "acting.bulk"}
     missing = counted - with_own_frames - {each.name.replace(", ", ".") for each in MESSAGES}
     if missing or len(counted) < 50:
         raise Broken(f"of {len(counted)} requests, kinds.py lacks {sorted(missing)}")

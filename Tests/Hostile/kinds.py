@@ -243,7 +243,7 @@ MESSAGES = [
     named("model.uploads"),
     named("access.whoami"),
     named("access.ping"),
-    named("access.doors"),
+    named("access.doors", wantsKeys=True),
     named("access.s3Secrets", secrets=[CHUNK.hex()]),
     named("model.permit", chunk=CHUNK.hex(), model="hostile@1", bytes=1),
     request(48, "acting, token", byte("form", 1, 0, 3), string16("address"), string16("token"),

@@ -12,7 +12,7 @@ internal import ReplicaCore
 ///    gains nothing by showing it to a node.
 enum ActingRequests {
     /// The S3 keys of the caller, and what else HTTPS clients need.
-    static let settings = Request("access.doors", Nothing.self, answers: DoorSettings.self, for: .clients)
+    static let settings = Request("access.doors", DoorQuestion.self, answers: DoorSettings.self, for: .clients)
     /// Checks and records the read of a chunk whose bytes the caller has at hand.
     static let permit = Request("model.permit", ChunkUse.self, answers: Nothing.self, for: .somewhere(.pull))
     /// Take my `S3Secrets`, and give me yours.
@@ -23,7 +23,7 @@ enum ActingRequests {
         [
             Handler(.acting, "acting", for: .clients, at: .task(pass)),
             Handler(.actingBulk, "acting.bulk", for: .clients, at: .bulk),
-            .task(settings) { (_, call) async throws(HoldfastError) in try await DoorSettings(call) },
+            .task(settings) { (asked, call) async throws(HoldfastError) in try await DoorSettings(asked, call) },
             .task(permit) { (asked, call) async throws(HoldfastError) in
                 let get = try ChunkGet.decode(ByteBuffer(bytes: asked.chunk.bytes + asked.model.utf8))
                 let (gate, pulls) = (call.gate, call.service.pulls)
@@ -126,6 +126,11 @@ enum ActingRequests {
     }
 }
 
+struct DoorQuestion: Codable, Sendable {
+    /// The first S3 keys need room on the disk, which clients of the Hub can do without.
+    var wantsKeys: Bool
+}
+
 struct ChunkUse: Codable, Sendable {
     var chunk: ChunkID
     /// `NAME@VERSION`.
@@ -136,6 +141,7 @@ struct ChunkUse: Codable, Sendable {
 /// What HTTPS clients need to use one node with one token.
 package struct DoorSettings: Codable, Sendable {
     package var tokenID: String
+    /// Empty unless the caller wanted keys.
     private var secretKey: String
     /// The present authority, as PEM.
     package var certificate: String
@@ -146,14 +152,14 @@ package struct DoorSettings: Codable, Sendable {
 
     package var keys: S3Keys { S3Keys(accessKey: S3Keys.prefix + tokenID, secretKey: secretKey) }
 
-    fileprivate init(_ call: Call) async throws(HoldfastError) {
+    fileprivate init(_ asked: DoorQuestion, _ call: Call) async throws(HoldfastError) {
         guard let token = call.sender.token.flatMap({ call.parts.state.access[$0] }) else {
             throw HoldfastError(
                 .invalidArgument,
                 "S3 keys belong to a token, and this caller has none. See: holdfast access token --help")
         }
         tokenID = token.id.description
-        secretKey = try await call.service.s3.secretKey(of: token)
+        secretKey = asked.wantsKeys ? try await call.service.s3.secretKey(of: token) : ""
         let keys = call.parts.keyring.keys
         let present = keys.root.key.fingerprint
         certificate = keys.root.pem

@@ -103,7 +103,7 @@ final class S3Secrets: Sendable {
 
     /// With the token's hash in it, a removed member cannot derive the keys of tokens that were made since.
     private static func secretKey(of token: TokenRecord, from secret: Digest) -> String {
-        let message = Array("holdfast s3 key:\(token.id)".utf8) + token.secretHash.bytes
+        let message = Array("S3 key of the Holdfast token \(token.id)".utf8) + token.secretHash.bytes
         return String(HMAC.sha256(key: secret.bytes, message).hex.prefix(40))
     }
 

@@ -31,7 +31,9 @@ struct EnvCommand: AsyncParsableCommand {
                 "The variables need a node's address and a token, and a directory has neither. Name a cluster with "
                     + "--endpoint, or serve the directory with: holdfast gateway --help")
         }
-        let (settings, endpoint) = try await global.withStore { (try await $0.doorSettings(), $0.answeringEndpoint) }
+        let (settings, endpoint) = try await global.withStore {
+            (try await $0.doorSettings(withKeys: clients != .hub), $0.answeringEndpoint)
+        }
         let named = try global.tokens()
         guard let endpoint,
             let token = try (named.isEmpty ? Token.find() : named).first(where: { $0.id == settings.tokenID })

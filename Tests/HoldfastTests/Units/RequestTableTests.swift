@@ -139,7 +139,7 @@ import Testing
             try same(ActingRequests.permit, #"{"bytes":1,"chunk":"\#(zero)","model":"m@1"}"#, "{}"),
             try same(ActingRequests.secrets, #"{"secrets":["\#(zero)"]}"#, #"{"secrets":[]}"#),
             try same(
-                ActingRequests.settings, "{}",
+                ActingRequests.settings, #"{"wantsKeys":true}"#,
                 #"{"authorities":["a"],"certificate":"c","hosts":["h"],"secretKey":"s","tokenID":"i"}"#),
         ]
         let all = kept + (try keptOfSites()) + (try keptOfBackups())

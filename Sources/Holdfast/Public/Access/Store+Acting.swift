@@ -42,11 +42,11 @@ extension Store {
     /// They work at every node of both sites. A cluster that was restored from a backup or a snapshot has other keys.
     ///
     /// - Throws: `invalidArgument` if the store has no token: an owner's, or a member's own.
-    public func s3Keys() async throws(HoldfastError) -> S3Keys { try await doorSettings().keys }
+    public func s3Keys() async throws(HoldfastError) -> S3Keys { try await doorSettings(withKeys: true).keys }
 
     /// What the node that answers needs from HTTPS clients with this store's token.
-    package func doorSettings() async throws(HoldfastError) -> DoorSettings {
-        try await router.call(ActingRequests.settings, Nothing(), .stale, deadline: deadline)
+    package func doorSettings(withKeys: Bool) async throws(HoldfastError) -> DoorSettings {
+        try await router.call(ActingRequests.settings, DoorQuestion(wantsKeys: withKeys), .stale, deadline: deadline)
     }
 
     /// The address of the node that has answered last, as this store has dialled it.
