@@ -19,6 +19,11 @@ public struct PushOptions: Sendable {
     public var include: [String] = []
     /// Files and directories that match one of these patterns are not pushed, whatever `include` says.
     public var exclude: [String] = []
+    /// Where a push from streams keeps files of unknown length until it ends; nil for `TMPDIR`, or else `/var/tmp`.
+    public var spoolDirectory: String?
+    /// Publishes only if `latest` is as said at that moment, and otherwise throws `preconditionFailed`. So two writers that
+    /// each change the latest version do not undo each other's work. It needs the right to pull, and feature version 4.
+    public var ifLatest: ModelAlias.Condition?
 
     /// Options for one push.
     public init(
@@ -30,6 +35,13 @@ public struct PushOptions: Sendable {
         self.rateLimitBytesPerSecond = rateLimitBytesPerSecond
         self.message = message
         self.labels = labels
+    }
+
+    /// The message and the labels, checked.
+    func notes() throws(HoldfastError) -> VersionNotes {
+        let notes = VersionNotes(message: message, labels: labels)
+        if let refusal = notes.refusal { throw HoldfastError(refusal) }
+        return notes
     }
 }
 
@@ -48,8 +60,7 @@ extension Store {
         _ path: String, as name: String, options: PushOptions = PushOptions(),
         progress: (@Sendable (TransferProgress) -> Void)? = nil, began: (@Sendable (_ upload: String) -> Void)? = nil
     ) async throws(HoldfastError) -> PushResult {
-        let notes = VersionNotes(message: options.message, labels: options.labels)
-        if let refusal = notes.refusal { throw HoldfastError(refusal) }
+        let notes = try options.notes()
         let selection = try FileSelection(include: options.include, exclude: options.exclude)
         if let version = options.version { try await checkVersion(version, of: name, for: path, selection) }
         var warnings: [PushWarning] = []
@@ -58,7 +69,8 @@ extension Store {
             result = try await Pusher.push(
                 path, as: name, version: options.version, upload: options.upload, selection: selection,
                 rateLimitBytesPerSecond: options.rateLimitBytesPerSecond,
-                plane: RoutedUploads(store: self, notes: notes), progress: progress, began: began,
+                plane: RoutedUploads(store: self, notes: notes, ifLatest: options.ifLatest), progress: progress,
+                began: began,
                 admit: { (plan) async throws(HoldfastError) in
                     warnings = plan.warnings
                     try await checkPolicies(of: name, for: plan)
