@@ -35,7 +35,7 @@ struct RoutedUploads: UploadPlane {
             do throws(HoldfastError) {
                 let outcome = try await repeated(.uploadBegin(upload, name: name, version: version))
                 guard case .upload(let info) = outcome else { throw HoldfastError.unexpected(outcome) }
-                let session = router.state.withLock { $0.session?.id }
+                let session = router.session?.id
                 if info.statedBytes != bytes { try await reserve(bytes, for: info) }
                 return .open(number: info.number, session: session)
             } catch {
