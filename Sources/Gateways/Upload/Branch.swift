@@ -1,0 +1,83 @@
+internal import Holdfast
+
+/// A branch of a model: an alias. Without such an alias, `main` is `latest`.
+///
+/// A commit to `main` makes no alias, so Hub clients go on seeing what `holdfast model push` publishes.
+struct Branch: Sendable {
+    static let main = "main"
+
+    /// Where a branch stands.
+    struct Head: Sendable {
+        /// Nil before the first commit.
+        var version: ModelVersion?
+        var isAlias: Bool
+        var latest: ModelVersion?
+    }
+
+    let name: String
+    let author: Author
+    let catalog: Catalog
+
+    /// Throws if no alias can have this name.
+    init(_ revision: String, of author: Author, in catalog: Catalog) throws {
+        name = revision.hasPrefix("refs/heads/") ? String(revision.dropFirst("refs/heads/".count)) : revision
+        guard Catalog.isWord(name), name != "latest", UInt64(name) == nil, !Catalog.isCommit(name) else {
+            throw Refusal(
+                .badRequest,
+                "That cannot be the name of a branch. Use up to 64 letters, digits, '.', '_' and '-', but no number, "
+                    + "no commit ID, and not 'latest'.")
+        }
+        (self.author, self.catalog) = (author, catalog)
+    }
+
+    var isMain: Bool { name == Self.main }
+
+    /// The version that has the branch's name, as an alias or as its own.
+    func named() async throws -> ModelVersion? { try await catalog.version(of: author.name, name, as: author.store) }
+
+    func head() async throws -> Head {
+        // In this order, because a commit to another branch sets `main` before it changes `latest`.
+        let latest = try await catalog.version(of: author.name, nil, as: author.store)
+        guard let version = try await named() else {
+            return Head(version: isMain ? latest : nil, isAlias: false, latest: latest)
+        }
+        guard version.version != name else {
+            throw Refusal(.badRequest, "\(version.reference) is a tag, which never changes. Name a branch.")
+        }
+        return Head(version: version, isAlias: true, latest: latest)
+    }
+
+    /// The files at a head.
+    func open(_ head: Head) async throws -> Model? {
+        guard let version = head.version else { return nil }
+        return try await catalog.open(version, as: author.store)
+    }
+
+    /// Moves the branch to a version that was just published. Returns false if it no longer stands at `head`.
+    func move(from head: Head, to version: ModelVersion) async throws -> Bool {
+        // The publish has moved `latest`. But somebody may have made `main` an alias just before.
+        if isMain, !head.isAlias, try await named()?.root ?? version.root == version.root { return true }
+        do throws(HoldfastError) {
+            let condition = head.version.map { ModelAlias.Condition.names($0.version) } ?? .absent
+            try await author.store.setAlias(name, of: author.name, to: version.version, if: condition)
+            return true
+        } catch {
+            // A policy refuses with the same code.
+            guard error.code == .preconditionFailed, try await named()?.version != head.version?.version else {
+                throw error
+            }
+            return false
+        }
+    }
+
+    /// Makes `main` an alias of what it reads now, before a version that does not belong to it becomes `latest`.
+    static func pinMain(of author: Author, in catalog: Catalog) async throws {
+        let main = try Branch(Self.main, of: author, in: catalog)
+        guard try await main.named() == nil else { return }
+        do throws(HoldfastError) {
+            try await author.store.setAlias(Self.main, of: author.name, to: "latest", if: .absent)
+        } catch {
+            guard try await main.named() != nil else { throw error }
+        }
+    }
+}

@@ -1,0 +1,160 @@
+internal import Holdfast
+internal import Logging
+
+/// Publishes one commit, and moves its branch.
+///
+/// ```
+/// read the head ── apply the changes ── publish ── move the alias
+///      ▲                                   │             │
+///      └──────── the head has moved ───────┴─────────────┘
+/// ```
+/// The cluster checks the head in the step that moves it: the publish for `latest`, and the move for an alias. So commits
+/// through several gateways keep each other's files.
+struct Committer {
+    let commit: Commit
+    let branch: Branch
+    let spool: Spool
+    let logger: Logger
+    /// Versions of earlier attempts, at which the alias never pointed.
+    private var leftovers: [ModelVersion] = []
+    private var hasPublished = false
+
+    private var author: Author { branch.author }
+
+    init(_ commit: Commit, to branch: Branch, spool: Spool, logger: Logger) {
+        (self.commit, self.branch, self.spool, self.logger) = (commit, branch, spool, logger)
+    }
+
+    /// Returns the version at which the branch points, and which has all changes of the commit.
+    mutating func run() async throws -> ModelVersion {
+        do {
+            for _ in 0..<Limits.commitAttemptsMax {
+                guard let version = try await attempt() else { continue }
+                await deleteLeftovers()
+                return version
+            }
+            throw Refusal(.conflict, "Other commits keep moving the branch \(branch.name). Try again later.")
+        } catch {
+            await deleteLeftovers()
+            throw error
+        }
+    }
+
+    /// Nil if another commit came first.
+    private mutating func attempt() async throws -> ModelVersion? {
+        let head = try await branch.head()
+        let base = try await branch.open(head)
+        let outcome = try await offThePool { [commit] in commit.applied(to: base?.files ?? []) }
+        let hashes = Set(outcome.files.map(\.sha256))
+        // A client that has lost the answer sends the same commit again. Its parent and its deleted files are gone then.
+        let isRepeated = outcome.isUnchanged && (hasPublished || head.version?.message == commit.message)
+        if !isRepeated { try check(outcome, at: head) }
+        if outcome.isUnchanged, let version = head.version {
+            await spool.release(hashes, of: author, now: true)
+            return version
+        }
+
+        let sources = try await sources(of: outcome.files, in: base)
+        if !branch.isMain, head.latest != nil { try await Branch.pinMain(of: author, in: branch.catalog) }
+        let bytes = outcome.files.reduce(0) { $0 + min($1.bytes ?? 0, Limits.uploadedFileBytesMax) }
+        guard let result = try await publish(sources, at: head, bytes: bytes) else { return nil }
+        hasPublished = true
+        // Without an alias, readers of `main` may have seen the version.
+        let isLeftover = !result.isUnchanged && (head.isAlias || (!branch.isMain && head.latest != nil))
+        if isLeftover { leftovers.append(result.model) }
+        // A task of its own, so that a lost connection does not stop between the two steps.
+        guard try await Task(operation: { [branch] in try await branch.move(from: head, to: result.model) }).value else {
+            return nil
+        }
+        leftovers.removeAll { $0.version == result.model.version }
+        await spool.release(hashes, of: author, now: true)
+        return result.model
+    }
+
+    private func check(_ outcome: Commit.Outcome, at head: Branch.Head) throws {
+        let present = head.version?.commit ?? HubUploads.emptyCommit
+        if let parent = commit.parent, !present.hasPrefix(parent) {
+            throw Refusal(
+                .preconditionFailed, "A commit has happened since \(parent). The branch \(branch.name) is at \(present).")
+        }
+        if let path = outcome.missing {
+            // Clients look for these words.
+            throw Refusal(.notFound, code: "EntryNotFound", "A file with this name doesn't exist: \(path)")
+        }
+        guard !outcome.files.isEmpty else {
+            throw Refusal(.badRequest, "A version needs at least one file. To remove all, delete the repository.")
+        }
+    }
+
+    /// Nil if `latest` has moved.
+    private func publish(_ files: [FileSource], at head: Branch.Head, bytes: UInt64) async throws -> PushResult? {
+        var options = PushOptions(message: commit.message)
+        if head.latest == nil || (branch.isMain && !head.isAlias) {
+            options.ifLatest = head.latest.map { .names($0.version) } ?? .absent
+        }
+        // The publish waits until a quorum has the bytes. It gets a millisecond for each 10 kB.
+        let store = author.store.withTimeout(milliseconds: 30_000 + Int(min(bytes / 10_000, 3_600_000)))
+        do throws(HoldfastError) {
+            return try await store.push(files, as: author.name, options: options)
+        } catch {
+            if error.code == .preconditionFailed, options.ifLatest != nil,
+                try await branch.head().latest?.version != head.latest?.version
+            {
+                return nil
+            }
+            if [.invalidArgument, .preconditionFailed, .permissionDenied, .resourceExhausted].contains(error.code) {
+                await spool.giveUp(commit.hashes, of: author)
+            }
+            throw error
+        }
+    }
+
+    /// Finds the bytes of each file: in the commit, in the head, in the spool, or in another version of this model.
+    private func sources(of files: [Commit.File], in base: Model?) async throws -> [FileSource] {
+        var wanted = Set(files.filter { $0.content == nil }.map(\.sha256))
+        var stored: [String: (model: Model, file: ModelFile)] = [:]
+        func search(_ model: Model) {
+            for file in model.files where wanted.remove(file.sha256) != nil { stored[file.sha256] = (model, file) }
+        }
+        if let base { search(base) }
+        if let last = leftovers.last { search(try await branch.catalog.open(last, as: author.store)) }
+        let spooled = await spool.files(wanted, of: author)
+        wanted.subtract(spooled.keys)
+        if !wanted.isEmpty {
+            var roots: Set<String> = []
+            let versions = try await branch.catalog.versions(of: author.name, as: author.store)
+                .sorted { ($0.aliases.count, $0.revision) > ($1.aliases.count, $1.revision) }
+                .filter { roots.insert($0.root).inserted }
+            for version in versions.prefix(Limits.versionsSearchedMax) where !wanted.isEmpty {
+                search(try await branch.catalog.open(version, as: author.store))
+            }
+        }
+        return try files.map { file in
+            if let content = file.content { return FileSource(path: file.path, content: content) }
+            if let (model, old) = stored[file.sha256], old.bytes == file.bytes ?? old.bytes {
+                return FileSource(path: file.path, copying: old.path, of: model)
+            }
+            guard let sent = spooled[file.sha256], sent.bytes == file.bytes ?? sent.bytes else {
+                throw Refusal(
+                    .badRequest,
+                    "The commit names '\(file.path)', but this token has uploaded no file of that hash and size for "
+                        + "\(author.name) here. Upload it again.")
+            }
+            return FileSource(path: file.path, bytes: sent.bytes, sha256: file.sha256) { sent }
+        }
+    }
+
+    /// The cluster refuses to delete a version at which an alias points, so a move of unknown outcome is safe.
+    private func deleteLeftovers() async {
+        await Task { [leftovers, author, logger] in
+            for version in leftovers {
+                do throws(HoldfastError) {
+                    try await author.store.deleteModel(version.reference)
+                } catch {
+                    logger.warning(
+                        "A commit has left \(version.reference), which is on no branch.", metadata: ["error": "\(error)"])
+                }
+            }
+        }.value
+    }
+}

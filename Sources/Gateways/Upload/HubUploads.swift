@@ -1,0 +1,109 @@
+internal import Holdfast
+internal import Logging
+internal import NIOCore
+internal import NIOHTTP1
+
+/// The routes of the Hub API that write.
+///
+/// A client asks how to send its files (`preupload`), sends them to the `Spool` by Git LFS or by Xet, and then commits.
+struct HubUploads: Sendable {
+    /// The commit ID of a repository without a version.
+    static let emptyCommit = String(repeating: "0", count: 40)
+
+    let catalog: Catalog
+    let logger: Logger
+    let spool: Spool
+    let newRepositories = NewRepositories()
+    private let queue = CommitQueue()
+
+    init(directory: String, catalog: Catalog, logger: Logger) {
+        (self.catalog, self.logger, spool) = (catalog, logger, Spool(directory: directory))
+    }
+
+    /// Nil if the request is for no such route.
+    func answer(_ visit: Visit) async throws -> WebResponse? {
+        let (path, method) = (visit.path, visit.method)
+        switch (method, path) {
+        case (.POST, ["api", "repos", "create"]): return try await createRepository(visit)
+        case (.DELETE, ["api", "repos", "delete"]), (.POST, ["api", "repos", "delete"]):
+            return try await deleteRepository(visit)
+        case (.POST, ["api", "repos", "move"]): return try await moveRepository(visit)
+        case (.POST, ["api", "validate-yaml"]):
+            _ = try await visit.inTime { try await visit.reader() }
+            _ = try await visit.request.body.collect(upTo: Limits.jsonBytesMax)
+            return try .json(["errors": [String](), "warnings": []])
+        default: break
+        }
+        if method == .POST, path.suffix(4) == ["info", "lfs", "objects", "batch"] {
+            let repository = path.dropLast(4).joined(separator: "/")
+            guard repository.hasSuffix(".git") else { return nil }
+            return try await batch(visit, of: Self.name(of: String(repository.dropLast(4))))
+        }
+        if method == .PUT, path.count == 4, path.starts(with: ["api", "lfs"]) {
+            return try await receiveObject(path[3], in: path[2], visit)
+        }
+        if path.count > 3, path.starts(with: ["api", "xet"]) { return try await answerXet(Array(path[3...]), visit) }
+
+        guard let address = HubAddress(api: path), let action = address.rest.first else { return nil }
+        let (name, word) = (address.name, address.rest.dropFirst().joined(separator: "/"))
+        switch (method, action) {
+        case (.POST, "preupload"): return try await preupload(visit, to: try await branch(word, of: name, visit))
+        case (.GET, "xet-write-token"): return try await beginXet(visit, to: try await branch(word, of: name, visit))
+        case (.POST, "commit"): return try await commit(visit, to: try await branch(word, of: name, visit))
+        case (.POST, "branch"): return try await createBranch(word, of: name, visit)
+        case (.DELETE, "branch"): return try await deleteBranch(word, of: name, visit)
+        case (.POST, "tag"): return try await createTag(at: word, of: name, visit)
+        case (.DELETE, "tag"): return try await deleteTag(word, of: name, visit)
+        default: return nil
+        }
+    }
+
+    /// Whether the caller has made this repository, and nobody has committed to it here.
+    func isNew(_ name: String, for visit: Visit) async -> Bool {
+        // The door refuses a mistyped token before it asks.
+        guard let token = try? visit.token() else { return false }
+        return await newRepositories.has(Branch.main, of: Author.ID(token: token.id, name: name))
+    }
+
+    /// The address of a repository. Clients of version 2 refuse one without an organisation, so `_` stands for none.
+    static func url(of name: String, _ visit: Visit) -> String {
+        "\(visit.origin)/\(name.contains("/") ? "" : "_/")\(name)"
+    }
+
+    /// The model that a repository's ID means.
+    static func name(of repository: String) -> String {
+        repository.hasPrefix("_/") ? String(repository.dropFirst(2)) : repository
+    }
+
+    /// A branch to which the caller may commit, and its head.
+    func branch(_ revision: String, of name: String, _ visit: Visit) async throws -> (Branch, Branch.Head) {
+        let author = try await Author(of: visit, to: name)
+        guard !visit.query.isOn("create_pr") else {
+            throw Refusal(.badRequest, "Holdfast has no pull requests. Commit to a branch instead.")
+        }
+        let branch = try Branch(revision, of: author, in: catalog)
+        return try await visit.inTime {
+            // A commit keeps the files that it does not name, so it must be able to read them.
+            try await author.require("push", "pull")
+            let head = try await branch.head()
+            if head.version == nil, head.latest != nil, await !newRepositories.has(branch.name, of: author.id) {
+                throw Refusal.noRevision(branch.name, of: name)
+            }
+            if head.isAlias || !branch.isMain { try await author.require("alias") }
+            return (branch, head)
+        }
+    }
+
+    private func commit(_ visit: Visit, to target: (branch: Branch, head: Branch.Head)) async throws -> WebResponse {
+        let (branch, name) = (target.branch, target.branch.author.name)
+        let stated = visit.headers.first(name: "Content-Length").flatMap { Int($0) } ?? Limits.commitBytesMax
+        let version = try await queue.holding(min(stated, Limits.commitBytesMax)) {
+            let body = try await visit.request.body.collect(upTo: Limits.commitBytesMax)
+            var committer = Committer(try await offThePool { try Commit(body) }, to: branch, spool: spool, logger: logger)
+            return try await queue.inTurn(of: name) { try await committer.run() }
+        }
+        await newRepositories.remove([branch.name, Branch.main], of: name)
+        return try .json(
+            ["commitOid": version.commit, "commitUrl": "\(Self.url(of: name, visit))/commit/\(version.commit)"])
+    }
+}

@@ -1,0 +1,47 @@
+/// The repositories and branches that were made before their first commit.
+///
+/// The cluster has no place for a model without a version. But clients make a repository, look into it, and only then
+/// commit. So this process remembers it, for the token that made it.
+actor NewRepositories {
+    private struct Repository {
+        let made = ContinuousClock.now
+        /// Those without a commit. `main` is among them until the model has a version.
+        var branches: Set<String> = [Branch.main]
+    }
+
+    private var repositories: [Author.ID: Repository] = [:]
+
+    /// Whether the branch was made and has no commit.
+    func has(_ branch: String, of id: Author.ID) -> Bool {
+        guard let repository = repositories[id] else { return false }
+        return repository.branches.contains(branch) && repository.made.duration(to: .now) < Limits.spoolAgeMax
+    }
+
+    /// Returns false if the repository is there already.
+    func add(_ id: Author.ID) -> Bool {
+        guard !has(Branch.main, of: id) else { return false }
+        if repositories.count >= Limits.newRepositoriesMax,
+            let oldest = repositories.min(by: { $0.value.made < $1.value.made })
+        {
+            repositories[oldest.key] = nil
+        }
+        repositories[id] = Repository()
+        return true
+    }
+
+    /// Returns false if the branch is there already.
+    func add(_ branch: String, to id: Author.ID) throws -> Bool {
+        guard repositories[id]?.branches.count ?? 0 < Limits.newBranchesMax else {
+            throw Refusal(.badRequest, "A repository can have \(Limits.newBranchesMax) branches at most.")
+        }
+        return repositories[id]?.branches.insert(branch).inserted ?? false
+    }
+
+    /// Forgets branches of a model, or all of them, for every token.
+    func remove(_ branches: Set<String>? = nil, of name: String) {
+        for (id, repository) in repositories where id.name == name {
+            let left = repository.branches.subtracting(branches ?? repository.branches)
+            if left.isEmpty { repositories[id] = nil } else { repositories[id]?.branches = left }
+        }
+    }
+}
