@@ -45,7 +45,9 @@ struct Commit: Sendable {
     init(_ body: ByteBuffer) throws {
         var (rest, hasHeader) = (body, false)
         while rest.readableBytes > 0 {
-            let length = rest.withUnsafeReadableBytes { $0.firstIndex(of: UInt8(ascii: "\n")).map { $0 + 1 } ?? $0.count }
+            let length = rest.withUnsafeReadableBytes {
+                $0.firstIndex(of: UInt8(ascii: "\n")).map { $0 + 1 } ?? $0.count
+            }
             guard let text = rest.readSlice(length: length), !text.readableBytesView.allSatisfy({ $0 <= 32 }) else {
                 continue
             }
@@ -143,7 +145,9 @@ struct Commit: Sendable {
                 }
             guard let content = data.map(Array.init) else { throw malformed("'\(path)' has no content in base64") }
             return .put(
-                File(path: path, sha256: ByteBuffer(bytes: content).sha256, bytes: UInt64(content.count), content: content))
+                File(
+                    path: path, sha256: ByteBuffer(bytes: content).sha256, bytes: UInt64(content.count),
+                    content: content))
         default: throw malformed("a line has an unknown key")
         }
     }

@@ -63,7 +63,8 @@ struct Committer {
         let isLeftover = !result.isUnchanged && (head.isAlias || (!branch.isMain && head.latest != nil))
         if isLeftover { leftovers.append(result.model) }
         // A task of its own, so that a lost connection does not stop between the two steps.
-        guard try await Task(operation: { [branch] in try await branch.move(from: head, to: result.model) }).value else {
+        guard try await Task(operation: { [branch] in try await branch.move(from: head, to: result.model) }).value
+        else {
             return nil
         }
         leftovers.removeAll { $0.version == result.model.version }
@@ -75,7 +76,8 @@ struct Committer {
         let present = head.version?.commit ?? HubUploads.emptyCommit
         if let parent = commit.parent, !present.hasPrefix(parent) {
             throw Refusal(
-                .preconditionFailed, "A commit has happened since \(parent). The branch \(branch.name) is at \(present).")
+                .preconditionFailed,
+                "A commit has happened since \(parent). The branch \(branch.name) is at \(present).")
         }
         if let path = outcome.missing {
             // Clients look for these words.
@@ -152,7 +154,8 @@ struct Committer {
                     try await author.store.deleteModel(version.reference)
                 } catch {
                     logger.warning(
-                        "A commit has left \(version.reference), which is on no branch.", metadata: ["error": "\(error)"])
+                        "A commit has left \(version.reference), which is on no branch.",
+                        metadata: ["error": "\(error)"])
                 }
             }
         }.value

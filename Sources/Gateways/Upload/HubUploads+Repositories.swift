@@ -110,7 +110,8 @@ extension HubUploads {
         }
         let author = try await Author(of: visit, to: name)
         let asked = try await visit.json(Question.self)
-        guard Catalog.isWord(asked.tag), !Catalog.isCommit(asked.tag), ![Branch.main, "latest"].contains(asked.tag) else {
+        guard Catalog.isWord(asked.tag), !Catalog.isCommit(asked.tag), ![Branch.main, "latest"].contains(asked.tag)
+        else {
             throw Refusal(
                 .badRequest,
                 "That cannot be the name of a tag. Use up to 64 letters, digits, '.', '_' and '-', but no commit ID, "
@@ -137,7 +138,9 @@ extension HubUploads {
     func deleteTag(_ tag: String, of name: String, _ visit: Visit) async throws -> WebResponse {
         let author = try await Author(of: visit, to: name)
         let versions = try await versions(of: author, visit)
-        guard let version = versions.first(where: { $0.version == tag }) else { throw Refusal.noRevision(tag, of: name) }
+        guard let version = versions.first(where: { $0.version == tag }) else {
+            throw Refusal.noRevision(tag, of: name)
+        }
         try await author.require("delete")
         let others = versions.filter { $0.version != tag }
         let isMain = !versions.contains { $0.aliases.contains(Branch.main) } && versions.newest?.version == tag
@@ -177,7 +180,9 @@ extension HubUploads {
     /// Empty for a new repository. Throws for one that is missing or hidden.
     private func versions(of author: Author, _ visit: Visit) async throws -> [ModelVersion] {
         let versions = try await visit.inTime { try await catalog.versions(of: author.name, as: author.store) }
-        if versions.isEmpty, await !newRepositories.has(Branch.main, of: author.id) { throw Refusal.noModel(author.name) }
+        if versions.isEmpty, await !newRepositories.has(Branch.main, of: author.id) {
+            throw Refusal.noModel(author.name)
+        }
         return versions
     }
 
@@ -223,7 +228,8 @@ extension HubUploads {
             if taken?.isDeleted == false { throw Self.exists("\(reference)") }
             // Not 409, which `exist_ok` takes for success.
             guard taken?.root == source.root else {
-                throw Refusal(.badRequest, "\(reference) was deleted, and its name cannot be used again. Choose another.")
+                throw Refusal(
+                    .badRequest, "\(reference) was deleted, and its name cannot be used again. Choose another.")
             }
             try await store.undeleteModel(reference)
         }

@@ -81,7 +81,8 @@ extension HubUploads {
         for file in try await branch.open(head)?.files ?? [] where wanted[file.sha256] == file.bytes {
             wanted[file.sha256] = nil
         }
-        for (sha256, file) in await spool.files(Set(wanted.keys), of: branch.author) where wanted[sha256] == file.bytes {
+        for (sha256, file) in await spool.files(Set(wanted.keys), of: branch.author) where wanted[sha256] == file.bytes
+        {
             if case .plain = file.content { wanted[sha256] = nil }
         }
         let key = wanted.isEmpty ? "" : try await begin(on: branch, objects: wanted)
@@ -164,7 +165,8 @@ extension HubUploads {
 
     private static func checked(size: UInt64) throws -> UInt64 {
         guard size <= Limits.uploadedFileBytesMax else {
-            throw Refusal(.payloadTooLarge, "An uploaded file may have 1 TiB. Push a larger one with: holdfast model push")
+            throw Refusal(
+                .payloadTooLarge, "An uploaded file may have 1 TiB. Push a larger one with: holdfast model push")
         }
         return size
     }

@@ -99,7 +99,8 @@ struct HubUploads: Sendable {
         let stated = visit.headers.first(name: "Content-Length").flatMap { Int($0) } ?? Limits.commitBytesMax
         let version = try await queue.holding(min(stated, Limits.commitBytesMax)) {
             let body = try await visit.request.body.collect(upTo: Limits.commitBytesMax)
-            var committer = Committer(try await offThePool { try Commit(body) }, to: branch, spool: spool, logger: logger)
+            var committer = Committer(
+                try await offThePool { try Commit(body) }, to: branch, spool: spool, logger: logger)
             return try await queue.inTurn(of: name) { try await committer.run() }
         }
         await newRepositories.remove([branch.name, Branch.main], of: name)

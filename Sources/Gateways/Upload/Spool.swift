@@ -256,7 +256,8 @@ extension Refusal {
     static var noSession: Refusal {
         Refusal(
             .unauthorized,
-            "This upload is not known here. It has ended, or it began at another node or before a restart. Upload again.")
+            "This upload is not known here. It has ended, or it began at another node or before a restart. Upload again."
+        )
     }
 
     static func overQuota(_ quota: UInt64, of name: String) -> Refusal {

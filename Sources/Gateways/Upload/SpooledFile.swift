@@ -23,7 +23,9 @@ struct SpooledFile: AsyncSequence, Sendable {
         mutating func next() async throws -> ByteBuffer? {
             switch source.content {
             case .plain(let file, let start):
-                let (count, offset) = (Swift.min(Int(source.bytes) - done, Limits.spoolPieceBytes), start + UInt64(done))
+                let (count, offset) = (
+                    Swift.min(Int(source.bytes) - done, Limits.spoolPieceBytes), start + UInt64(done)
+                )
                 guard count > 0 else { return nil }
                 done += count
                 return try await offThePool { try file.read(count, at: offset) }
