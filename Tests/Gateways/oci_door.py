@@ -51,7 +51,7 @@ def a_version_is_an_image_that_never_changes(world):
     door = Gateway(store)
     answer = door.get("/v2/org/m/manifests/prod")
     # People pin this digest. It must stay the same in every release.
-    pinned = "sha256:PINNED"
+    pinned = "sha256:53b8f2d3e92c2222948bcb7519edb0824035f6ac189aa4b196b02a8ab0e2aab5"
     same({digest(answer.body), answer.headers["Docker-Content-Digest"]}, {pinned}, "the digest of the image")
     layers, dice = [], random.Random(1)
     for layer in answer.json["layers"]:
