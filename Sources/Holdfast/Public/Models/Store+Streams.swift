@@ -23,19 +23,18 @@ extension Store {
         guard options.upload == nil, options.include.isEmpty, options.exclude.isEmpty else {
             throw HoldfastError(.invalidArgument, "A push from streams takes no upload to resume, and no patterns.")
         }
-        let notes = VersionNotes(message: options.message, labels: options.labels)
-        if let refusal = notes.refusal { throw HoldfastError(refusal) }
+        let notes = try options.notes()
         try NameRules.check(name)
         var taken: ModelVersion?
         if let version = options.version { taken = try await takenVersion(version, of: name) }
         try await checkPolicies(of: name, for: files.map(\.path))
-        let plan = try await StreamPlan(files)
+        let plan = try await StreamPlan(files, spoolingIn: options.spoolDirectory)
         if let taken, taken.bytes != plan.totalBytes || taken.files != plan.fileCount {
             throw HoldfastError(Refusal.hasOtherContent(name, taken.version))
         }
         var result = try await Pusher.push(
             plan, as: name, version: options.version, rateLimitBytesPerSecond: options.rateLimitBytesPerSecond,
-            plane: RoutedUploads(store: self, notes: notes), progress: progress,
+            plane: RoutedUploads(store: self, notes: notes, ifLatest: options.ifLatest), progress: progress,
             // In a task of its own, because the caller's may be cancelled.
             giveUp: { upload in await Task { await giveUp(upload, patience: Self.abortMilliseconds[...]) }.value })
         if options.version != nil { result.warnings += await warningsIfNotLatest(result) }
