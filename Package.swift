@@ -50,10 +50,14 @@ let package = Package(
                 "CHoldfast", logging, http,
                 .product(name: "NIOTLS", package: "swift-nio"), .product(name: "NIOSSL", package: "swift-nio-ssl"),
             ] + nio),
+        // Opens connections to web servers, for buckets and for an upstream hub.
+        .target(
+            name: "Dialling",
+            dependencies: ["CHoldfast", http, .product(name: "NIOSSL", package: "swift-nio-ssl")] + nio),
         .target(
             name: "ObjectStores",
             dependencies: [
-                "ReplicaCore", "Storage", "CHoldfast", "CAge", http,
+                "Dialling", "ReplicaCore", "Storage", "CHoldfast", "CAge", http,
                 .product(name: "NIOSSL", package: "swift-nio-ssl"),
             ] + nio),
 
@@ -78,7 +82,7 @@ let package = Package(
         // C: hashes from libcrypto, and the LZ4 frames of Xet.
         .target(name: "CGateways", linkerSettings: [.linkedLibrary("crypto"), .linkedLibrary("lz4")]),
         // The Hub, S3 and OCI, on the public library alone.
-        .target(name: "Gateways", dependencies: ["Holdfast", "CGateways", http, logging] + nio),
+        .target(name: "Gateways", dependencies: ["Holdfast", "Dialling", "CGateways", http, logging] + nio),
         .executableTarget(
             name: "HoldfastCLI",
             dependencies: [

@@ -1,8 +1,8 @@
+internal import Dialling
 internal import Glibc
 internal import NIOCore
 internal import NIOHTTP1
 internal import NIOPosix
-internal import NIOSSL
 internal import Synchronization
 
 /// Sends HTTP/1.1 requests to one server, and keeps connections for the next ones. It never repeats a request.
@@ -17,19 +17,15 @@ final class HTTPClient: Sendable {
         var idle: [HTTPExchange] = []
     }
 
-    private let origin: HTTPOrigin
     private let patience: S3Patience
     private let state = Mutex(State())
 
-    init(origin: HTTPOrigin, patience: S3Patience) {
-        self.origin = origin
-        self.patience = patience
-    }
+    init(patience: S3Patience) { self.patience = patience }
 
     deinit { closeIdle() }
 
     /// Sends a request. Cancelling the task ends it at once.
-    func send(_ request: HTTPRequest, by route: S3Route) async throws(HTTPFailure) -> HTTPAnswer {
+    func send(_ request: HTTPRequest, by route: Route) async throws(HTTPFailure) -> HTTPAnswer {
         do {
             try await waitForTurn()
             defer { endTurn() }
@@ -78,63 +74,15 @@ final class HTTPClient: Sendable {
         }
     }
 
-    private func connect(by route: S3Route) async throws -> HTTPExchange {
-        let loop = MultiThreadedEventLoopGroup.singleton.next()
-        // Without a name, NIOSSL compares the certificate with the IP address.
-        let name = (try? SocketAddress(ipAddress: origin.host, port: origin.port)) == nil ? origin.host : nil
-        let (nearest, time) = (route.proxy?.origin ?? origin, min(patience.silence, patience.retries))
-        let connecting = ClientBootstrap(group: loop)
-            .connectTimeout(TimeAmount(time))
-            .channelOption(.tcpOption(.tcp_nodelay), value: 1)
+    private func connect(by route: Route) async throws -> HTTPExchange {
+        try await route.connect(within: min(patience.silence, patience.retries)) { [patience] channel in
             // Else the kernel takes a whole upload at once, and a slow link looks like a silent server.
-            .channelOption(.tcpOption(.init(rawValue: TCP_NOTSENT_LOWAT)), value: 2 * StoreLimits.sliceBytes)
-            .channelOption(
-                .recvAllocator,
-                value: AdaptiveRecvByteBufferAllocator(minimum: 2048, initial: 16384, maximum: 256 << 10)
-            )
-            .connect(host: nearest.host, port: nearest.port)
-            .flatMap { [origin] (channel: any Channel) -> EventLoopFuture<any Channel> in
-                let tunnel = route.proxy?.openTunnel(to: origin, on: channel, within: time)
-                return (tunnel ?? loop.makeSucceededVoidFuture()).map { channel }
-            }
-            .flatMapThrowing { [patience] (channel: any Channel) -> HTTPExchange in
-                let (pipeline, exchange) = (
-                    channel.pipeline.syncOperations, HTTPExchange(channel: channel, patience: patience)
-                )
-                do {
-                    if let tls = route.tls {
-                        try pipeline.addHandler(NIOSSLClientHandler(context: tls, serverHostname: name))
-                    }
-                    try pipeline.addHandlers(
-                        HTTPRequestEncoder(),
-                        ByteToMessageHandler(HTTPResponseDecoder(informationalResponseStrategy: .forward)), exchange)
-                } catch {
-                    channel.close(promise: nil)
-                    throw error
-                }
-                return exchange
-            }
-        let first = loop.makePromise(of: HTTPExchange.self)
-        connecting.cascade(to: first)
-        do {
-            return try await withTaskCancellationHandler {
-                try await first.futureResult.get()
-            } onCancel: {
-                first.fail(CancellationError())
-            }
-        } catch {
-            connecting.whenSuccess { $0.cancel() }
-            if error is HTTPFailure { throw error }
-            throw HTTPFailure(cause: error is CancellationError ? .cancelled : .unreachable(Self.reason(error)))
+            try channel.syncOptions?.setOption(
+                .tcpOption(.init(rawValue: TCP_NOTSENT_LOWAT)), value: 2 * StoreLimits.sliceBytes)
+            let exchange = HTTPExchange(channel: channel, patience: patience)
+            try channel.pipeline.syncOperations.addHandler(exchange)
+            return exchange
         }
-    }
-
-    private static func reason(_ error: any Error) -> String {
-        if let error = error as? NIOConnectionError {
-            return error.connectionErrors.first.map { reason($0.error) } ?? "its name is unknown"
-        }
-        if let error = error as? IOError { return String(cString: strerror(error.errnoCode)).lowercased() }
-        return "it does not accept a connection"
     }
 
     // MARK: Turns

@@ -1,6 +1,6 @@
+internal import Dialling
 internal import NIOCore
 internal import NIOHTTP1
-internal import NIOSSL
 
 /// One request, with all its bytes in memory.
 struct HTTPRequest: Sendable {
@@ -16,20 +16,6 @@ struct HTTPAnswer: Sendable {
     var body = ByteBuffer()
     /// False if the server answered before it could have had the whole request.
     var followsRequest: Bool
-}
-
-/// Why a request got no whole answer.
-struct HTTPFailure: Error, Sendable {
-    enum Cause: Sendable, Equatable {
-        case cancelled, silent, broken, tooLarge, untrusted
-        case unreachable(String)
-        /// The proxy has answered with an error.
-        case noTunnel(status: UInt)
-    }
-
-    var cause: Cause
-    /// False only if the server certainly cannot act on the request.
-    var mayHaveArrived = false
 }
 
 /// Runs requests on one connection, one after the other.
@@ -121,7 +107,7 @@ final class HTTPExchange: ChannelInboundHandler, @unchecked Sendable {
             guard self.number == number, self.running != nil else { return }
             switch result {
             case .success: next()
-            case .failure(let error): self.end(Self.cause(of: error))
+            case .failure(let error): self.end(HTTPFailure.Cause(error))
             }
         }
     }
@@ -159,7 +145,7 @@ final class HTTPExchange: ChannelInboundHandler, @unchecked Sendable {
         }
     }
 
-    func errorCaught(context: ChannelHandlerContext, error: any Error) { end(Self.cause(of: error)) }
+    func errorCaught(context: ChannelHandlerContext, error: any Error) { end(HTTPFailure.Cause(error)) }
 
     func channelInactive(context: ChannelHandlerContext) { end(.broken) }
 
@@ -184,13 +170,5 @@ final class HTTPExchange: ChannelInboundHandler, @unchecked Sendable {
         running = nil
         channel.close(promise: nil)
         failed?.promise.fail(HTTPFailure(cause: cause, mayHaveArrived: failed?.mayHaveArrived ?? true))
-    }
-
-    private static func cause(of error: any Error) -> HTTPFailure.Cause {
-        if case NIOSSLError.handshakeFailed(.sslError(let reasons)) = error {
-            // A connection that is cut during the handshake says nothing about the certificate.
-            return reasons.contains(.eofDuringHandshake) ? .broken : .untrusted
-        }
-        return error is NIOSSLExtraError ? .untrusted : .broken
     }
 }

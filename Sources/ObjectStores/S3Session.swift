@@ -1,3 +1,4 @@
+internal import Dialling
 internal import Glibc
 internal import NIOCore
 internal import NIOHTTP1
@@ -29,7 +30,7 @@ final class S3Session: Sendable {
     private let threads: NIOThreadPool
     private let patience: S3Patience
     private let client: HTTPClient
-    private let knownRoute = Mutex<S3Route?>(nil)
+    private let knownRoute = Mutex<Route?>(nil)
     /// Whether the server has ever given a final answer.
     private let hasServed = Atomic(false)
     /// How far the server's clock is ahead of ours.
@@ -40,7 +41,7 @@ final class S3Session: Sendable {
         self.threads = threads
         self.patience = patience
         source = credentials
-        client = HTTPClient(origin: address.origin, patience: patience)
+        client = HTTPClient(patience: patience)
     }
 
     /// The first answer that `isFinal` accepts, given its status and its error code. Other answers are errors.
@@ -127,9 +128,9 @@ final class S3Session: Sendable {
     }
 
     /// Finds the route once, on a thread that may block.
-    private func route() async throws(Refusal) -> S3Route {
+    private func route() async throws(Refusal) -> Route {
         if let route = knownRoute.withLock({ $0 }) { return route }
-        let route = try await threads.perform { [address] in try S3Route(to: address, in: .process) }
+        let route = try await threads.perform { [address] in try Route(to: address, in: .process) }
         knownRoute.withLock { $0 = route }
         return route
     }

@@ -1,3 +1,4 @@
+internal import Dialling
 internal import NIOHTTP1
 internal import ReplicaCore
 
@@ -75,7 +76,7 @@ struct S3Trouble {
     }
 
     /// No whole answer has come.
-    init(_ failure: HTTPFailure, at address: S3Address, by route: S3Route) {
+    init(_ failure: HTTPFailure, at address: S3Address, by route: Route) {
         let server =
             "The S3 server \(address.origin)" + (route.proxy.map { ", behind the proxy \($0.origin)," } ?? "")
         let message =

@@ -1,3 +1,4 @@
+internal import Dialling
 package import ReplicaCore
 
 /// Where a store is, as a person writes it. An address never holds a secret, and no error repeats its text.
@@ -147,39 +148,13 @@ package struct S3Address: Sendable, Hashable, CustomStringConvertible {
     }
 }
 
-/// The scheme, host and port of a server.
-struct HTTPOrigin: Sendable, Hashable, CustomStringConvertible {
-    var usesTLS: Bool
-    /// A name or an IP address, without brackets.
-    var host: String
-    var port: Int
-
-    /// The value of the header `Host`.
-    var authority: String {
-        (host.contains(":") ? "[\(host)]" : host) + (port == (usesTLS ? 443 : 80) ? "" : ":\(port)")
-    }
-
-    var hostAndPort: String { (host.contains(":") ? "[\(host)]" : host) + ":\(port)" }
-
-    var description: String { (usesTLS ? "https://" : "http://") + authority }
-}
-
 extension HTTPOrigin {
     init(parsing text: String) throws(Refusal) {
         guard !text.contains("@") else { throw .credentialsInAddress }
-        let advice = Refusal.address("The endpoint is not valid. Write it like endpoint=https://host:9000.")
-        usesTLS = text.hasPrefix("https://")
-        guard usesTLS || text.hasPrefix("http://") else { throw advice }
-        var rest = text.dropFirst(usesTLS ? 8 : 7).dropLast(text.hasSuffix("/") ? 1 : 0)
-        let hasBrackets = rest.hasPrefix("[") && rest.contains("]")
-        let name = hasBrackets ? rest.dropFirst().prefix { $0 != "]" } : rest.prefix { $0 != ":" }
-        rest = rest.dropFirst(name.count + (hasBrackets ? 2 : 0))
-        guard !name.isEmpty, name.utf8.allSatisfy({ ObjectName.isPlain($0) || $0 == 0x3a }),
-            let number = rest.isEmpty ? (usesTLS ? 443 : 80) : rest.first == ":" ? UInt16(rest.dropFirst()) : nil,
-            number > 0
-        else { throw advice }
-        host = name.lowercased()
-        port = Int(number)
+        guard let origin = HTTPOrigin(text) else {
+            throw .address("The endpoint is not valid. Write it like endpoint=https://host:9000.")
+        }
+        self = origin
     }
 }
 
@@ -195,18 +170,8 @@ enum Percent {
 
     /// Decodes a part of an address, and refuses control characters.
     static func decode(_ text: Substring) throws(Refusal) -> String {
-        var bytes: [UInt8] = []
-        var rest = Array(text.utf8)[...]
-        while let byte = rest.popFirst() {
-            guard byte == 0x25 else {
-                bytes.append(byte)
-                continue
-            }
-            guard let decoded = Hex.decode(String(decoding: rest.prefix(2), as: UTF8.self))?.first else {
-                throw .address("The address has a % without two hex digits. Write % itself as %25.")
-            }
-            bytes.append(decoded)
-            rest = rest.dropFirst(2)
+        guard let bytes = [UInt8](percentEncoded: text) else {
+            throw .address("The address has a % without two hex digits. Write % itself as %25.")
         }
         guard let decoded = String(validating: bytes, as: UTF8.self),
             !decoded.unicodeScalars.contains(where: { $0.properties.generalCategory == .control })

@@ -1,6 +1,7 @@
 import ReplicaCore
 import Testing
 
+@testable import Dialling
 @testable import ObjectStores
 
 struct AddressTests {

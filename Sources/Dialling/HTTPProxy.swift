@@ -1,31 +1,45 @@
+internal import CHoldfast
 internal import NIOCore
-internal import ReplicaCore
 
 /// The proxy of `HTTPS_PROXY`. It opens a tunnel, so TLS still reaches from here to the server.
-struct HTTPProxy: Sendable {
-    let origin: HTTPOrigin
+package struct HTTPProxy: Sendable {
+    /// The variable names no proxy. The message does not repeat it, because it may hold a password.
+    package struct Unusable: Error {
+        package let message: String
+    }
+
+    fileprivate static let answerBytesMax = 64 << 10
+
+    package let origin: HTTPOrigin
     /// The value of the header `Proxy-Authorization`.
     private let authorization: String?
 
-    /// Nil if the server is to be asked directly. No error repeats the variable, because it may hold a password.
-    init?(for server: HTTPOrigin, in environment: S3Environment) throws(Refusal) {
-        guard server.usesTLS, let variable = environment.first("https_proxy", "HTTPS_PROXY"),
-            !Self.exempts(environment.first("no_proxy", "NO_PROXY")?.value ?? "", server)
+    /// Nil if the server is to be asked directly.
+    package init?(for server: HTTPOrigin, environment: (_ variable: String) -> String?) throws(Unusable) {
+        func isSet(_ variable: String) -> Bool { environment(variable)?.isEmpty == false }
+        guard server.usesTLS, let variable = ["https_proxy", "HTTPS_PROXY"].first(where: isSet),
+            let value = environment(variable),
+            !Self.exempts(environment(isSet("no_proxy") ? "no_proxy" : "NO_PROXY") ?? "", server)
         else { return nil }
-        let advice = Refusal(
-            .invalidArgument,
-            "The variable \(variable.name) cannot be used. Write it like http://host:3128 or http://user:password@host:3128."
-        )
-        var rest = variable.value.dropFirst(variable.value.lowercased().hasPrefix("http://") ? "http://".count : 0)
+        let advice = Unusable(
+            message: "The variable \(variable) cannot be used. Write it like http://host:3128 or "
+                + "http://user:password@host:3128.")
+        var rest = value.dropFirst(value.lowercased().hasPrefix("http://") ? "http://".count : 0)
         guard !rest.contains("://") else { throw advice }
-        var user: String?
+        var user: [UInt8]?
         if let end = rest.lastIndex(of: "@") {
-            guard let decoded = try? Percent.decode(rest[..<end]) else { throw advice }
-            (user, rest) = (decoded.contains(":") ? decoded : decoded + ":", rest[end...].dropFirst())
+            guard let decoded = [UInt8](percentEncoded: rest[..<end]), decoded.allSatisfy({ $0 >= 0x20 }) else {
+                throw advice
+            }
+            (user, rest) = (decoded.contains(0x3a) ? decoded : decoded + [0x3a], rest[end...].dropFirst())
         }
-        guard let origin = try? HTTPOrigin(parsing: "http://" + rest) else { throw advice }
+        guard let origin = HTTPOrigin("http://" + rest) else { throw advice }
         self.origin = origin
-        authorization = user.map { "Basic " + Array($0.utf8).base64 }
+        authorization = user.map { user in
+            var base64 = [UInt8](repeating: 0, count: 4 * ((user.count + 2) / 3) + 1)
+            chf_certificate_text(user, user.count, &base64)
+            return "Basic " + String(decoding: base64.dropLast(), as: UTF8.self)
+        }
     }
 
     /// Whether a list in the form of `NO_PROXY` names the server: by `*`, a domain, an address or a network, or with a port.
@@ -85,7 +99,7 @@ private final class TunnelAnswer: ChannelInboundHandler, RemovableChannelHandler
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         bytes += unwrapInboundIn(data).readableBytesView
-        guard bytes.count <= StoreLimits.errorBytesMax else { return fail() }
+        guard bytes.count <= HTTPProxy.answerBytesMax else { return fail() }
         guard bytes.contains(0x0a) else { return }
         guard bytes.starts(with: "HTTP/1.".utf8),
             let status = UInt(String(decoding: bytes.dropFirst("HTTP/1.1 ".count).prefix(3), as: UTF8.self))
