@@ -104,9 +104,16 @@ enum ModelRequests {
                 limit: view.isShared ? RequestLimits.sharedVersionsMax : RequestLimits.versionsPage,
                 mustBeWhole: view.isShared, at: point, rows: view.rows)
             guard let found else { return nil }
+            let isFourth = try ModelReader.featureVersion(rows: view.rows) >= FeatureVersion.fourth
+            let includesFreed = isFourth && asked.includesFreed == true
+            let shown = found.versions.filter { version in
+                (includesFreed || version.record.state != .freed)
+                    && (version.fetched?.isPartial != true || asked.partialPrefix.map(version.version.hasPrefix) == true)
+            }
             return ModelList(
-                models: try view.withAliases(found.versions.filter { $0.record.state != .freed }, at: point.revision),
-                next: found.next.map { ModelList.Place(revision: point.revision, key: $0) })
+                models: try view.withAliases(shown, at: point.revision),
+                next: found.next.map { ModelList.Place(revision: point.revision, key: $0) },
+                includesFreed: includesFreed ? true : nil)
         }
     }
 
@@ -135,6 +142,10 @@ struct ModelFilter: Codable, Sendable {
     var name: String?
     /// Nil for the first page.
     var after: ModelList.Place?
+    /// Adds the partial versions whose names begin like this.
+    var partialPrefix: String?
+    /// True adds the versions that are deleted for good.
+    var includesFreed: Bool?
 }
 
 struct ModelQuestion: Codable, Sendable {
@@ -152,6 +163,8 @@ struct ModelList: Codable, Sendable {
     var models: [ModelVersion]
     /// The `after` of the next page; nil at the end.
     var next: Place?
+    /// True if the filter asked for it, and the cluster has feature version 4.
+    var includesFreed: Bool?
 }
 
 struct UploadList: Codable, Sendable {

@@ -28,6 +28,8 @@ struct ModelListVerb: AsyncParsableCommand {
     var match: String?
     @Flag(help: "List the deleted versions that you can still undelete.")
     var deleted = false
+    @Flag(help: "List the single files and listings that were fetched from an upstream.")
+    var partial = false
     @OptionGroup
     var read: ReadOptions
     @OptionGroup(title: "Global options")
@@ -40,18 +42,25 @@ struct ModelListVerb: AsyncParsableCommand {
     func run() async throws {
         let reference = try model.map { try ModelArgument.reference($0, version: version) }
         let labels = try NoteOptions.labels(label)
-        let (all, models, own) = try await global.withStore { store in
-            var all = try await store.models(
-                named: reference?.name, includingDeleted: true, consistency: read.consistency)
+        let (all, models, own, unfinished) = try await global.withStore { store in
+            let stored = try await store.storedVersions(of: reference?.name, consistency: read.consistency)
+            var all = stored.filter { $0.isPartial == partial }
             if let word = reference?.version {
                 let wanted = word == "latest" && !all.contains { $0.version == word } ? all.latest?.version : word
-                all = all.filter { $0.version == wanted || $0.aliases.contains(word) }
+                all = all.filter { $0.version == wanted || $0.aliases.contains(word) || $0.fetchedCommit == word }
             }
             let models = all.filter { model in
                 model.isDeleted == deleted && fnmatch(match ?? "*", model.name, 0) == 0
                     && labels.allSatisfy { model.labels[$0] == $1 }
             }
-            return (all, models, try await store.ownBytes(of: models, consistency: read.consistency))
+            let own = try await store.ownBytes(of: models, consistency: read.consistency)
+            return (all, models, own, partial || deleted || global.json ? [] : Self.unfinished(in: stored))
+        }
+        if !unfinished.isEmpty {
+            let more = unfinished.count > 1 ? " and \(Report.count(unfinished.count - 1, "other model"))" : ""
+            StandardError.line(
+                "Note: Only some files of \(unfinished[0])\(more) were fetched. List them with: holdfast model list --partial")
+            if all.isEmpty, reference == nil { return }
         }
         if let reference, !all.contains(where: { deleted || !$0.isDeleted }) { throw Failure.noModel("\(reference)") }
         if global.json { return StandardOutput.json(["models": zip(models, own).map(VersionDocument.init)]) }
@@ -61,7 +70,7 @@ struct ModelListVerb: AsyncParsableCommand {
         }
         guard !models.isEmpty else {
             return StandardError.line(
-                all.isEmpty ? Self.emptyStore : "No version fits. List all with: holdfast model list")
+                all.isEmpty && !partial ? Self.emptyStore : "No version fits. List all with: holdfast model list")
         }
         var table = Table(
             [
@@ -69,7 +78,7 @@ struct ModelListVerb: AsyncParsableCommand {
                 ("FILES", .right),
                 ("REVISION", .right), (deleted ? "FREED AFTER" : "PUBLISHED", .right), ("LABELS", .left),
                 ("MESSAGE", .left),
-            ], wideOnly: ["FILES", "REVISION", "LABELS", "MESSAGE"])
+            ], wideOnly: partial ? ["FILES", "REVISION", "LABELS"] : ["FILES", "REVISION", "LABELS", "MESSAGE"])
         for (model, own) in zip(models, own) {
             table.add([
                 model.name, model.version + (model.retired ? " (retired)" : ""), model.aliases.joined(separator: ","),
@@ -80,6 +89,14 @@ struct ModelListVerb: AsyncParsableCommand {
             ])
         }
         table.print()
+    }
+
+    /// The models of which some commit was fetched only in part.
+    private static func unfinished(in versions: [ModelVersion]) -> [String] {
+        func commits(where fits: (ModelVersion) -> Bool) -> Set<ModelReference> {
+            Set(versions.filter { !$0.isDeleted && fits($0) }.map { ModelReference(name: $0.name, version: $0.fetchedCommit) })
+        }
+        return Set(commits(where: \.isPartial).subtracting(commits(where: \.isFetched)).map(\.name)).sorted()
     }
 }
 

@@ -82,7 +82,7 @@ struct ModelWatch: AsyncParsableCommand {
                 let first = from ?? (newest?.revision ?? 0) &+ 1
                 var seen = 0
                 for try await event in store.watch(model: reference.name, from: first, consistency: read.consistency)
-                where event.concerns(reference) {
+                where event.concerns(reference) && event.model?.isPartial != true {
                     if global.json { StandardOutput.json(ModelEventDocument(event)) } else { event.print() }
                     seen += 1
                     if seen == count || StandardOutput.hasNoReader { return }

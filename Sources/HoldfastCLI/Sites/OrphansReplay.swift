@@ -198,7 +198,7 @@ extension OrphansCommand.Replay {
             document.models += 1
             // The read is linearizable, so the primary answers it.
             let known = try await global.withStore { store in
-                try await store.models(named: reference.name, includingDeleted: true)
+                try await store.storedVersions(of: reference.name)
             }
             let there = known.first { $0.version == reference.version }
             let log = try await global.withStore { try await $0.log(of: reference.name) }

@@ -21,6 +21,8 @@ extension Store {
     /// Deletes a version, or all versions if the reference names none. They are hidden at once. Their bytes go after a
     /// day, or earlier if a disk runs full; until then `undeleteModel` brings them back.
     ///
+    /// The partial versions of a fetched commit are deleted with it, unless another commit may need them.
+    ///
     /// Up to 32 versions are deleted in one step. If a call for more of them fails, call it again.
     ///
     /// - Parameters:
@@ -31,10 +33,15 @@ extension Store {
     public func deleteModel(
         _ reference: ModelReference, now: Bool = false, force: Bool = false
     ) async throws(HoldfastError) -> ModelDeletion {
-        var chosen = try await models(named: reference.name, includingDeleted: true)
+        let all = try await storedVersions(of: reference.name)
+        var chosen = all
         if let word = reference.version {
-            chosen = chosen.filter { $0.version == word }
-            if chosen.isEmpty { chosen = [try await resolve(reference)] }
+            chosen = all.filter { $0.version == word }
+            if chosen.isEmpty, !all.contains(where: { $0.fetchedCommit == word }) {
+                chosen = [try await resolve(reference)]
+            }
+            let commit = chosen.isEmpty ? word : chosen.first { $0.isFetched }?.fetchedCommit
+            if let commit { chosen += all.parts(onlyOf: commit) }
         }
         guard !chosen.isEmpty else { throw HoldfastError(ReplicaCore.Refusal.noVersion(reference.name, nil)) }
         // Versions that were deleted before keep their own day.
@@ -66,8 +73,7 @@ extension Store {
     public func undeleteModel(_ reference: ModelReference) async throws(HoldfastError) -> [String] {
         var versions = reference.version.map { [$0] } ?? []
         if versions.isEmpty {
-            versions = try await models(named: reference.name, includingDeleted: true).filter(\.isDeleted).map(
-                \.version)
+            versions = try await storedVersions(of: reference.name).filter(\.isDeleted).map(\.version)
         }
         guard !versions.isEmpty else {
             throw HoldfastError(
@@ -145,5 +151,16 @@ extension Store {
             changed.append(ModelVersion(model))
         }
         return changed
+    }
+}
+
+extension [ModelVersion] {
+    /// The partial versions that go with a commit. Commits share equal files, so there are none while another commit
+    /// has no whole version.
+    fileprivate func parts(onlyOf commit: String) -> [ModelVersion] {
+        let visible = filter { !$0.isDeleted }
+        let served = Set(visible.filter(\.isFetched).compactMap(\.fetchedCommit) + [commit])
+        guard visible.compactMap(\.fetchedCommit).allSatisfy(served.contains) else { return [] }
+        return filter { $0.isPartial && $0.fetchedCommit == commit }
     }
 }

@@ -123,7 +123,10 @@ public struct ModelVersionSequence: AsyncSequence, Sendable {
         private mutating func take(_ page: ModelLogPage) {
             for event in page.events {
                 guard let model = event.model else { continue }
-                let isHighest = last.map { ModelName.precedes($0.version, model.version) } ?? true
+                // Only the node knows whether a fetched version is the latest. It says so at the end of the page.
+                let isHighest =
+                    model.fetchedCommit == nil
+                    && last.map { $0.isFetched || ModelName.precedes($0.version, model.version) } ?? true
                 if followed.alias == AliasTable.latest ? event.alias == nil && isHighest : event.alias == followed.alias
                 {
                     give(model)

@@ -92,16 +92,19 @@ extension Store {
     /// Says so if a new version is not the one that readers get by the model's name alone. A version that got the next
     /// number always is.
     func warningsIfNotLatest(_ result: PushResult) async -> [PushWarning] {
-        guard !result.isUnchanged else { return [] }
+        guard !result.isUnchanged, !result.model.isPartial else { return [] }
         let model = result.model
         do throws(HoldfastError) {
             let question = ModelLogQuestion(name: model.name, isNewestFirst: false, resolving: AliasTable.latest)
             guard let latest = try await router.call(ModelLogRequests.log, question, deadline: deadline).resolved,
                 latest.version != model.version
             else { return [] }
+            let reason =
+                model.isFetched && latest.isFetched
+                ? "its commit is newer" : "'\(model.version)' sorts before '\(latest.version)'"
             let text =
-                "\(latest.reference) stays the latest version, because '\(model.version)' sorts before "
-                + "'\(latest.version)'. Readers get the new one only as \(model.reference)."
+                "\(latest.reference) stays the latest version, because \(reason). Readers get the new one only as "
+                + "\(model.reference)."
             return [PushWarning(.notLatest, text)]
         } catch {
             // A token may be allowed to push, and not to pull.
@@ -144,22 +147,13 @@ extension Store {
         try await Puller.verify(try await resolve(reference), from: chunkSource, progress: progress)
     }
 
-    /// The versions of one model, or of all.
+    /// The versions of one model, or of all. Partial versions are left out.
     ///
     /// - Parameter includingDeleted: adds the versions that can still be undeleted.
     public func models(
         named name: String? = nil, includingDeleted: Bool = false, consistency: ReadConsistency = .linearizable
     ) async throws(HoldfastError) -> [ModelVersion] {
-        var filter = ModelFilter(name: name)
-        var models: [ModelVersion] = []
-        repeat {
-            let page = try await router.call(ModelRequests.list, filter, consistency, deadline: deadline)
-            models += page.models.filter { includingDeleted || !$0.isDeleted }
-            filter.after = page.next
-        } while filter.after != nil
-        return models.sorted {
-            $0.name == $1.name ? ModelName.precedes($0.version, $1.version) : $0.name < $1.name
-        }
+        try await versions(ModelFilter(name: name), consistency).filter { includingDeleted || !$0.isDeleted }
     }
 
     /// Opens a model for reading tensors and files.
