@@ -23,5 +23,7 @@ package struct HTTPFailure: Error, Sendable {
     /// False only if the server certainly cannot act on the request.
     package var mayHaveArrived: Bool
 
-    package init(cause: Cause, mayHaveArrived: Bool = false) { (self.cause, self.mayHaveArrived) = (cause, mayHaveArrived) }
+    package init(cause: Cause, mayHaveArrived: Bool = false) {
+        (self.cause, self.mayHaveArrived) = (cause, mayHaveArrived)
+    }
 }

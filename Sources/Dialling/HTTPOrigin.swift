@@ -5,7 +5,9 @@ package struct HTTPOrigin: Sendable, Hashable, CustomStringConvertible {
     package var host: String
     package var port: Int
 
-    package init(usesTLS: Bool, host: String, port: Int) { (self.usesTLS, self.host, self.port) = (usesTLS, host, port) }
+    package init(usesTLS: Bool, host: String, port: Int) {
+        (self.usesTLS, self.host, self.port) = (usesTLS, host, port)
+    }
 
     /// Reads `https://host:port`; nil for anything else.
     package init?(_ text: String) {

@@ -108,7 +108,8 @@ enum ModelRequests {
             let includesFreed = isFourth && asked.includesFreed == true
             let shown = found.versions.filter { version in
                 (includesFreed || version.record.state != .freed)
-                    && (version.fetched?.isPartial != true || asked.partialPrefix.map(version.version.hasPrefix) == true)
+                    && (version.fetched?.isPartial != true
+                        || asked.partialPrefix.map(version.version.hasPrefix) == true)
             }
             return ModelList(
                 models: try view.withAliases(shown, at: point.revision),

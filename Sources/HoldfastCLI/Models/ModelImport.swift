@@ -1,18 +1,23 @@
 internal import ArgumentParser
+internal import Gateways
 internal import Holdfast
 
 /// `model import [NAME…]`.
 struct ModelImport: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "import",
-        abstract: "Push models from your Hugging Face cache.",
+        abstract: "Import models from Hugging Face, or from its cache.",
         discussion: """
-            Without a name, it lists the models in the cache. A model keeps its name, unless --as gives another. Nothing \
-            is downloaded, and the cache stays as it is.
+            Without a name, it lists the models in the cache. A model keeps its name, unless --as gives another. The \
+            cache stays as it is.
+
+            Only hf://ORG/NAME[@REVISION] is downloaded, with the token in HOLDFAST_UPSTREAM_TOKEN. Its version is \
+            the Hub's commit, and every gateway serves it.
 
             Example:
               holdfast model import
               holdfast model import --all
+              holdfast model import hf://openai-community/gpt2
             """)
 
     @Argument(help: ArgumentHelp("The models to import, as the list names them.", valueName: "hub-name"))
@@ -24,8 +29,10 @@ struct ModelImport: AsyncParsableCommand {
             "The cache (default: HF_HUB_CACHE, HF_HOME/hub or ~/.cache/huggingface/hub).", valueName: "dir"),
         completion: .directory, transform: TypedPath.argument)
     var cache: String?
-    @Option(help: ArgumentHelp("Take this branch, tag or commit of the cache (default: main).", valueName: "revision"))
+    @Option(help: ArgumentHelp("Take this branch, tag or commit (default: main).", valueName: "revision"))
     var revision: String?
+    @Option(help: ArgumentHelp("The Hub for hf:// (default: HF_ENDPOINT or https://huggingface.co).", valueName: "url"))
+    var upstream: String?
     @Option(name: .customLong("as"), help: ArgumentHelp("Publish it as NAME or NAME@VERSION.", valueName: "model"))
     var target: String?
     @OptionGroup
@@ -38,9 +45,18 @@ struct ModelImport: AsyncParsableCommand {
         if names.count != 1, revision != nil || target != nil {
             throw ValidationError("--revision and --as are for one model. Give exactly one name.")
         }
+        let remote = names.filter { $0.hasPrefix(Self.scheme) }
+        if remote.isEmpty, upstream != nil { throw ValidationError("--upstream is for names like hf://ORG/NAME.") }
+        if !remote.isEmpty, remote.count < names.count || cache != nil {
+            throw ValidationError("Import from hf:// or from the cache, but not from both.")
+        }
+        if revision != nil, remote.contains(where: { $0.contains("@") }) {
+            throw ValidationError("Give @REVISION or --revision, but not both.")
+        }
     }
 
     func run() async throws {
+        if names.first?.hasPrefix(Self.scheme) == true { return try await fetch() }
         let hub = HubCache(cache)
         let models = try hub.models(named: names, revision: revision)
         if let unknown = names.first(where: { name in !models.contains { $0.name == name } }) {
@@ -69,7 +85,7 @@ struct ModelImport: AsyncParsableCommand {
     private func push(_ model: HubCache.Entry, to store: Store) async throws {
         let reference = try target.map(ModelReference.init(parsing:)) ?? ModelReference(name: model.name)
         var options = PushOptions(
-            version: reference.version, message: "Imported from Hugging Face", labels: ["hf-commit": model.commit])
+            version: reference.version, message: Upstream.message, labels: ["hf-commit": model.commit])
         (options.include, options.exclude) = (selection.include, selection.exclude)
         let fuller = try HubCache.fullerSnapshot(than: model)
         var result: PushResult
@@ -92,6 +108,11 @@ struct ModelImport: AsyncParsableCommand {
                 + "that one, add --revision \(fuller.commit)"
             result.warnings.append(PushWarning(.missingFiles, text, paths: fuller.paths))
         }
+        report(result)
+    }
+
+    /// Says which version holds the model.
+    func report(_ result: PushResult) {
         let version = result.model
         PushReport(result: result).print(
             "imported \(version.reference): \(Units.files(version.files, bytes: version.bytes))", json: global.json)

@@ -59,7 +59,8 @@ struct ModelListVerb: AsyncParsableCommand {
         if !unfinished.isEmpty {
             let more = unfinished.count > 1 ? " and \(Report.count(unfinished.count - 1, "other model"))" : ""
             StandardError.line(
-                "Note: Only some files of \(unfinished[0])\(more) were fetched. List them with: holdfast model list --partial")
+                "Note: Only some files of \(unfinished[0])\(more) were fetched. List them with: holdfast model list --partial"
+            )
             if all.isEmpty, reference == nil { return }
         }
         if let reference, !all.contains(where: { deleted || !$0.isDeleted }) { throw Failure.noModel("\(reference)") }
@@ -94,7 +95,10 @@ struct ModelListVerb: AsyncParsableCommand {
     /// The models of which some commit was fetched only in part.
     private static func unfinished(in versions: [ModelVersion]) -> [String] {
         func commits(where fits: (ModelVersion) -> Bool) -> Set<ModelReference> {
-            Set(versions.filter { !$0.isDeleted && fits($0) }.map { ModelReference(name: $0.name, version: $0.fetchedCommit) })
+            Set(
+                versions.filter { !$0.isDeleted && fits($0) }.map {
+                    ModelReference(name: $0.name, version: $0.fetchedCommit)
+                })
         }
         return Set(commits(where: \.isPartial).subtracting(commits(where: \.isFetched)).map(\.name)).sorted()
     }

@@ -57,7 +57,7 @@ package struct FileSelection: Sendable {
     }
 
     /// Whether the patterns let a file of this path pass.
-    func wants(_ path: String) -> Bool {
+    package func wants(_ path: String) -> Bool {
         !exclude.contains { $0.covers(path, isDirectory: false) }
             && (include.isEmpty || include.contains { $0.covers(path, isDirectory: false) })
     }

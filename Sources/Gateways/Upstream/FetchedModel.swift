@@ -1,0 +1,204 @@
+internal import Holdfast
+internal import NIOCore
+internal import NIOPosix
+
+/// What the cluster keeps of one model of the upstream, as one store sees it.
+///
+/// Everything is a version of the model, so rights, quotas, policies, backups and the standby treat it like a push:
+///
+///     partial-list-COMMIT    the listing of a commit, labelled with the revision that named it
+///     partial-file-KEY       one file, for all commits that have it
+///     COMMIT                 the whole commit, once every file is there
+///
+/// The name of a deleted version cannot be used again, so each of these is followed by `NAME.2`, `NAME.3` and so on.
+/// A listing also gets its next name when another branch comes to name its commit.
+struct FetchedModel: Sendable {
+    /// Where the cluster has a file.
+    struct Place: Sendable {
+        var version: ModelVersion
+        /// Nil for the one file of a partial version.
+        var path: String?
+    }
+
+    private static let listPrefix = ModelVersion.partialPrefix + "list-"
+    private static let revisionLabel = "hf-revision"
+
+    let name: String
+    let store: Store
+    let catalog: Catalog
+
+    // MARK: Reading
+
+    /// All whole versions and listings that the model ever had. If one of them is not fetched, the name was pushed.
+    func history() async throws -> [ModelVersion] {
+        try await catalog.read(as: store) {
+            try await $0.everyVersion(of: name, partialPrefix: Self.listPrefix, consistency: $1)
+        }
+    }
+
+    /// Among `history`, the listing of the commit that a branch or a tag named last.
+    static func listing(at revision: String, in history: [ModelVersion]) -> ModelVersion? {
+        history.filter { $0.isPartial && !$0.isDeleted && $0.labels[revisionLabel] == revision }
+            .max { $0.revision < $1.revision }
+    }
+
+    /// The version that keeps the listing of a commit.
+    func listing(of commit: String) async throws -> ModelVersion? { try await find(Self.listPrefix + commit).kept }
+
+    /// The whole version of a commit.
+    func whole(_ commit: String) async throws -> ModelVersion? { try await find(commit).kept }
+
+    /// Reads the listing that a version keeps.
+    func read(_ version: ModelVersion) async throws -> Listing {
+        do {
+            guard version.bytes <= Limits.listingBytesMax else { throw Listing.Fault(what: "is too large") }
+            let json = try await catalog.open(version, as: store).data(of: Listing.path)
+            return try await NIOThreadPool.singleton.runIfActive { try Listing(decoding: ByteBuffer(bytes: json)) }
+        } catch let fault as Listing.Fault {
+            throw HoldfastError(
+                .incompatible,
+                "A listing cannot be used, because it \(fault.what). Delete it with: holdfast model delete \(version.reference)"
+            )
+        }
+    }
+
+    /// Where the cluster has a file of a commit, if it does.
+    func place(of file: HubSnapshot.File, in commit: String) async throws -> Place? {
+        if let part = try await find(Self.stem(of: file)).kept { return Place(version: part) }
+        return try await whole(commit).map { Place(version: $0, path: file.path) }
+    }
+
+    /// Opens the version at a place, and checks that it holds the file.
+    func open(_ file: HubSnapshot.File, at place: Place) async throws -> (model: Model, path: String) {
+        let model = try await catalog.open(place.version, as: store)
+        let found = place.path.map(model.files.file) ?? model.files.first
+        guard let found, found.bytes == file.bytes, file.sha256 == nil || file.sha256 == found.sha256 else {
+            throw HoldfastError(
+                .corrupted,
+                "\(model.version.reference) does not hold '\(file.path)' as the upstream lists it. Delete it with: "
+                    + "holdfast model delete \(model.version.reference)")
+        }
+        return (model, found.path)
+    }
+
+    /// What the versions are called that keep this file. The ending counts, because policies go by it too.
+    static func stem(of file: HubSnapshot.File) -> String {
+        let ending = file.path.lastIndex(of: ".").map { file.path[$0...].lowercased() } ?? ""
+        let key = ByteBuffer(string: "\(file.etag) \(file.bytes) \(ending)").sha256
+        return ModelVersion.partialPrefix + "file-" + key.prefix(40)
+    }
+
+    /// The first fetched version of this stem that is not deleted, or else the first free name.
+    private func find(_ stem: String) async throws -> (kept: ModelVersion?, name: String) {
+        var number = 1
+        while true {
+            let word = Self.word(stem, number)
+            let found = try await catalog.read(as: store) { try await $0.version(word, of: name, consistency: $1) }
+            guard let found else { return (nil, word) }
+            if !found.isDeleted, found.version == word, found.fetchedCommit != nil { return (found, word) }
+            number += 1
+        }
+    }
+
+    private static func word(_ stem: String, _ number: Int) -> String { number == 1 ? stem : "\(stem).\(number)" }
+
+    // MARK: Keeping
+
+    /// Asks the upstream what a revision names, and sees to it that the cluster knows this and has the listing.
+    func look(at revision: String, in upstream: Upstream, history: [ModelVersion]) async throws -> ModelVersion {
+        let commit = try await upstream.commit(of: name, at: revision)
+        if let known = Self.listing(at: revision, in: history), known.fetchedCommit == commit.sha { return known }
+        let listing =
+            if let kept = try await listing(of: commit.sha) { try await read(kept) } else {
+                try await upstream.listing(of: name, at: commit)
+            }
+        let json = try await NIOThreadPool.singleton.runIfActive { Array(buffer: try listing.encoded()) }
+        let stem = Self.listPrefix + commit.sha
+        var number = history.count { $0.version.hasPrefix(stem) }
+        while true {
+            number += 1
+            var options = options(Self.word(stem, number), "The files of \(revision) at \(upstream)", listing)
+            options.labels[Self.revisionLabel] = revision
+            // Another gateway may have taken the name, also for another revision.
+            let kept = try await publish([FileSource(path: Listing.path, content: json)], options)?.model
+            if let kept, kept.labels[Self.revisionLabel] == revision { return kept }
+        }
+    }
+
+    /// Keeps a file, unless the cluster has it. `open` is called only once the cluster has agreed to take the bytes.
+    ///
+    /// - Returns: the bytes that the cluster lacked.
+    @discardableResult
+    func keep<Bytes: AsyncSequence>(
+        _ file: HubSnapshot.File, of listing: Listing, progress: @escaping @Sendable (TransferProgress) -> Void,
+        open: @escaping @Sendable () async throws -> Bytes
+    ) async throws -> UInt64 where Bytes.Element == ByteBuffer {
+        var path = file.path
+        var refused: String?
+        while true {
+            let (kept, word) = try await find(Self.stem(of: file))
+            if kept != nil { return 0 }
+            guard word != refused else {
+                throw HoldfastError(.unavailable, "The name \(name)@\(word) is taken. Try again.")
+            }
+            let source = FileSource(path: path, bytes: file.bytes, sha256: file.sha256, open: open)
+            do {
+                let message = String(decoding: file.path.utf8.prefix(1_000), as: UTF8.self)
+                if let result = try await publish([source], options(word, message, listing), progress) {
+                    return result.newBytes
+                }
+                refused = word
+            } catch let error as HoldfastError where error.details["fault"] != nil && path == file.path {
+                // A push refuses a damaged file of tensors, but a client must get what the upstream has.
+                path = "damaged"
+            }
+        }
+    }
+
+    /// Publishes the whole commit. No bytes are moved. `places` has those of all files that are not empty.
+    func publishWhole(_ listing: Listing, from places: [Int: Place]) async throws -> PushResult {
+        var sources: [FileSource] = []
+        for (index, file) in listing.files.enumerated() {
+            if let place = places[index] {
+                let (model, path) = try await open(file, at: place)
+                sources.append(FileSource(path: file.path, copying: path, of: model))
+            } else {
+                sources.append(FileSource(path: file.path, content: []))
+            }
+        }
+        let word = try await find(listing.commit).name
+        return try await store.push(sources, as: name, options: options(word, Upstream.message, listing))
+    }
+
+    /// The places of all files that are not empty, by their indexes. The search begins at `start` and goes round, and
+    /// it ends at the first file that the cluster lacks.
+    func places(in listing: Listing, from start: Int = 0) async throws -> (found: [Int: Place], missing: Int?) {
+        var found: [Int: Place] = [:]
+        for step in listing.files.indices {
+            let index = (start + step) % listing.files.count
+            guard listing.files[index].bytes > 0 else { continue }
+            guard let place = try await place(of: listing.files[index], in: listing.commit) else { return ([:], index) }
+            found[index] = place
+        }
+        return (found, nil)
+    }
+
+    private func options(_ version: String, _ message: String, _ listing: Listing) -> PushOptions {
+        let date = isoTime(milliseconds: listing.milliseconds)
+        return PushOptions(
+            version: version, message: message,
+            labels: ModelVersion.labels(fetching: name, commit: listing.commit, date: date))
+    }
+
+    /// Nil if other content has the name of the version.
+    private func publish(
+        _ files: [FileSource], _ options: PushOptions, _ progress: (@Sendable (TransferProgress) -> Void)? = nil
+    ) async throws -> PushResult? {
+        do {
+            return try await store.push(files, as: name, options: options, progress: progress)
+        } catch {
+            guard error.code == .alreadyExists else { throw error }
+            return nil
+        }
+    }
+}

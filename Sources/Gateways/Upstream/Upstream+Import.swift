@@ -1,0 +1,150 @@
+public import Holdfast
+internal import NIOCore
+internal import Synchronization
+
+extension Upstream {
+    /// The message of a version that came from a Hub.
+    public static let message = "Imported from Hugging Face"
+
+    /// What `fetch` has done.
+    public struct Fetched: Sendable {
+        /// The upstream's commit.
+        public var commit: String
+        /// How many of its files were wanted. The cluster has them all.
+        public var files: Int
+        /// The bytes of these files.
+        public var bytes: UInt64
+        /// The part of `bytes` that the cluster lacked.
+        public var newBytes: UInt64
+        /// The whole version; nil while the cluster lacks some files of the commit.
+        public var whole: PushResult?
+    }
+
+    /// Fetches a model ahead of time, as a gateway would. Every gateway then serves it under the upstream's commit.
+    /// Each file is kept by itself, so a second call fetches only what the first one has left.
+    ///
+    /// - Parameters:
+    ///   - revision: a branch, a tag or a commit.
+    ///   - isWanted: says by its path whether a file is fetched.
+    /// - Throws: `notFound`, `preconditionFailed` if somebody has pushed the name, and the errors of a push.
+    public func fetch(
+        _ name: String, at revision: String = "main", into store: Store,
+        where isWanted: (String) -> Bool = { _ in true },
+        progress: (@Sendable (TransferProgress) -> Void)? = nil
+    ) async throws(HoldfastError) -> Fetched {
+        try await importing(name, at: revision) { upstream in
+            let model = FetchedModel(name: name, store: store, catalog: Catalog())
+            let history = try await model.history()
+            guard !history.wasPushed else {
+                throw HoldfastError(
+                    .preconditionFailed,
+                    "Somebody has pushed \(name), so it is not fetched. To push the upstream's files as a new version, "
+                        + "add --as \(name)")
+            }
+            let pinned = Catalog.isCommit(revision) ? try await model.listing(of: revision) : nil
+            let version =
+                if let pinned { pinned } else { try await model.look(at: revision, in: upstream, history: history) }
+            let listing = try await model.read(version)
+            let wanted = try Self.files(of: name, in: listing, where: isWanted)
+            let newBytes = try await upstream.keep(wanted, of: listing, in: model, progress: progress)
+            let (places, missing) = try await model.places(in: listing)
+            var whole = missing == nil ? try await model.publishWhole(listing, from: places) : nil
+            whole?.newBytes = newBytes
+            return Fetched(
+                commit: listing.commit, files: wanted.count, bytes: wanted.reduce(0) { $0 + $1.bytes },
+                newBytes: newBytes,
+                whole: whole)
+        }
+    }
+
+    /// The files of a model, for a push under any name. Each is downloaded and checked when the push reads it.
+    ///
+    /// - Throws: `notFound`, also if no file is wanted.
+    public func files(
+        of name: String, at revision: String = "main", where isWanted: (String) -> Bool = { _ in true }
+    ) async throws(HoldfastError) -> (commit: String, files: [FileSource]) {
+        try await importing(name, at: revision) { upstream in
+            let listing = try await upstream.listing(of: name, at: try await upstream.commit(of: name, at: revision))
+            let sources = try Self.files(of: name, in: listing, where: isWanted).map { file in
+                FileSource(path: file.path, bytes: file.bytes, sha256: file.sha256) {
+                    UpstreamFile(upstream: upstream, name: name, commit: listing.commit, file: file)
+                }
+            }
+            return (listing.commit, sources)
+        }
+    }
+
+    /// Checks the arguments, and gives `work` an upstream with more patience.
+    private func importing<Value>(
+        _ name: String, at revision: String, _ work: (Upstream) async throws -> Value
+    ) async throws(HoldfastError) -> Value {
+        guard Catalog.isName(name), Self.isRevision(revision) else {
+            throw HoldfastError(
+                .invalidArgument,
+                "'\(name)@\(revision)' names no model of a Hub. Write hf://ORG/NAME or hf://ORG/NAME@REVISION.")
+        }
+        var upstream = self
+        upstream.patience = Limits.importSilence
+        do {
+            return try await work(upstream)
+        } catch {
+            throw error as? HoldfastError ?? HoldfastError(.unavailable, Refusal(error).message)
+        }
+    }
+
+    private static func files(of name: String, in listing: Listing, where isWanted: (String) -> Bool) throws
+        -> [HubSnapshot.File]
+    {
+        let wanted = listing.files.filter { isWanted($0.path) }
+        guard wanted.isEmpty else { return wanted }
+        let what = listing.files.isEmpty ? "" : " that the patterns let pass"
+        throw HoldfastError(.notFound, "There is nothing to import: \(name) holds no files\(what).")
+    }
+
+    /// Fetches those files that the cluster lacks, and returns their new bytes.
+    private func keep(
+        _ files: [HubSnapshot.File], of listing: Listing, in model: FetchedModel,
+        progress: (@Sendable (TransferProgress) -> Void)?
+    ) async throws -> UInt64 {
+        var stems: Set<String> = []
+        let distinct = files.filter { $0.bytes > 0 && stems.insert(FetchedModel.stem(of: $0)).inserted }
+        let meter = Meter(totalBytes: distinct.reduce(0) { $0 + $1.bytes }, tell: progress)
+        return try await withThrowingTaskGroup(of: UInt64.self) { group in
+            var newBytes: UInt64 = 0
+            for (index, file) in distinct.enumerated() {
+                if index >= Limits.importFetchesMax { newBytes += try await group.next() ?? 0 }
+                group.addTask {
+                    guard try await model.place(of: file, in: listing.commit) == nil else {
+                        meter.note(file.bytes, of: index, wasPresent: true)
+                        return 0
+                    }
+                    return try await model.keep(file, of: listing, progress: { meter.note($0.doneBytes, of: index) }) {
+                        UpstreamFile(upstream: self, name: model.name, commit: listing.commit, file: file)
+                    }
+                }
+            }
+            for try await bytes in group { newBytes += bytes }
+            return newBytes
+        }
+    }
+}
+
+/// Adds up the progress of several files.
+private final class Meter: Sendable {
+    private let state: Mutex<(files: [Int: UInt64], sum: TransferProgress)>
+    private let tell: (@Sendable (TransferProgress) -> Void)?
+
+    init(totalBytes: UInt64, tell: (@Sendable (TransferProgress) -> Void)?) {
+        state = Mutex(([:], TransferProgress(doneBytes: 0, totalBytes: totalBytes)))
+        self.tell = tell
+    }
+
+    func note(_ doneBytes: UInt64, of file: Int, wasPresent: Bool = false) {
+        state.withLock { state in
+            let before = state.files.updateValue(doneBytes, forKey: file) ?? 0
+            state.sum.doneBytes = state.sum.doneBytes + doneBytes - before
+            if wasPresent { state.sum.presentBytes += doneBytes }
+            tell?(state.sum)
+        }
+    }
+}

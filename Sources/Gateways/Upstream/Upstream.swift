@@ -1,0 +1,136 @@
+internal import Dialling
+internal import FoundationEssentials
+public import Holdfast
+internal import NIOCore
+internal import NIOHTTP1
+
+/// A Hugging Face Hub, or a mirror of it, from which models are fetched that nobody has pushed.
+///
+/// ```swift
+/// let hub = try Upstream(url: "https://huggingface.co", token: nil)
+/// let options = Gateway.Options(directory: directory, readsWithoutToken: true, upstream: hub)
+/// ```
+/// Its token goes only to the origin of its URL, wherever a redirect leads. It may be used from any task.
+public struct Upstream: Sendable, CustomStringConvertible {
+    /// The detail of an error that holds the Hub's `X-Error-Code`.
+    static let codeDetail = "hubCode"
+
+    /// The URL, without a slash at its end.
+    let base: UpstreamAddress
+    /// How long it may be silent.
+    var patience = Limits.upstreamSilence
+    private let token: String?
+    private let trust: Authorities
+    private let environment: [String: String]
+
+    /// Makes no connection yet. It reads `HTTPS_PROXY`, `NO_PROXY` and the certificates of the system and of
+    /// `SSL_CERT_FILE`, so it may block.
+    ///
+    /// - Parameters:
+    ///   - url: `https://HOST[:PORT][/PATH]`. On loopback it may be `http://`.
+    ///   - token: for gated and private models. An empty one counts as none.
+    /// - Throws: `invalidArgument` if one of these cannot be used.
+    public init(url: String, token: String? = nil) throws(HoldfastError) {
+        guard var base = UpstreamAddress(url), !url.contains("?"), !url.contains("#") else {
+            throw HoldfastError(
+                .invalidArgument,
+                "The upstream's URL is not valid. Write it like https://huggingface.co, and put a token into "
+                    + "HOLDFAST_UPSTREAM_TOKEN.")
+        }
+        guard base.origin.usesTLS || base.isLoopback else {
+            throw HoldfastError(.invalidArgument, "Only an upstream on loopback may use http://. Write https://.")
+        }
+        while base.target.hasSuffix("/") { base.target.removeLast() }
+        let words = token?.split(whereSeparator: \.isWhitespace) ?? []
+        guard words.count <= 1, words.joined().utf8.allSatisfy({ $0 > 0x20 && $0 < 0x7f }) else {
+            throw HoldfastError(.invalidArgument, "HOLDFAST_UPSTREAM_TOKEN must be one word of ASCII. Copy it again.")
+        }
+        let environment = ProcessInfo.processInfo.environment
+        let bundle = ["SSL_CERT_FILE", "REQUESTS_CA_BUNDLE"].compactMap { environment[$0] }.first { !$0.isEmpty }
+        do {
+            trust = try Authorities(adding: bundle)
+        } catch {
+            throw HoldfastError(
+                .invalidArgument,
+                "Cannot read the certificates of \(bundle ?? "the system"). Let SSL_CERT_FILE name a PEM file.")
+        }
+        (self.base, self.token, self.environment) = (base, words.first.map(String.init), environment)
+        _ = try route(to: base.origin)
+    }
+
+    /// Its URL.
+    public var description: String { "\(base.origin)\(base.target)" }
+
+    /// The address of a path below the URL.
+    func address(_ path: String) -> UpstreamAddress { UpstreamAddress(origin: base.origin, target: base.target + path) }
+
+    /// Sends a GET and follows redirects. The answer has any status but that of a redirect.
+    func get(_ address: UpstreamAddress, from offset: UInt64 = 0) async throws(HoldfastError) -> UpstreamAnswer {
+        var address = address
+        for _ in 0...Limits.redirectsMax {
+            var headers: HTTPHeaders = [
+                "Host": address.origin.authority, "User-Agent": "holdfast", "Accept-Encoding": "identity",
+                "Connection": "close",
+            ]
+            if let token, address.origin == base.origin { headers.add(name: "Authorization", value: "Bearer \(token)") }
+            if offset > 0 { headers.add(name: "Range", value: "bytes=\(offset)-") }
+            let answer = try await UpstreamAnswer(
+                to: address, headers: headers, by: try route(to: address.origin), patience: patience)
+            guard [301, 302, 303, 307, 308].contains(answer.head.status.code) else { return answer }
+            guard let next = answer.head.headers.first(name: "Location").flatMap(address.following),
+                next.origin.usesTLS || next.isLoopback && base.isLoopback
+            else { throw fault("redirects to an address that is not valid, or not https://") }
+            address = next
+        }
+        throw fault("redirects more than \(Limits.redirectsMax) times")
+    }
+
+    /// The error for an answer that a Hub must not give.
+    func fault(_ what: String) -> HoldfastError {
+        HoldfastError(.incompatible, "The upstream \(self) \(what). Check that it is a Hugging Face Hub.")
+    }
+
+    /// The error for a model that the upstream gives only to some accounts.
+    func gated(_ name: String) -> HoldfastError {
+        HoldfastError(
+            .permissionDenied,
+            "\(name) is gated at \(self). Ask for access there, and put that account's token into "
+                + "HOLDFAST_UPSTREAM_TOKEN.", details: [Self.codeDetail: "GatedRepo"])
+    }
+
+    /// The error for a status that is no success.
+    ///
+    /// - Parameter revision: what was looked up. Nil where the upstream has said that the thing exists.
+    func refusal(_ head: HTTPResponseHead, of name: String, at revision: String? = nil) -> HoldfastError {
+        let (status, code) = (head.status.code, head.headers.first(name: "X-Error-Code"))
+        if code == "GatedRepo" { return gated(name) }
+        if status == 401, head.headers.first(name: "X-Error-Message")?.hasPrefix("Invalid credentials") == true {
+            return HoldfastError(
+                .incompatible, "The upstream \(self) refuses its token. Check HOLDFAST_UPSTREAM_TOKEN.")
+        }
+        if let revision, status == 404, code == "RevisionNotFound" {
+            return HoldfastError(
+                .notFound, "\(name) has no branch, tag or commit '\(revision)' at \(self).",
+                details: [Self.codeDetail: "RevisionNotFound"])
+        }
+        // The Hub does not tell a missing model from a private one, and answers 401 for both.
+        if revision != nil, status == 401 || status == 404 {
+            return HoldfastError(
+                .notFound, "There is no model \(name) at \(self). A private one needs HOLDFAST_UPSTREAM_TOKEN.",
+                details: [Self.codeDetail: "RepoNotFound"])
+        }
+        let isDenied = status == 401 || status == 403
+        let advice = isDenied ? "Check what HOLDFAST_UPSTREAM_TOKEN may read." : "Try again later."
+        return HoldfastError(
+            isDenied ? .permissionDenied : .unavailable, "The upstream \(self) answers \(status) for \(name). \(advice)"
+        )
+    }
+
+    private func route(to origin: HTTPOrigin) throws(HoldfastError) -> Route {
+        do {
+            return Route(to: origin, trust: trust, proxy: try HTTPProxy(for: origin) { environment[$0] })
+        } catch {
+            throw HoldfastError(.invalidArgument, error.message)
+        }
+    }
+}

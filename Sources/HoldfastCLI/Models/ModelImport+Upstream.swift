@@ -1,0 +1,65 @@
+internal import Foundation
+internal import Gateways
+internal import Holdfast
+
+/// `model import hf://ORG/NAME[@REVISION]`.
+extension ModelImport {
+    static let scheme = "hf://"
+
+    /// What is printed as JSON if the cluster has only some files of the commit.
+    private struct PartDocument: Encodable {
+        var name: String
+        var commit: String
+        var files: Int
+        var bytes: UInt64
+        var newBytes: UInt64
+    }
+
+    /// Fetches the named models from the Hub.
+    func fetch() async throws {
+        let environment = ProcessInfo.processInfo.environment
+        // After `holdfast env`, the variable names this cluster.
+        let isOwn = environment["HF_TOKEN"].flatMap { Token(presented: $0) } != nil
+        let mirror = environment["HF_ENDPOINT"].flatMap { isOwn || $0.isEmpty ? nil : $0 }
+        let hub = try Upstream(
+            url: upstream ?? mirror ?? "https://huggingface.co", token: environment["HOLDFAST_UPSTREAM_TOKEN"])
+        let patterns = try FileSelection(include: selection.include, exclude: selection.exclude)
+        let reference = try target.map(ModelReference.init(parsing:))
+        try await global.withStore(creating: true) { store in
+            for address in names {
+                let parts = address.dropFirst(Self.scheme.count).split(
+                    separator: "@", maxSplits: 1, omittingEmptySubsequences: false)
+                let (name, revision) = (
+                    String(parts[0]), parts.dropFirst().first.map(String.init) ?? revision ?? "main"
+                )
+                if let reference {
+                    let found = try await hub.files(of: name, at: revision, where: patterns.wants)
+                    let options = PushOptions(
+                        version: reference.version, message: Upstream.message, labels: ["hf-commit": found.commit])
+                    report(
+                        try await Progress.showing("import \(name)", json: global.json) { progress in
+                            try await store.push(
+                                found.files, as: reference.name, options: options, progress: { progress.update($0) })
+                        })
+                } else {
+                    let fetched = try await Progress.showing("import \(name)", json: global.json) { progress in
+                        try await hub.fetch(
+                            name, at: revision, into: store, where: patterns.wants, progress: { progress.update($0) })
+                    }
+                    if let whole = fetched.whole { report(whole) } else { report(part: fetched, of: name) }
+                }
+            }
+        }
+    }
+
+    private func report(part: Upstream.Fetched, of name: String) {
+        if global.json {
+            return StandardOutput.json(
+                PartDocument(
+                    name: name, commit: part.commit, files: part.files, bytes: part.bytes, newBytes: part.newBytes))
+        }
+        StandardOutput.line("imported a part of \(name)@\(part.commit): \(Units.files(part.files, bytes: part.bytes))")
+        StandardError.line(
+            "Note: Hub clients get these files from every gateway. To make a version of them, add --as NAME.")
+    }
+}
