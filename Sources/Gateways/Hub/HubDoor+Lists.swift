@@ -55,7 +55,8 @@ extension HubDoor {
     func models(_ visit: Visit, as caller: Store) async throws -> WebResponse {
         try visit.allow([.GET, .HEAD])
         let query = visit.query
-        guard let limit = Int(query["limit"] ?? "\(Int.max)"), let start = Int(query["cursor"] ?? "0"), limit > 0, start >= 0
+        guard let limit = Int(query["limit"] ?? "\(Int.max)"), let start = Int(query["cursor"] ?? "0"), limit > 0,
+            start >= 0
         else { throw Refusal(.badRequest, "'limit' must be a number above 0, and 'cursor' must come from a link.") }
         let isFull = query.isOn("full") || (query.all("expand") + query.all("expand[]")).contains("siblings")
         let all = try await visit.inTime { try await catalog.versions(as: caller) }

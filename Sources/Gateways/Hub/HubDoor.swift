@@ -47,7 +47,9 @@ struct HubDoor: Sendable {
         } catch let refusal as Refusal where refusal.code == "RepoNotFound" && address.rest.count == 1 {
             // The action may be the second part of a name, as in `org/refs`.
             (address.name, address.rest) = ("\(address.name)/\(address.rest[0])", [])
-            guard try await visit.inTime({ [address] in try await exists(address.name, as: caller) }) else { throw refusal }
+            guard try await visit.inTime({ [address] in try await exists(address.name, as: caller) }) else {
+                throw refusal
+            }
             return try await read(address, visit, as: caller)
         }
     }
@@ -58,7 +60,8 @@ struct HubDoor: Sendable {
             throw Self.unknown(visit.path)
         }
         try visit.allow(action == "paths-info" ? [.POST] : [.GET, .HEAD])
-        let snapshot = try await snapshot(of: name, at: action == "auth-check" ? "main" : address.revision, visit, as: caller)
+        let snapshot = try await snapshot(
+            of: name, at: action == "auth-check" ? "main" : address.revision, visit, as: caller)
         switch action {
         case "tree":
             guard let nodes = snapshot.nodes(in: address.path, recursively: visit.query.isOn("recursive")) else {
@@ -106,7 +109,8 @@ struct HubDoor: Sendable {
             }
             if isNew, ["main", HubUploads.emptyCommit].contains(revision) {
                 return HubSnapshot(
-                    commit: HubUploads.emptyCommit, milliseconds: 0, files: [], open: { _, _ in ByteSource(next: { nil }) })
+                    commit: HubUploads.emptyCommit, milliseconds: 0, files: [],
+                    open: { _, _ in ByteSource(next: { nil }) })
             }
             let isThere = revision == "main" ? false : try await exists(name, as: caller)
             throw isNew || isThere ? Refusal.noRevision(revision, of: name) : Refusal.noModel(name)
@@ -122,7 +126,8 @@ struct HubDoor: Sendable {
     /// Clients remember this for the commit, and do not ask again.
     private static func lacks(_ kind: String, _ address: HubAddress, _ snapshot: HubSnapshot) -> Refusal {
         Refusal(
-            .notFound, code: "EntryNotFound", "\(address.name) has no \(kind) '\(address.path)' at \(address.revision).",
+            .notFound, code: "EntryNotFound",
+            "\(address.name) has no \(kind) '\(address.path)' at \(address.revision).",
             headers: ["X-Repo-Commit": snapshot.commit])
     }
 
