@@ -119,6 +119,18 @@ extension GlobalOptions {
         }.map(\.1)
     }
 
+    /// The configuration of a verb that uses the store at `place`. `creating` makes a local store if there is none.
+    func configuration(opening place: Place, creating: Bool) throws -> NodeConfiguration {
+        var configuration = try configuration(for: place)
+        configuration.createsStore = creating
+        configuration.program = BackupCommand.program
+        // A command that opens a directory by itself compacts it when it ends.
+        let settings = try ServeSettings(flags: [:], environment: ProcessInfo.processInfo.environment)
+        try settings.set(.historyMilliseconds, &configuration.historyMilliseconds)
+        try settings.set(.auditMilliseconds, &configuration.auditMilliseconds)
+        return configuration
+    }
+
     /// Opens the place, hands its store to `body`, and closes it again.
     ///
     /// - Parameters:
@@ -128,14 +140,8 @@ extension GlobalOptions {
         async throws -> Result
     {
         let place = try place()
-        var configuration = try configuration(for: place)
+        var configuration = try configuration(opening: place, creating: creating)
         if let tokens { configuration.tokens = tokens }
-        configuration.createsStore = creating
-        configuration.program = BackupCommand.program
-        // A command that opens a directory by itself compacts it when it ends.
-        let settings = try ServeSettings(flags: [:], environment: ProcessInfo.processInfo.environment)
-        try settings.set(.historyMilliseconds, &configuration.historyMilliseconds)
-        try settings.set(.auditMilliseconds, &configuration.auditMilliseconds)
         let logger = try logger(default: .error)
         let node = try await place.open(configuration, logger: logger)
         do {

@@ -7,7 +7,8 @@ struct HoldfastCommand: AsyncParsableCommand {
         commandName: "holdfast",
         abstract: "Holdfast is a replicated store for AI models and for keys.",
         subcommands: [
-            ModelCommand.self, TensorCommand.self, KeyCommand.self, ServeCommand.self, LoginCommand.self,
+            ModelCommand.self, TensorCommand.self, KeyCommand.self, ServeCommand.self, GatewayCommand.self,
+            LoginCommand.self,
             EnvCommand.self, AccessCommand.self, AuditVerb.self, ClusterCommand.self, NodeCommand.self,
             SiteCommand.self,
             BackupCommand.self, SnapshotCommand.self, PlanCommand.self, BenchCommand.self, CompletionCommand.self,
