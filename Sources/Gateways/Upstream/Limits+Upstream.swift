@@ -25,9 +25,12 @@ extension Limits {
     static let branchTime = Duration.seconds(3)
     /// So many branches are looked up at a time, and so many files are fetched or wait for it.
     static let upstreamJobsMax = 256
-    /// So many files are fetched at a time, each with up to 64 MiB for its push. A Hub client asks for 8.
-    static let fetchesMax = 8
-    /// The same for an import.
+    /// So many files are fetched at a time: half of the uploads that a token may have open.
+    static let fetchesMax = 64
+    /// A large file waits while so many are fetched, because its push takes up to 64 MiB. A Hub client asks for 8.
+    static let largeFetchesMax = 16
+    static let smallFetchBytesMax: UInt64 = 4 << 20
+    /// An import fetches so many files at a time.
     static let importFetchesMax = 4
     /// A spool leaves so much of its disk free.
     static let fetchReserveBytes: UInt64 = 256 << 20
@@ -35,6 +38,8 @@ extension Limits {
     static let heldBytes: UInt64 = 4 << 10
     /// Meanwhile it gets one of them after each such time, but never the last. Clients give up after 10 s of silence.
     static let heldByteTime = Duration.seconds(3)
+    /// The readers of a commit's last file wait so long for its whole version.
+    static let wholeVersionTime = Duration.seconds(3)
     /// After the cluster has refused a whole version, a gateway waits so long before it offers that again.
     static let wholeVersionPause = Duration.seconds(60)
 }

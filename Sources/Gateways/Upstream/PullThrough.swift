@@ -185,24 +185,36 @@ final class PullThrough: Sendable {
         Task {
             let model = FetchedModel(name: source.name, store: store, catalog: catalog)
             let outcome = await attempt(key) {
-                while !runningFetches.update(Self.takeTurn) {
-                    _ = try await runningFetches.wait { $0 < Limits.fetchesMax }
-                }
+                try await takeTurn(for: source.file)
                 defer { runningFetches.update { $0 -= 1 } }
                 try await fetch.run(source, of: known.listing, into: model, spoolingIn: directory)
             }
-            // Whoever has downloaded all files finds the whole version.
-            if case .success = outcome { await complete(known, of: model) }
+            if case .success = outcome {
+                // Whoever has downloaded all files finds the whole version, unless making that takes long.
+                let isDone = Watched(false)
+                Task {
+                    await complete(known, of: model)
+                    isDone.update { $0 = true }
+                }
+                _ = await attempt(key) {
+                    try await isDone.wait(until: .now() + TimeAmount(Limits.wholeVersionTime)) { $0 }
+                }
+            }
             state.withLock { $0.fetches[key] = nil }
             fetch.end(outcome.mapError { Refusal(fetching: $0) })
         }
         return fetch
     }
 
-    private static func takeTurn(_ running: inout Int) -> Bool {
-        guard running < Limits.fetchesMax else { return false }
-        running += 1
-        return true
+    /// Waits until another fetch may run, and counts it.
+    private func takeTurn(for file: HubSnapshot.File) async throws {
+        let most = file.bytes > Limits.smallFetchBytesMax ? Limits.largeFetchesMax : Limits.fetchesMax
+        func take(_ running: inout Int) -> Bool {
+            guard running < most else { return false }
+            running += 1
+            return true
+        }
+        while !runningFetches.update(take) { _ = try await runningFetches.wait { $0 < most } }
     }
 
     /// Publishes the whole version if every file is there. Its files are served without it, so a failure is only logged.
