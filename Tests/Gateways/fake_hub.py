@@ -1,0 +1,152 @@
+"""A Hugging Face Hub and a proxy on loopback, for the tests of fetching."""
+
+import collections
+import contextlib
+import hashlib
+import http.server
+import json
+import select
+import socket
+import ssl
+import subprocess
+import threading
+import urllib.parse
+
+Seen = collections.namedtuple("Seen", "server path headers")
+PAGE_ENTRIES = 3
+
+
+def entry(path, content):
+    """A file as the Hub's tree shows it. Large files are in Git LFS."""
+    shown = {"type": "file", "path": path, "size": len(content),
+             "oid": hashlib.sha1(b"blob %d\0" % len(content) + content).hexdigest()}
+    if len(content) > 10_000:
+        shown |= {"oid": "1" * 40, "xetHash": "2" * 64,
+                  "lfs": {"oid": hashlib.sha256(content).hexdigest(), "size": len(content), "pointerSize": 133}}
+    return shown
+
+
+class Handler(http.server.BaseHTTPRequestHandler):
+    protocol_version = "HTTP/1.1"
+
+    def log_message(self, *arguments): pass
+
+    def do_GET(self):
+        self.close_connection = True
+        with contextlib.suppress(ConnectionError, ssl.SSLError):  # The gateway leaves an answer that it refuses.
+            self.server.answer(self)
+
+    do_CONNECT = do_GET
+
+    def begin(self, status, headers):
+        self.send_response(status)
+        for name, value in headers.items():
+            self.send_header(name, value)
+        self.end_headers()
+
+    def reply(self, status=200, body=b"", headers=None):
+        body = body if isinstance(body, bytes) else json.dumps(body).encode()
+        self.begin(status, {"Content-Length": len(body)} | (headers or {}))
+        self.wfile.write(body)
+
+    def hang(self): self.rfile.read(1)
+
+
+class Server(http.server.ThreadingHTTPServer):
+    request_queue_size = 128
+
+    def __init__(self, answer, tls=None):
+        super().__init__(("127.0.0.1", 0), Handler)
+        self.answer, self.url = answer, f"{'https' if tls else 'http'}://127.0.0.1:{self.server_port}"
+        if tls:
+            self.socket = tls.wrap_socket(self.socket, server_side=True, do_handshake_on_connect=False)
+        threading.Thread(target=self.serve_forever, args=(0.1,), daemon=True).start()
+
+    def stop(self):
+        self.shutdown()
+        self.server_close()
+
+
+class FakeHub:
+    """Lists files on pages, and sends large ones from a second origin, as the public Hub does.
+
+    `faults` maps a part of a path to a function that answers instead. It gets the request and the right bytes, if any.
+    """
+
+    def __init__(self, world, tls=False):
+        self.commits, self.branches, self.faults, self.seen = {}, {}, {}, []
+        context = None
+        if tls:
+            self.authority, key = world.path("hub-certificate"), world.path("hub-key")
+            subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes",
+                            "-subj", "/CN=hub", "-addext", "subjectAltName=IP:127.0.0.1", "-out", self.authority,
+                            "-keyout", key], check=True, capture_output=True)
+            context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+            context.load_cert_chain(self.authority, key)
+        self.api, self.files = Server(self.answer, context), Server(self.answer, context)
+        self.url = self.api.url
+
+    def commit(self, name, files, branch="main", first_digit="7"):
+        """Moves a branch to a new commit, and returns its ID."""
+        sha = first_digit + hashlib.sha1(b"%d" % len(self.commits)).hexdigest()[1:]
+        self.commits[name, sha] = files, f"20{10 + len(self.commits)}-01-02T03:04:05.000Z"
+        self.branches[name, branch] = sha
+        return sha
+
+    def downloads(self):
+        """How often each file was asked for."""
+        asked = [each.path.split("/resolve/")[1][41:] for each in self.seen
+                 if "/resolve/" in each.path and each.server is self.api]
+        return collections.Counter(map(urllib.parse.unquote, asked))
+
+    def stop(self):
+        self.api.stop()
+        self.files.stop()
+
+    def answer(self, request):
+        self.seen.append(Seen(request.server, request.path, request.headers))
+        url = urllib.parse.urlsplit(request.path)
+        parts = [urllib.parse.unquote(part) for part in url.path.removeprefix("/api/models").split("/")[1:]]
+        name, action, revision, path = "/".join(parts[:2]), parts[2], parts[3], "/".join(parts[4:])
+        sha = self.branches.get((name, revision), revision)
+        files, date = self.commits.get((name, sha), (None, None))
+        content = (files or {}).get(path)
+        if content is not None and "lfs" in entry(path, content) and request.server is self.api:
+            return request.reply(302, headers={"Location": f"{self.files.url}{url.path}?signature=secret"})
+        for part, fault in list(self.faults.items()):
+            if part in request.path:
+                return fault(request, content)
+        if not any(known == name for known, _ in self.commits):
+            return request.reply(401, headers={"X-Error-Message": "Invalid username or password."})
+        if files is None:
+            return request.reply(404, headers={"X-Error-Code": "RevisionNotFound"})
+        if action == "revision":
+            return request.reply(body={"id": name, "sha": sha, "lastModified": date})
+        if action == "tree":
+            entries = [{"type": "directory", "path": "folder", "oid": "0" * 40}, *map(entry, files, files.values())]
+            end = int(urllib.parse.parse_qs(url.query).get("cursor", [0])[0]) + PAGE_ENTRIES
+            # A mirror names another origin in its links.
+            link = f'<{self.files.url}{url.path}?recursive=true&cursor={end}>; rel="next"'
+            return request.reply(200, entries[end - PAGE_ENTRIES:end], {"Link": link} if end < len(entries) else {})
+        if start := int(request.headers.get("Range", "bytes=0-")[6:-1]):
+            span = f"bytes {start}-{len(content) - 1}/{len(content)}"
+            return request.reply(206, content[start:], {"Content-Range": span})
+        return request.reply(200, content, {"X-Xet-Hash": "2" * 64})
+
+
+class Proxy(Server):
+    """Opens tunnels to ports of loopback, for those who give the password `p@ss`."""
+
+    def __init__(self):
+        super().__init__(self.tunnel)
+        self.ports = []
+
+    def tunnel(self, request):
+        if request.headers["Proxy-Authorization"] != "Basic dXNlcjpwQHNz":
+            return request.reply(407)
+        self.ports.append(port := int(request.path.removeprefix("127.0.0.1:")))
+        with socket.create_connection(("127.0.0.1", port)) as far:
+            request.begin(200, {})
+            other = {request.connection: far, far: request.connection}
+            while part := (ready := select.select(list(other), [], [])[0][0]).recv(1 << 16):
+                other[ready].sendall(part)
