@@ -54,7 +54,6 @@ final class Router: Sendable {
         /// The router's own session under nil, and those of the tokens for which it acts.
         var sessions: [TokenID?: ClientSession] = [:]
         var sessionOpenings: [TokenID?: [CheckedContinuation<Result<ClientSession, HoldfastError>, Never>]] = [:]
-        var session: ClientSession? { sessions[nil] }
     }
 
     /// The state that a router shares with those that act for tokens.

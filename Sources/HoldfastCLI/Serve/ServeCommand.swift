@@ -116,6 +116,7 @@ struct ServeCommand: AsyncParsableCommand {
             if case .member(let directory) = configuration.kind {
                 try settings.diskKey()?.unlock(directory, encrypting: true)
             }
+            configuration.addGateway(logger: logger)
             let node = try HoldfastNode(configuration, logger: logger)
             let daemon = Daemon(node: node, configuration: configuration, invites: !global.json, logger: logger)
             try await Interrupt.cancelling(within: Self.shutdownLimit) { try await daemon.run() }
