@@ -46,7 +46,8 @@ final class HTTPConnection: WireReader {
     private var waiting = CircularBuffer<Input>()
     private var takesInput = true
     private var isReadHeld = false
-    private var isHeadBegun = false
+    /// Bytes that have come of the next head.
+    private var headBytes = 0
     private var received: UInt64 = 0
     private var written: UInt64 = 0
     /// Where each piece ends that is still in memory. The first one begins at `released`.
@@ -78,12 +79,16 @@ final class HTTPConnection: WireReader {
 
     // MARK: Requests
 
-    /// Notes that bytes have come, and says whether to decode them.
-    func wants(_ bytes: Int) -> Bool {
+    /// Notes that bytes have come, and calls `decode` unless they are to be thrown away.
+    func take(bytes: Int, decode: () -> Void) {
         received += UInt64(bytes)
         account?.received(frames: 0, bytes: bytes, isReceiving: false)
-        if stage == .open, current == nil, !isHeadBegun { (isHeadBegun, patience) = (true, (0, received)) }
-        return takesInput
+        guard takesInput else { return }
+        if current == nil, headBytes == 0 { patience = (0, received) }
+        if current == nil { headBytes += bytes }
+        decode()
+        // The decoder's own limits do not count white space.
+        if headBytes > HTTPLimits.headBytesMax { take(HTTPInput.longHead) }
     }
 
     func take(_ input: Input) {
@@ -103,7 +108,7 @@ final class HTTPConnection: WireReader {
                 let expects = head.headers.first(name: "Expect")?.lowercased() == "100-continue"
                 current = Current(
                     exchange: exchange, task: service.start(exchange), owesContinue: expects && head.version.minor > 0)
-                (isHeadBegun, patience) = (false, (0, received))
+                (headBytes, patience) = (0, (0, received))
             case .part(.body(let bytes)): current?.unread.writeImmutableBuffer(bytes)
             case .part(.end): current?.isReceived = true
             case .fault(let status, let sentence): refuse(status, sentence)
@@ -252,8 +257,9 @@ final class HTTPConnection: WireReader {
     func failed(_ reason: CloseReason) {
         guard stage != .ended else { return }
         failure = reason
-        if case .local = reason, stranger != nil, stage == .open, isHeadBegun || current != nil {
-            refuse(.requestTimeout, "The node closes this connection, because it has shown no valid token yet.")
+        if case .local = reason, stranger != nil, stage == .open, headBytes > 0 || current != nil {
+            let status: HTTPResponseStatus = current == nil ? .requestTimeout : .serviceUnavailable
+            refuse(status, "The node has seen no valid token on this connection in time. Try again.")
         }
         wire.close(dropping: reason.givesUpQueue)
     }
@@ -318,7 +324,7 @@ final class HTTPConnection: WireReader {
             guard isLate(HTTPLimits.bodySeconds, for: HTTPLimits.bodyBytesMin) else { return }
             let least = "\(HTTPLimits.bodyBytesMin) bytes in \(HTTPLimits.bodySeconds) seconds"
             refuse(.requestTimeout, "The body of the request came too slowly. Send at least \(least).")
-        } else if isHeadBegun {
+        } else if headBytes > 0 {
             guard isLate(HTTPLimits.headSeconds, for: .max) else { return }
             refuse(.requestTimeout, "The headers of a request must arrive within \(HTTPLimits.headSeconds) seconds.")
         } else if current == nil, written == released, isLate(HTTPLimits.idleSeconds, for: .max) {
