@@ -28,7 +28,7 @@ def listing(door, **query):
         page = xml.fromstring(door.get("/models?" + urllib.parse.urlencode(query)).body)
         texts = [each.text for each in page.findall("{*}Contents/{*}Key") + page.findall("{*}CommonPrefixes/{*}Prefix")]
         expect(len(texts) <= int(query.get("max-keys", 1000)), f"a page is too long: {texts}")
-        found += sorted(texts, key=str.encode)
+        found += sorted(texts, key=urllib.parse.unquote_to_bytes)
         if page.findtext("{*}IsTruncated") == "false":
             return found
         if "list-type" in query:
