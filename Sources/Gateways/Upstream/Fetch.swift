@@ -1,5 +1,6 @@
 internal import Holdfast
 internal import NIOCore
+internal import NIOHTTP1
 
 /// One file on its way from the upstream into the cluster, which any number of clients read meanwhile.
 ///
@@ -14,7 +15,7 @@ internal import NIOCore
 final class Fetch: Sendable {
     private struct State {
         var isWanted = false
-        var spool: FetchSpool?
+        var spool: SpoolFile?
         var spooled: UInt64 = 0
         /// Counts the steps of the download and of the push.
         var steps = 0
@@ -30,12 +31,7 @@ final class Fetch: Sendable {
         try await withThrowingTaskGroup(of: Bool.self) { [state] group in
             group.addTask {
                 _ = try await state.wait { $0.isWanted }
-                let spool = try await FetchSpool(bytes: source.file.bytes, in: directory)
-                state.update { $0.spool = spool }
-                for try await piece in source {
-                    try await spool.write(piece, at: state.value.spooled)
-                    state.update { ($0.spooled, $0.steps) = ($0.spooled + UInt64(piece.readableBytes), $0.steps + 1) }
-                }
+                try await self.download(source, to: directory)
                 return false
             }
             group.addTask {
@@ -45,11 +41,34 @@ final class Fetch: Sendable {
                         return Spooled(state: state, rest: 0..<source.file.bytes)
                     }
                 } catch let error as HoldfastError {
-                    throw Refusal(keeping: "'\(source.file.path)'", error)
+                    var refusal = Refusal(fetching: error)
+                    refusal.message = "The gateway cannot keep '\(source.file.path)' in the cluster. \(error.message)"
+                    throw refusal
                 }
                 return true
             }
             for try await isKept in group where isKept { group.cancelAll(); break }
+        }
+    }
+
+    private func download(_ source: UpstreamFile, to directory: String) async throws {
+        let spool = try await offThePool { try SpoolFile(in: directory) }
+        state.update { $0.spool = spool }
+        for try await piece in source {
+            let offset = state.value.spooled
+            try await offThePool {
+                // Other fetches and uploads take room meanwhile.
+                do {
+                    try spool.require(free: source.file.bytes - offset)
+                } catch let refusal as Refusal where refusal.status == .insufficientStorage {
+                    throw Refusal(
+                        .insufficientStorage,
+                        "The gateway's disk has no room for '\(source.file.path)' while it is fetched. Make room in "
+                            + "'\(directory)', or use: holdfast model import hf://\(source.name)")
+                }
+                try spool.write(piece, at: offset)
+            }
+            state.update { ($0.spooled, $0.steps) = (offset + UInt64(piece.readableBytes), $0.steps + 1) }
         }
     }
 
@@ -86,9 +105,9 @@ final class Fetch: Sendable {
                 return nil
             }
             guard let spool = now.spool, now.spooled > start else { continue }
-            if held > start { return try await spool.read(start..<min(now.spooled, held)) }
+            if held > start { return try await spool.piece(of: start..<min(now.spooled, held)) }
             // A first byte rules out a status that tells of an outage, so it needs a fetch that is alive.
-            if rest.count > 1, hasBegun || now.steps > before { return try await spool.read(start..<start + 1) }
+            if rest.count > 1, hasBegun || now.steps > before { return try await spool.piece(of: start..<start + 1) }
         }
     }
 
@@ -102,9 +121,16 @@ final class Fetch: Sendable {
         mutating func next() async throws -> ByteBuffer? {
             guard let start = rest.first else { return nil }
             let now = try await state.wait { $0.spooled > start }
-            guard let piece = try await now.spool?.read(start..<now.spooled) else { throw CancellationError() }
+            guard let piece = try await now.spool?.piece(of: start..<now.spooled) else { throw CancellationError() }
             rest = rest.dropFirst(piece.readableBytes)
             return piece
         }
+    }
+}
+
+extension SpoolFile {
+    /// The first bytes of a range that was written.
+    fileprivate func piece(of range: Range<UInt64>) async throws -> ByteBuffer {
+        try await offThePool { try self.read(min(range.count, Limits.upstreamPieceBytes), at: range.lowerBound) }
     }
 }

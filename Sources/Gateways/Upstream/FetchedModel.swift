@@ -1,6 +1,5 @@
 internal import Holdfast
 internal import NIOCore
-internal import NIOPosix
 
 /// What the cluster keeps of one model of the upstream, as one store sees it.
 ///
@@ -53,7 +52,7 @@ struct FetchedModel: Sendable {
         do {
             guard version.bytes <= Limits.listingBytesMax else { throw Listing.Fault(what: "is too large") }
             let json = try await catalog.open(version, as: store).data(of: Listing.path)
-            return try await NIOThreadPool.singleton.runIfActive { try Listing(decoding: ByteBuffer(bytes: json)) }
+            return try await offThePool { try Listing(decoding: ByteBuffer(bytes: json)) }
         } catch let fault as Listing.Fault {
             throw HoldfastError(
                 .incompatible,
@@ -112,7 +111,7 @@ struct FetchedModel: Sendable {
             if let kept = try await listing(of: commit.sha) { try await read(kept) } else {
                 try await upstream.listing(of: name, at: commit)
             }
-        let json = try await NIOThreadPool.singleton.runIfActive { Array(buffer: try listing.encoded()) }
+        let json = try await offThePool { Array(buffer: try listing.encoded()) }
         let stem = Self.listPrefix + commit.sha
         var number = history.count { $0.version.hasPrefix(stem) }
         while true {

@@ -32,8 +32,6 @@ extension Limits {
     static let smallFetchBytesMax: UInt64 = 4 << 20
     /// An import fetches so many files at a time.
     static let importFetchesMax = 4
-    /// A spool leaves so much of its disk free.
-    static let fetchReserveBytes: UInt64 = 256 << 20
     /// A reader gets the last bytes of its range only when the file is kept.
     static let heldBytes: UInt64 = 4 << 10
     /// Meanwhile it gets one of them after each such time, but never the last. Clients give up after 10 s of silence.

@@ -274,10 +274,4 @@ extension Refusal {
         default: break
         }
     }
-
-    /// The same for the push of a fetched file.
-    init(keeping what: String, _ error: HoldfastError) {
-        self.init(fetching: error)
-        message = "The gateway cannot keep \(what) in the cluster. \(message)"
-    }
 }

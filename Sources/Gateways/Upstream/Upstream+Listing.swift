@@ -3,7 +3,6 @@ internal import FoundationEssentials
 internal import Holdfast
 internal import NIOCore
 internal import NIOHTTP1
-internal import NIOPosix
 
 extension Upstream {
     /// What the Hub says about a revision.
@@ -55,7 +54,7 @@ extension Upstream {
         let date = commit.lastModified.flatMap { try? Date($0.prefix(19) + "Z", strategy: .iso8601) } ?? Date()
         let milliseconds = UInt64(min(max(date.timeIntervalSince1970 * 1_000, 0), Double(Listing.millisecondsMax)))
         do {
-            return try await NIOThreadPool.singleton.runIfActive { [entries] in
+            return try await offThePool { [entries] in
                 try Listing(commit: commit.sha, milliseconds: milliseconds, entries: entries)
             }
         } catch let error as Listing.Fault {
@@ -73,7 +72,7 @@ extension Upstream {
             guard room >= 0 else { throw fault("sends a list of more than \(Limits.listingBytesMax >> 20) MiB") }
             json.writeImmutableBuffer(piece)
         }
-        let value = try await NIOThreadPool.singleton.runIfActive { [json] in try? Visit.decode(type, from: json) }
+        let value = try await offThePool { [json] in try? Visit.decode(type, from: json) }
         guard let value else { throw fault("does not send the JSON of a model") }
         return value
     }

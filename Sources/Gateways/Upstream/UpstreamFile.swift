@@ -1,7 +1,6 @@
 internal import Holdfast
 internal import NIOCore
 internal import NIOHTTP1
-internal import NIOPosix
 
 /// The bytes of a listed file, from the upstream. The last piece comes only if the size and the hash are right.
 ///
@@ -33,7 +32,7 @@ struct UpstreamFile: AsyncSequence, Sendable {
         mutating func next() async throws -> ByteBuffer? {
             guard done < source.file.bytes else { return nil }
             let piece = try await receive()
-            hash = try await NIOThreadPool.singleton.runIfActive { [hash] in
+            hash = try await offThePool { [hash] in
                 var hash = hash
                 hash.add(piece)
                 return hash
