@@ -31,10 +31,12 @@ class Handler(http.server.BaseHTTPRequestHandler):
 
     def log_message(self, *arguments): pass
 
-    def do_GET(self):
-        self.close_connection = True
-        with contextlib.suppress(ConnectionError, ssl.SSLError):  # The gateway leaves an answer that it refuses.
-            self.server.answer(self)
+    def handle(self):
+        # The gateway leaves a certificate or an answer that it refuses.
+        with contextlib.suppress(ConnectionError, ssl.SSLError):
+            self.handle_one_request()
+
+    def do_GET(self): self.server.answer(self)
 
     do_CONNECT = do_GET
 

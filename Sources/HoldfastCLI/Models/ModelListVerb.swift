@@ -79,7 +79,8 @@ struct ModelListVerb: AsyncParsableCommand {
                 ("FILES", .right),
                 ("REVISION", .right), (deleted ? "FREED AFTER" : "PUBLISHED", .right), ("LABELS", .left),
                 ("MESSAGE", .left),
-            ], wideOnly: Set(["FILES", "REVISION", "LABELS"] + (partial ? ["VERSION", "ALIASES", "OWN"] : ["MESSAGE"])))
+            ],
+            wideOnly: Set(["FILES", "REVISION", "LABELS"] + (partial ? ["VERSION", "ALIASES", "OWN"] : ["MESSAGE"])))
         for (model, own) in zip(models, own) {
             table.add([
                 model.name, model.version + (model.retired ? " (retired)" : ""), model.aliases.joined(separator: ","),
