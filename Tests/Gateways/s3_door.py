@@ -98,6 +98,8 @@ def s3_lists_and_reads_as_s3_does(world):
     door.get("/models/m@latest/x", {"If-Modified-Since": future})  # An alias may have moved to an older version.
     same(door.get(f"{door.url}/models/m%4010/x", {"Range": "bytes=1-"}, 206).body, b"en", "a range by a whole URL")
     same(door.get("/models/m@10/x?partNumber=1", status=206).headers["Content-Range"], "bytes 0-2/3", "the only part")
+    named = door.get("/models/m@10/x?response-content-disposition=attachment%0D%0AX-Other:%201").headers
+    same((named["Content-Disposition"][:10], named["X-Other"]), ("attachment", None), "the headers that a link chose")
     same(code(door.get("/models/m@10/x", {"Range": "bytes=3-"}, 416)), "InvalidRange", "a range behind the end")
     for path in ("m", "m@1", "m@1/", "m@1/a", "m@1/a/", "m@1//a-b", "m@2/x", "n@1/x", "%3Cm@1/x", "@/x"):
         same(code(door.get(f"/models/{path}", status=404)), "NoSuchKey", path)

@@ -3,7 +3,6 @@ internal import Holdfast
 internal import Logging
 internal import NIOCore
 internal import NIOHTTP1
-internal import NIOPosix
 
 extension Limits {
     /// The versions whose layers are hashed at once. Each holds a few chunks in memory.
@@ -104,7 +103,7 @@ actor LayerHashes {
     }
 
     private static func adding(_ piece: ByteBuffer, to hash: RunningHash) async throws -> RunningHash {
-        try await NIOThreadPool.singleton.runIfActive {
+        try await offThePool {
             var hash = hash
             hash.add(piece)
             return hash
@@ -112,7 +111,7 @@ actor LayerHashes {
     }
 
     private static func key(of layer: TarLayer, in model: Model) async throws -> String {
-        try await NIOThreadPool.singleton.runIfActive {
+        try await offThePool {
             var hash = RunningHash()
             hash.add(ByteBuffer(string: model.version.name))
             for file in layer.files { hash.add(ByteBuffer(string: "\0\(file.sha256) \(file.bytes) \(file.path)")) }
@@ -127,7 +126,7 @@ actor LayerHashes {
 
     private func kept(_ key: String) async throws -> String? {
         if let hash = recent[key] { return hash }
-        let found = try await NIOThreadPool.singleton.runIfActive { [directory] () -> String? in
+        let found = try await offThePool { [directory] () -> String? in
             guard let record = FileManager.default.contents(atPath: "\(directory)/\(key)") else { return nil }
             let hash = String(decoding: record.prefix(64), as: UTF8.self)
             return record == Self.record(hash, as: key) ? hash : nil
@@ -139,7 +138,7 @@ actor LayerHashes {
     private func keep(_ hash: String, as key: String, _ logger: Logger) async {
         remember(hash, as: key)
         do {
-            try await NIOThreadPool.singleton.runIfActive { [directory] in
+            try await offThePool { [directory] in
                 try FileManager.default.createDirectory(
                     atPath: directory, withIntermediateDirectories: true, attributes: [.posixPermissions: 0o700])
                 try Self.record(hash, as: key).write(to: URL(filePath: "\(directory)/\(key)"))

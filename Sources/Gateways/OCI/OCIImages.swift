@@ -1,7 +1,6 @@
 internal import Holdfast
 internal import Logging
 internal import NIOHTTP1
-internal import NIOPosix
 
 extension Limits {
     /// The digests whose version is remembered, at about 150 bytes each. Others are searched again.
@@ -31,7 +30,7 @@ actor OCIImages {
 
     /// The ordinary image of a version. The first call takes as long as reading the version.
     func image(of model: Model, logger: Logger) async throws -> OCIImage {
-        let layers = try await NIOThreadPool.singleton.runIfActive {
+        let layers = try await offThePool {
             if let obstacle = OCIImage.obstacle(in: model.files) { throw obstacle }
             return TarLayer.layers(of: model.files)
         }
@@ -71,7 +70,7 @@ actor OCIImages {
 
     /// All images of a version. Without `hashing`, the ordinary one is among them only if its layers are hashed.
     private func images(of model: Model, hashing: Bool, _ logger: Logger) async throws -> [OCIImage] {
-        var (images, layers) = try await NIOThreadPool.singleton.runIfActive {
+        var (images, layers) = try await offThePool {
             let ollama = OllamaFiles(model.files)
             let canBeImage = OCIImage.obstacle(in: model.files) == nil
             return (ollama.weights.map(ollama.image), canBeImage ? TarLayer.layers(of: model.files) : nil)

@@ -11,10 +11,8 @@ struct S3Door: Sendable {
         "accelerate", "acl", "analytics", "attributes", "cors", "encryption", "intelligent-tiering", "inventory",
         "legal-hold", "lifecycle", "logging", "metrics", "notification", "object-lock", "ownershipControls", "policy",
         "policyStatus", "publicAccessBlock", "replication", "requestPayment", "retention", "session", "tagging",
-        "torrent", "uploadId", "uploads", "versionId", "versions", "website",
+        "torrent", "uploadId", "uploads", "versionId", "versioning", "versions", "website",
     ]
-    /// Headers that a signed link may choose, each with a parameter `response-NAME`.
-    private static let chosenHeaders = ["content-type", "content-disposition", "content-language", "cache-control"]
 
     /// Whether the request is signed or names the bucket. Git LFS of a model in the organisation `models` is the Hub's.
     static func takes(_ visit: Visit) -> Bool {
@@ -65,11 +63,10 @@ struct S3Door: Sendable {
                 "Holdfast's S3 has no '\(asked.name)'. It only lists keys and reads objects.")
         }
         let key = visit.path.dropFirst().joined(separator: "/")
-        guard key.isEmpty else { return try await object(key, for: visit, as: caller, isSigned: claim != nil) }
+        guard key.isEmpty else { return try await object(key, for: visit, as: caller) }
         if visit.method == .HEAD { return WebResponse(.ok, headers: ["x-amz-bucket-region": "us-east-1"]) }
-        // An empty location means us-east-1, and an empty configuration that objects have no versions.
+        // An empty location means us-east-1.
         if visit.query["location"] != nil { return S3Document("LocationConstraint").response() }
-        if visit.query["versioning"] != nil { return S3Document("VersioningConfiguration").response() }
         return try await S3Listing(visit.query).answer(from: catalog, as: caller)
     }
 
@@ -107,8 +104,7 @@ struct S3Door: Sendable {
         return document.response()
     }
 
-    private func object(_ text: String, for visit: Visit, as caller: Store, isSigned: Bool) async throws -> WebResponse
-    {
+    private func object(_ text: String, for visit: Visit, as caller: Store) async throws -> WebResponse {
         let missing = Refusal(
             .notFound, code: "NoSuchKey",
             "There is no such key, or your token may not read it. Keys are NAME@VERSION/PATH.")
@@ -125,11 +121,10 @@ struct S3Door: Sendable {
         {
             return WebResponse(.notModified, headers: headers)
         }
-        for name in Self.chosenHeaders where isSigned {
-            if let value = visit.query["response-" + name] { headers.replaceOrAdd(name: name, value: value) }
+        // A link may name its download, but not its type: a file that a browser runs as a page could read other models.
+        if let value = visit.query["response-content-disposition"] {
+            headers.add(name: "Content-Disposition", value: value)
         }
-        // A file that a browser shows as a page must not be able to read other models.
-        headers.add(name: "Content-Security-Policy", value: "sandbox")
         guard visit.query["partNumber"] ?? "1" == "1" else {
             throw Refusal(.rangeNotSatisfiable, code: "InvalidPartNumber", "Every object has one part. Ask for part 1.")
         }
