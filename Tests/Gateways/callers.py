@@ -48,6 +48,9 @@ def signed_get(door, keys, model, status=200):
     return door.get(path, headers | {"Authorization": proof}, status)
 
 
+def trail(site): return [json.loads(line) for line in site("audit", "--json").output.splitlines()]
+
+
 def commit(door, model, status=200):
     file = {"path": "a.txt", "encoding": "base64", "content": base64.b64encode(b"a").decode()}
     lines = [{"key": "header", "value": {"summary": "first"}}, {"key": "file", "value": file}]
@@ -78,14 +81,20 @@ def env_sets_a_shell_up(world):
     both = pathlib.Path(evaluated(other, "s3", **first)["SSL_CERT_FILE"]).read_bytes()
     expect(ours in both and own.read_bytes().strip() in both, "one cluster has pushed the other out of the bundle")
     site("env", "hub", SSL_CERT_FILE="/absent", says="SSL_CERT_FILE names no file")
+    # A removed node could still sign for the old authority.
+    site("cluster", "add-learner", "2=127.0.0.1:1")
+    site("cluster", "remove", "2")
+    eventually("the cluster had a new authority", lambda: site("access", "certificate").output.strip() != ours)
+    renewed = pathlib.Path(evaluated(site, "hub", **first)["SSL_CERT_FILE"]).read_bytes()
+    expect(ours not in renewed and site("access", "certificate").output in renewed, "the bundle has the old authority")
 
     token = first["HF_TOKEN"]
     expect(token.startswith("hf_hold") and token[3:].isalnum(), "llama.cpp would drop the token")
     site("access", "whoami", HOLDFAST_TOKEN=token, says="admin")
     (file := world.path("token")).write_text(token)
     same(evaluated(site, "hub", "--token-file", file)["HF_TOKEN"], token, "the token of the file is")
-    expect(token[20:50] not in site("env", token, status=2).text, "an error repeats the token")
-    same(Local(world)("env", status=2, says="holdfast gateway").output, b"", "a shell would evaluate")
+    expect(token[20:50] not in site("env", token, status=64).text, "an error repeats the token")
+    same(Local(world)("env", status=64, says="holdfast gateway").output, b"", "a shell would evaluate")
 
 
 @test
@@ -100,7 +109,7 @@ def a_node_answers_under_more_names(world):
 
     def serial(name):
         try:
-            with (socket.create_connection(("127.0.0.1", node.port), 30) as plain,
+            with (socket.create_connection(("127.0.0.1", int(node.endpoint.rsplit(":")[1])), 30) as plain,
                   door.tls.wrap_socket(plain, server_hostname=name) as connection):
                 return connection.getpeercert()["serialNumber"]
         except ssl.SSLCertVerificationError:
@@ -112,7 +121,7 @@ def a_node_answers_under_more_names(world):
             (seen.add(serial(name)) or seen) - {None}) > 1)
     same(serial("other.example"), None, "under another name, the certificate is")
     for names in ("models.example:7001", "https://models.example", ",".join(f"n{each}" for each in range(17))):
-        world("serve", "--data", world.path("unused"), "--certificate-names", names, status=2, says="certificateNames")
+        world("serve", "--data", world.path("unused"), "--certificate-names", names, status=64, says="certificateNames")
 
 
 @test
@@ -127,7 +136,7 @@ def a_caller_has_its_own_rights_at_every_node(world):
         same(door.get(f"/team/m{number}/resolve/main/a.txt").body, b"a", "the file is")
         expect(commit(door, "other/m", None).status in (403, 404), "a token has pushed outside its grant")
     gateway.get("/team/m0/resolve/main/a.txt", status=404)
-    events = site.json("audit")["events"]
+    events = trail(site)
     pushes = [each for each in events if each["action"] == "model.push" and each["kind"] == "change"]
     same([each["by"] for each in pushes], ["ci"] * 4, "the trail names")
     expect(all(each["address"].startswith("127.0.0.1:") for each in pushes), f"the addresses are lost: {pushes}")
@@ -135,10 +144,17 @@ def a_caller_has_its_own_rights_at_every_node(world):
     site("access", "token", "revoke", "ci")
     for door in doors:
         eventually("the token had ended", lambda door=door: door.get("/api/models", status=None).status == 401)
-    blamed = [each for each in site.json("audit")["events"] if each["by"] == "door" and "team/m0" not in str(each)]
+    blamed = [each for each in trail(site) if each["by"] == "door" and "team/m0" not in str(each)]
     same(blamed, [], "the gateway's token is blamed for")
     logs = "".join(each.log.read_text() for each in [gateway, *site.nodes])
     expect(token[20:50] not in logs, "a log has the token")
+
+    local = Local(world)
+    local.publish("other/m@1", content=FILES)
+    door = Gateway(local).acting(new_token(local, "ci", "publisher", "--models", "team/*"))
+    commit(door, "team/m")
+    door.get("/other/m/resolve/main/config.json", status=404)
+    same([each["by"] for each in trail(local) if each["subject"] == "team/m@1"], ["ci"], "the local trail names")
 
 
 @test
