@@ -248,7 +248,7 @@ MESSAGES = [
     named("model.permit", chunk=CHUNK.hex(), model="hostile@1", bytes=1),
     request(48, "acting, token", byte("form", 1, 0, 3), string16("address"), string16("token"),
             byte("kind", 32, 0, 44, 47, 48, 58, 255), Field("put", envelope(COMMANDS[0].honest), [])),
-    message(49, "acting, signature", BULK, timeout, tag(2), string16("address"), string16("access key"),
+    message(49, "actingBulk", BULK, timeout, tag(2), string16("address"), string16("access key"),
             string16("scope"), string16("string to sign"), string16("signature"), byte("kind", 58, 0, 32, 49), chunk),
     named("access.tokens", after="a"),
     named("access.roles", after="a"),
