@@ -17,7 +17,7 @@ final class SpoolFile: Sendable {
             try FileManager.default.createDirectory(
                 atPath: directory, withIntermediateDirectories: true, attributes: [.posixPermissions: 0o700])
         } catch {
-            throw Refusal(.insufficientStorage, "The gateway cannot make its directory for uploads: \(error)")
+            throw Refusal(.insufficientStorage, "The gateway cannot make its directory: \(error)")
         }
         let path = "\(directory)/upload-\(String.randomKey())"
         let opened = open(path, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
@@ -79,7 +79,7 @@ final class SpoolFile: Sendable {
     private static func failure(_ code: Int32) -> Refusal {
         Refusal(
             code == ENOSPC || code == EDQUOT ? .insufficientStorage : .serviceUnavailable,
-            "The gateway cannot keep the upload on its disk: \(String(cString: strerror(code))).")
+            "The gateway cannot keep a file on its disk: \(String(cString: strerror(code))).")
     }
 }
 
