@@ -106,7 +106,7 @@ def every_node_gives_the_same_image_to_those_who_may_read_it(world):
     pinned, gateway = digest((copy / "manifest.json").read_bytes()), Gateway(site)
     same(unpacked(gateway.run("conda/crane", "export", f"{gateway.host}/team/m@{pinned}", "-").output), content,
          "what crane exported")
-    gateway.run("conda/crane", "validate", "--remote", f"{gateway.host}/team/m:1", says="PASS")
+    gateway.run("conda/crane", "pull", f"{gateway.host}/team/m:1", world.path("image"))
     largest = max(files_in(copy).values(), key=len)
     expect(Gateway(site).get(f"/v2/team/m/blobs/{digest(largest)}").body == largest, "a new gateway has another layer")
 
