@@ -18,7 +18,7 @@ extension Manifest {
 
 extension Array {
     /// How many elements at the front meet a condition that all later ones fail. It searches by halving.
-    func count(ofLeading isLeading: (Element) -> Bool) -> Int {
+    func leadingCount(where isLeading: (Element) -> Bool) -> Int {
         var (low, high) = (0, count)
         while low < high {
             let middle = (low + high) / 2

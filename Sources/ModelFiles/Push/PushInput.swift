@@ -52,7 +52,7 @@ extension FileLayout {
     /// A file of a version under another path.
     init(path: String, copying index: Int, of manifest: Manifest) {
         let file = manifest.files[index]
-        let tensors = manifest.tensors[manifest.tensors.count(ofLeading: { $0.file < index })...]
+        let tensors = manifest.tensors[manifest.tensors.leadingCount(where: { $0.file < index })...]
         let chunks = manifest.chunks(of: file)
         self.init(
             path: path, bytes: file.bytes, kind: file.kind, tensors: Array(tensors.prefix { $0.file == index }),

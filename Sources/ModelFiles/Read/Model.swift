@@ -117,7 +117,7 @@ public struct Model: Sendable {
 
     /// The index of the file that a typed path names.
     func index(ofFile path: String) throws(HoldfastError) -> Int {
-        let place = manifest.files.count(ofLeading: { ModelPath.precedes($0.path, path) })
+        let place = manifest.files.leadingCount(where: { ModelPath.precedes($0.path, path) })
         if place < manifest.files.count, manifest.files[place].path.utf8.elementsEqual(path.utf8) { return place }
         guard let index = manifest.indexes(ofFilesAt: path).first else { throw version.lacks(file: path) }
         let found = manifest.files[index].path
