@@ -2,7 +2,7 @@
 
 from harness import Gateway, Local, node_door
 from small_models import folder, gguf, gpt2
-from world import test
+from world import expect, test
 
 READS = """
     import importlib, pathlib, sys
@@ -103,6 +103,7 @@ def llama_cpp_runs_a_model_by_its_name(world):
     files = {"tiny-Q4_K_M.gguf": gguf(), "tiny-Q8_0.gguf": gguf(64)}
     for each in (site, store):
         each.publish("org/tiny@1", content=files)
-    for door, name in ((Gateway(store), "org/tiny"), (node_door(site), "org/tiny:Q8_0")):
-        door.run("conda/llama-completion", "-hf", name, "-p", "a", "-n", 1, "-t", 1, "-no-cnv", "--no-warmup",
-                 says="eval time")
+    for door, tag, file in ((Gateway(store), "", "tiny-Q4_K_M.gguf"), (node_door(site), ":Q8_0", "tiny-Q8_0.gguf")):
+        door.run("conda/llama-completion", "-hf", f"org/tiny{tag}", "-p", "a", "-n", 1, "-t", 1, "-no-cnv")
+        cached = {path.name: path.read_bytes() for path in door.home.rglob("*.gguf")}
+        expect(cached == {file: files[file]}, f"llama.cpp has fetched {list(cached)} instead of {file}, or other bytes")

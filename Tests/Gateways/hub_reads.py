@@ -6,6 +6,7 @@ import os
 from urllib.parse import quote
 
 from harness import Gateway, Local, new_token, node_door
+from sites import follow
 from world import eventually, expect, same, test
 
 ODD_FILES = {"a b/50% #1?.txt": b"odd", "größe/模型+x.json": b"{}", "empty": b"", "a b/c/d/e": b"deep", "a b.x": b"x",
@@ -199,3 +200,20 @@ def bad_requests_get_a_clear_refusal(world):
     for query in ("limit=0", "limit=x", "cursor=-1"):
         door.get(f"/api/models?{query}", status=400)
     same(door.get(f"/api/models?cursor={2**63 - 1}").json, [], "behind the last page is")
+
+
+@test
+def a_gateway_reads_from_a_standby_whose_primary_is_gone(world):
+    """With its own token or the caller's. A model that the standby lacks is missing."""
+    primary, standby = world.site(), world.site()
+    follow(standby, primary)
+    token = new_token(primary, "server")
+    primary.publish("m@1", content={"f": b"kept"})
+    eventually("the standby had the model", lambda: standby.versions("--stale"))
+    gateway = Gateway(standby, HOLDFAST_TOKEN=token)
+    gateway.get("/api/models/m")
+    standby("model", "pull", "m", world.path("pulled"), "--stale")
+    primary.nodes[0].kill()
+    for door in (gateway, gateway.acting(token)):
+        same(door.get("/m/resolve/main/f").body, b"kept", "the standby gives")
+        same(code(door, "/api/models/n"), "RepoNotFound", "a missing model gets")
