@@ -6,8 +6,6 @@ struct Target: Sendable {
     let authority: String?
     /// The path as it was sent, with its first slash.
     let rawPath: String
-    /// What follows the question mark, as it was sent.
-    let rawQuery: String
     /// The path, split at slashes and then decoded. Empty parts stay, so `/v2/` has two.
     let path: [String]
     let query: Query
@@ -26,8 +24,7 @@ struct Target: Sendable {
         }
         let parts = rest.prefix { $0 != UInt8(ascii: "?") }
         rawPath = parts.isEmpty ? "/" : String(decoding: parts, as: UTF8.self)
-        rawQuery = String(decoding: rest[parts.endIndex...].dropFirst(), as: UTF8.self)
-        query = try Query(rawQuery)
+        query = try Query(String(decoding: rest[parts.endIndex...].dropFirst(), as: UTF8.self))
         path = try parts.dropFirst().split(separator: .slash, omittingEmptySubsequences: false).map { raw in
             let part = try String(percentEncoded: raw)
             let steps = part.utf8.split { $0 == .slash || $0 == UInt8(ascii: "\\") }

@@ -36,11 +36,10 @@ struct Visit: Sendable {
 
     var method: HTTPMethod { request.head.method }
     var headers: HTTPHeaders { request.head.headers }
-    /// See `Target` for these four.
+    /// See `Target` for these three.
     var path: [String] { target.path }
     var query: Query { target.query }
     var rawPath: String { target.rawPath }
-    var rawQuery: String { target.rawQuery }
     /// What links to this server begin with, such as `https://HOST:PORT`.
     var origin: String { "\(request.isTLS ? "https" : "http")://\(host)" }
 

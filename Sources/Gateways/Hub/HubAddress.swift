@@ -9,7 +9,7 @@ struct HubAddress: Sendable, Equatable {
 
     /// How many arguments each action takes.
     private static let actions: [String: ClosedRange<Int>] = [
-        "refs": 0...0, "settings": 0...0, "auth-check": 0...1, "revision": 1...1, "commits": 1...1, "paths-info": 1...1,
+        "refs": 0...0, "auth-check": 0...1, "revision": 1...1, "commits": 1...1, "paths-info": 1...1,
         "preupload": 1...1, "commit": 1...1, "xet-write-token": 1...1, "branch": 1...1, "tag": 1...1,
         "tree": 1...Int.max,
     ]

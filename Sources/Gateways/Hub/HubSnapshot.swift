@@ -29,11 +29,11 @@ struct HubSnapshot: Sendable {
 }
 
 extension HubSnapshot {
-    /// An opened version. Making `files` takes time for each file, so pass them in where they are at hand.
-    init(_ model: Model, files: [File]? = nil) {
+    /// An opened version. `Catalog` keeps `files`, because making them takes time for each.
+    init(_ model: Model, files: [File]) {
         self.init(
             commit: model.version.commit, milliseconds: model.version.publishedMilliseconds,
-            files: files ?? model.files.map { File($0) },
+            files: files,
             open: { file, range in ByteSource(try model.bytes(of: file.path, in: range)) },
             message: model.version.message, version: model.version)
     }
