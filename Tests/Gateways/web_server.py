@@ -5,10 +5,10 @@ import contextlib
 import http.client
 import json
 import random
-import select
 import signal
 
 from harness import Gateway, Local, node_door
+from node import until
 from world import eventually, expect, same, test
 
 SMALL, LARGE, PATHS = "/org/m/resolve/1/small", "/org/m/resolve/1/large", "/api/models/org/m/paths-info/1"
@@ -40,6 +40,13 @@ class Talk(contextlib.ExitStack):
         line = self.file.readline()
         expect(line.startswith(b"HTTP/1.1 %d " % status), f"{line} instead of status {status}")
         return http.client.parse_headers(self.file)
+
+    def is_closed(self):
+        """Finds it out by sending: a kernel that gives up on a connection tells nobody."""
+        with contextlib.suppress(OSError):
+            self.socket.sendall(b"\r\n")
+            return False
+        return True
 
     def answer(self, status): return self.file.read(int(self.head(status)["Content-Length"]))
 
@@ -125,9 +132,7 @@ def stalled_callers_are_closed_and_idle_ones_stay(world):
         for talk in bodies:
             talk.last_answer(408, b"too slowly")
         for talk in readers:
-            ending = select.poll()
-            ending.register(talk.socket, select.POLLRDHUP)
-            expect(ending.poll(90_000), "a download that nobody reads stays open")
+            until("a download that nobody reads was closed", talk.is_closed, 90, pause=0.5)
         for talk, door in zip(idle, (node, gateway), strict=True):
             talk.socket.sendall(head(door, "GET", SMALL))
             same(talk.answer(200), FILES["small"], "an answer after a long pause")
