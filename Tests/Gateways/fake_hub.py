@@ -13,7 +13,6 @@ import threading
 import urllib.parse
 
 Seen = collections.namedtuple("Seen", "server path headers")
-PAGE_ENTRIES = 3
 
 
 def entry(path, content):
@@ -75,6 +74,8 @@ class FakeHub:
     `faults` maps a part of a path to a function that answers instead. It gets the request and the right bytes, if any.
     """
 
+    page_entries = 3
+
     def __init__(self, world, tls=False):
         self.commits, self.branches, self.faults, self.seen = {}, {}, {}, []
         context = None
@@ -126,10 +127,11 @@ class FakeHub:
             return request.reply(body={"id": name, "sha": sha, "lastModified": date})
         if action == "tree":
             entries = [{"type": "directory", "path": "folder", "oid": "0" * 40}, *map(entry, files, files.values())]
-            end = int(urllib.parse.parse_qs(url.query).get("cursor", [0])[0]) + PAGE_ENTRIES
+            end = int(urllib.parse.parse_qs(url.query).get("cursor", [0])[0]) + self.page_entries
             # A mirror names another origin in its links.
             link = f'<{self.files.url}{url.path}?recursive=true&cursor={end}>; rel="next"'
-            return request.reply(200, entries[end - PAGE_ENTRIES:end], {"Link": link} if end < len(entries) else {})
+            page = entries[end - self.page_entries:end]
+            return request.reply(200, page, {"Link": link} if end < len(entries) else {})
         if start := int(request.headers.get("Range", "bytes=0-")[6:-1]):
             span = f"bytes {start}-{len(content) - 1}/{len(content)}"
             return request.reply(206, content[start:], {"Content-Range": span})

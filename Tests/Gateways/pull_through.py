@@ -262,6 +262,20 @@ def only_names_that_nobody_pushed_go_upstream(world):
 
 
 @test
+def a_push_is_seen_behind_many_fetched_files(world):
+    """The gateway does not read past the first page of fetched files. It still finds the listing, and a later push."""
+    hub, store = FakeHub(world), Local(world)
+    hub.page_entries = 1000
+    commit = hub.commit(NAME, {f"{number}.txt": b"%d" % number for number in range(260)} | {"left.bin": b"left"})
+    store("model", "import", f"hf://{NAME}", "--upstream", hub.url, "--include", "*.txt")
+    door = Gateway(store, "--upstream", hub.url)
+    hub.stop()
+    same(door.get(address("259.txt")).body, b"259", "the last file is")
+    store.publish(f"{NAME}@v1")
+    expect(b"somebody has pushed" in door.get(address("left.bin", commit), status=503).body, "the push was not seen")
+
+
+@test
 def an_import_fetches_ahead_of_time_through_a_proxy(world):
     """`model import hf://` keeps what a gateway would, in part or whole. With --as it is a push."""
     hub, proxy, store, files = FakeHub(world, tls=True), Proxy(), Local(world), model()

@@ -42,6 +42,13 @@ extension Store {
             }
             models += page.models
             filter.after = page.next
+            // A model may have 100,000 partial versions that are not wanted. They stand together, so one page of them is
+            // enough. Otherwise each fetched file would cost a walk over all earlier ones.
+            if filter.name != nil, let wanted = filter.partialPrefix, let key = page.next?.key,
+                key.hasPrefix(ModelVersion.partialPrefix), key < wanted.dropLast()
+            {
+                filter.after?.key = String(wanted.dropLast())
+            }
         } while filter.after != nil
         return models.sorted {
             $0.name == $1.name ? ModelName.precedes($0.version, $1.version) : $0.name < $1.name
