@@ -125,12 +125,12 @@ def stalled_callers_are_closed_and_idle_ones_stay(world):
             talk.socket.sendall(b"GET /")
         readers = talks(lambda door: head(door, "GET", "/org/m/resolve/1/huge"))
         bodies = talks(lambda door: head(door, "POST", PATHS, "Content-Length: 100") + b"paths=")
-        with Talk(node, b"GET /") as stranger:
-            stranger.last_answer(408, b"no valid token")
+        stranger = stack.enter_context(Talk(node))
         for talk in heads:
             talk.last_answer(408, b"within 10 seconds")
         for talk in bodies:
             talk.last_answer(408, b"too slowly")
+        same(stranger.file.read(), b"", "what a silent stranger gets")
         for talk in readers:
             until("a download that nobody reads was closed", talk.is_closed, 90, pause=0.5)
         for talk, door in zip(idle, (node, gateway), strict=True):

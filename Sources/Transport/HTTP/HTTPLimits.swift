@@ -26,6 +26,9 @@ package enum HTTPLimits {
 
     /// How long a connection may wait for its next request, in seconds. Clients in Go and Rust keep one for 90.
     static let idleSeconds = 120
+    /// How long an HTTPS connection may take from accept to a valid token. The time for a hello would be too short: 100
+    /// programs that start at once need 3 seconds of two cores only to read the system's certificates.
+    static let strangerTime = TimeAmount.seconds(30)
     /// How long a head may take from its first byte, in seconds.
     static let headSeconds = 10
     /// While a handler waits for a body, `bodyBytesMin` must arrive within so many seconds.

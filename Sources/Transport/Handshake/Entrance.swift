@@ -16,6 +16,7 @@ final class Entrance: @unchecked Sendable {
         var opening: OpeningReader?
         var deadline: Scheduled<Void>
         let accepted = NIODeadline.now()
+        var isForHTTP = false
     }
 
     let loop: any EventLoop
@@ -67,10 +68,18 @@ final class Entrance: @unchecked Sendable {
         settings.meter.setStrangers(strangers.count)
     }
 
-    /// A connection is ready for its handshake.
-    func spoke(_ id: UInt64, _ purpose: Purpose, passes: [Pass]) {
+    /// A connection is ready for its handshake, which begins with `bytes`.
+    func spoke(_ id: UInt64, _ purpose: Purpose, _ bytes: ByteBuffer) {
         loop.preconditionInEventLoop()
-        strangers.spoke(id, purpose, pass: passes.first(where: settings.knowsPass))
+        if purpose == .request, httpTurns != nil, Opening.isForHTTP(bytes), var entry = entries[id] {
+            entry.deadline.cancel()
+            entry.deadline = loop.scheduleTask(deadline: entry.accepted + HTTPLimits.strangerTime) {
+                self.dismiss(id, .local("no valid token before the deadline"))
+            }
+            entry.isForHTTP = true
+            entries[id] = entry
+        }
+        strangers.spoke(id, purpose, pass: Pass.all(in: bytes).first(where: settings.knowsPass))
         beginSoon()
     }
 
@@ -147,7 +156,7 @@ final class Entrance: @unchecked Sendable {
         }
         let channel = opening.channel
         let isOfClient = purpose == .request && !channel.isUnixSocket
-        let httpTurns = isOfClient && Opening.isForHTTP(bytes) ? httpTurns : nil
+        let httpTurns = isOfClient && entries[id]?.isForHTTP == true ? httpTurns : nil
         let staysHere = isOfClient && httpTurns == nil
         let turns = httpTurns ?? (staysHere ? turns.clients : purpose == .bulk ? turns.bulk : turns.control)
         time.charge(TransportLimits.handshakeBaseCost, now: .now())

@@ -43,7 +43,7 @@ final class OpeningReader: ChannelInboundHandler, RemovableChannelHandler {
         case .ready(let purpose, let preambleBytes):
             self.purpose = purpose
             bytes.moveReaderIndex(forwardBy: preambleBytes)
-            entrance.spoke(id, purpose, passes: Pass.all(in: bytes))
+            entrance.spoke(id, purpose, bytes)
         case .plainFrame, .plainHTTP, .unknown:
             channel.writeAndFlush(opening.answer, promise: nil)
             close(.local("it does not speak TLS"))

@@ -27,7 +27,7 @@ public struct WebRequest: Sendable {
 
     /// Says that the request has shown a valid token. Call it for each such request, before reading its body.
     ///
-    /// On a node, a connection is a stranger's until then: it has five seconds and 96 KiB, and ends with its answer.
+    /// On a node, a connection is a stranger's until then: it has 30 seconds and 96 KiB, and ends with its answer.
     /// On a `WebServer`, this does nothing.
     ///
     /// - Throws: `overloaded` if the node has no room for another client.
