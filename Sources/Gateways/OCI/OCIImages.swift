@@ -49,9 +49,9 @@ actor OCIImages {
         for round in 0..<3 {
             for version in order {
                 let known = contents[version.root]
-                guard [known?.digests.contains(digest) == true, known == nil, known?.isComplete != true][round] else {
-                    continue
-                }
+                // This counts in every round, because another request may have filled in a version meanwhile.
+                let hasIt = known?.digests.contains(digest) == true
+                guard hasIt || [false, known == nil, known?.isComplete != true][round] else { continue }
                 do {
                     let model = try await visit.inTime { [catalog] in try await catalog.open(version, as: caller) }
                     let made = try await images(of: model, hashing: round == 2, visit.logger)
