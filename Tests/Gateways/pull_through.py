@@ -297,6 +297,10 @@ def an_import_fetches_ahead_of_time_through_a_proxy(world):
     same(store.pull(f"{NAME}@{commit}"), files, "the version has")
     imports(f"hf://{NAME}@feat/x", "--as", "mine", says="imported mine@1")
     same(store.versions()["mine@1"]["labels"], {"hf-commit": tagged}, "the labels are")
+    hub.commit("org/frozen", {"config.json": b"{}"})
+    imports("hf://org/frozen")
+    imports("hf://org/frozen", "--as", "org/frozen", says="imported org/frozen@1")
+    imports("hf://org/frozen", status="failure", says="Somebody has pushed org/frozen")
     same(set(proxy.ports), {hub.api.server_port, hub.files.server_port}, "the proxy has opened tunnels to")
     same({seen.headers["Authorization"] for seen in hub.seen}, {None}, "the upstream got the tokens")
 

@@ -79,10 +79,21 @@ enum ModelRequests {
                 totals: totals, notes: asked.notes ?? VersionNotes(), deadline: call.deadline
             ) { (publication) async throws(HoldfastError) in
                 publication.ifLatest = latest
+                // A push of what was fetched needs a version of its own, or the name would go on following the upstream.
+                if asked.version == nil, try await isLatestFetched(of: asked.name, call) {
+                    publication.reusesLatest = false
+                }
                 try await call.inspect(&publication)
             }
         }
         return ModelVersion(model)
+    }
+
+    private static func isLatestFetched(of name: String, _ call: Call) async throws(HoldfastError) -> Bool {
+        let keeper = call.parts.chunks.keeper
+        return try await keeper.readers.run { () throws(HoldfastError) in
+            try keeper.rows { rows in try ModelReader.resolve(name: name, version: nil, rows: rows)?.fetched != nil }
+        }
     }
 
     /// One page of versions; nil if it is too long for a thread that others share. All pages of a list show one revision.
