@@ -167,7 +167,10 @@ def branches_tags_and_repositories_are_aliases_versions_and_models(world):
     site.publish("org/taken@1")
     door.request("POST", "/api/repos/move", {"fromRepo": "org/m", "toRepo": "org/taken"}, status=409)
     for old, new in [("org/m", "org/n"), ("org/n", "org/m")]:
-        door.request("POST", "/api/repos/move", {"fromRepo": old, "toRepo": new})
+        with ThreadPoolExecutor(2) as pool:
+            moves = [pool.submit(door.request, "POST", "/api/repos/move", {"fromRepo": old, "toRepo": new}, status=None)
+                     for _ in range(2)]
+        same(sorted(move.result().status for move in moves), [200, 404], "two equal moves have got")
         same((model(old), model(new)), ({}, before), "the models after a move")
     door.request("DELETE", "/api/repos/delete", made)
     again = door.request("DELETE", "/api/repos/delete", made, status=404)

@@ -44,6 +44,12 @@ extension HubUploads {
         let asked = try await read(Move.self, visit)
         let old = try await author(of: visit, to: asked.fromRepo, type: asked.type)
         let new = try await author(of: visit, to: asked.toRepo, type: asked.type)
+        try await queue.inTurn(of: old.name) { try await move(old, to: new, visit.renewed()) }
+        return WebResponse(.ok)
+    }
+
+    /// Another process may make the same move. So neither side is deleted unless the other was just seen whole.
+    private func move(_ old: Author, to new: Author, _ visit: Visit) async throws {
         let versions = try await versions(of: old, visit).sorted { $0.revision < $1.revision }
         try await old.require("delete")
         try await new.require("push", "pull")
@@ -54,13 +60,15 @@ extension HubUploads {
         }
         // A task of its own, so that a lost connection does not leave half of the model under each name.
         try await Task {
-            try await copy(versions, to: new)
+            try await copy(versions, of: old, to: new)
+            guard try await hasAll(versions, new) else {
+                throw Refusal(.conflict, "\(new.name) has changed during the move, so \(old.name) stays.")
+            }
             // A version that was committed meanwhile stays under the old name.
             for version in versions { try await old.store.deleteModel(version.reference, force: true) }
         }.value
         await newRepositories.remove(of: old.name)
         if versions.isEmpty { _ = await newRepositories.add(new.id) }
-        return WebResponse(.ok)
     }
 
     // MARK: Branches
@@ -193,8 +201,13 @@ extension HubUploads {
         return version
     }
 
-    /// Copies a whole model. If that fails, it deletes the copies.
-    private func copy(_ versions: [ModelVersion], to target: Author) async throws {
+    /// Whether a model has versions of all these names.
+    private func hasAll(_ versions: [ModelVersion], _ author: Author) async throws(HoldfastError) -> Bool {
+        Set(try await author.store.models(named: author.name).map(\.version)).isSuperset(of: versions.map(\.version))
+    }
+
+    /// Copies a whole model. If that fails, it deletes the copies, unless they may be all that is left.
+    private func copy(_ versions: [ModelVersion], of source: Author, to target: Author) async throws {
         var copies: [ModelReference] = []
         do {
             for version in versions {
@@ -208,7 +221,9 @@ extension HubUploads {
             }
         } catch let failure {
             do throws(HoldfastError) {
-                for reference in copies { try await target.store.deleteModel(reference, force: true) }
+                if try await hasAll(versions, source) {
+                    for reference in copies { try await target.store.deleteModel(reference, force: true) }
+                }
             } catch {
                 logger.warning("A move has left a part of \(target.name).", metadata: ["error": "\(error)"])
             }

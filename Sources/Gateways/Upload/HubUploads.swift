@@ -14,7 +14,7 @@ struct HubUploads: Sendable {
     let logger: Logger
     let spool: Spool
     let newRepositories = NewRepositories()
-    private let queue = CommitQueue()
+    let queue = CommitQueue()
 
     init(directory: String, catalog: Catalog, logger: Logger) {
         (self.catalog, self.logger, spool) = (catalog, logger, Spool(directory: directory))
