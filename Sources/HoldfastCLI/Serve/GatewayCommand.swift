@@ -28,8 +28,9 @@ struct GatewayCommand: AsyncParsableCommand {
     @OptionGroup(title: "Global options")
     var global: GlobalOptions
 
-    /// How often the gateway asks the cluster something while nobody else does.
-    private static let contactPause = Duration.seconds(10)
+    /// How often the gateway asks the cluster something. A client learns no addresses in its first second, so the
+    /// second question comes early.
+    private static let contactPauses = (first: Duration.seconds(1), later: Duration.seconds(10))
 
     func run() async throws {
         let hasPort = listen.contains(":") && !listen.hasSuffix("]")
@@ -83,7 +84,7 @@ struct GatewayCommand: AsyncParsableCommand {
     /// A client learns the addresses of the other nodes only after an answer. An idle gateway must know them too when
     /// its node is lost.
     private static func keepContact(with store: Store, logger: Logger) async throws {
-        var isFailing = false
+        var (isFailing, pause) = (false, contactPauses.first)
         while true {
             do {
                 _ = try await store.withTimeout(milliseconds: 5_000).ownToken()
@@ -95,7 +96,8 @@ struct GatewayCommand: AsyncParsableCommand {
                 }
                 isFailing = true
             }
-            try await Task.sleep(for: contactPause)
+            try await Task.sleep(for: pause)
+            pause = contactPauses.later
         }
     }
 }
