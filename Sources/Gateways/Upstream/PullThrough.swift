@@ -241,7 +241,7 @@ final class PullThrough: Sendable {
             logger.log(
                 level: refusal.status == .notFound ? .debug : .warning, "Fetching from the upstream has failed.",
                 metadata: [
-                    "model": "\(what.description.debugDescription)", "reason": "\(refusal.message.debugDescription)",
+                    "model": "\(what.description)", "reason": "\(refusal.message)",
                 ])
             return .failure(error)
         }
