@@ -166,7 +166,8 @@ extension HubUploads {
     private static func checked(size: UInt64) throws -> UInt64 {
         guard size <= Limits.uploadedFileBytesMax else {
             throw Refusal(
-                .payloadTooLarge, "An uploaded file may have 1 TiB. Push a larger one with: holdfast model push")
+                .payloadTooLarge,
+                "An uploaded file may have 1 TiB. Push a larger one with: holdfast model push NAME PATH")
         }
         return size
     }

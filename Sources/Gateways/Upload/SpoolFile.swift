@@ -41,7 +41,7 @@ final class SpoolFile: Sendable {
         throw Refusal(
             .insufficientStorage,
             "The upload does not fit. It waits for its commit on a disk with \(free / 1_000_000) MB free, and uploads "
-                + "may take half of that. Commit fewer files at once, or use: holdfast model push")
+                + "may take half of that. Commit fewer files at once, or use: holdfast model push NAME PATH")
     }
 
     func write(_ bytes: ByteBuffer, at offset: UInt64) throws {
