@@ -80,7 +80,7 @@ def one_connection_carries_many_requests(world):
 
 
 @test
-def bad_requests_get_a_clear_refusal(world):
+def bad_http_gets_a_clear_refusal(world):
     """The refusal also reaches a client that reads only after it has sent a large body."""
     _, node, gateway = doors(world)
     body = bytes(24 << 20)
