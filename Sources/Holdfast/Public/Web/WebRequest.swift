@@ -56,6 +56,7 @@ public struct WebBody: AsyncSequence, Sendable {
     public struct AsyncIterator: AsyncIteratorProtocol, Sendable {
         let exchange: HTTPExchange
 
+        /// The next bytes; nil at the end of the body.
         public mutating func next() async throws -> ByteBuffer? {
             do {
                 return try await exchange.read()
@@ -67,6 +68,7 @@ public struct WebBody: AsyncSequence, Sendable {
 
     let exchange: HTTPExchange
 
+    /// Begins to read the body.
     public func makeAsyncIterator() -> AsyncIterator { AsyncIterator(exchange: exchange) }
 
     /// The whole body. Throws `TooLarge` as soon as it is known to have more than `bytes`.
