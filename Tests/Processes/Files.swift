@@ -17,7 +17,7 @@ package func dataTree(_ path: String) throws -> [String: Data] {
 
 /// Bytes that look random and depend on the seed alone.
 package func noise(_ count: Int, seed: UInt64) -> [UInt8] {
-    // Unoptimised code is slow with ranges and with `append`, and the tests make hundreds of megabytes.
+    // The tests make hundreds of megabytes. Ranges and `append` would be too slow without optimisation.
     var words = [UInt64](repeating: 0, count: count / 8 + 1)
     words.withUnsafeMutableBufferPointer { words in
         var (state, index) = (seed &+ 0x9E37_79B9_7F4A_7C15, 0)

@@ -7,7 +7,7 @@ extension Limits {
     static let placedDigestsMax = 65_536
 }
 
-/// Makes the images of versions, and finds the version that has a digest.
+/// Makes an image for each version. It also finds a version by a digest.
 ///
 /// It remembers digests only to know which version to open. The caller's own list of versions decides what is served.
 actor OCIImages {

@@ -29,7 +29,7 @@ package struct FileLayout: Sendable {
     var path: String
     var bytes: UInt64
     var kind: Manifest.Kind
-    /// Their index of the file is set when the manifest is made.
+    /// The manifest later gives each tensor its file's index.
     var tensors: [Manifest.Tensor]
     var notes: [SafetensorsHeader.Note]
     /// The lengths of its chunks. They add up to `bytes`.

@@ -50,7 +50,7 @@ final class HTTPConnection: WireReader {
     private var headBytes = 0
     private var received: UInt64 = 0
     private var written: UInt64 = 0
-    /// Where each piece ends that is still in memory. The first one begins at `released`.
+    /// The end offsets of the pieces in memory. The first piece begins at `released`.
     private var pieceEnds = CircularBuffer<UInt64>()
     private var released: UInt64 = 0
     private var memory = Tally()
@@ -185,7 +185,7 @@ final class HTTPConnection: WireReader {
         wire.flush()
     }
 
-    /// Gives up the request, and the connection. The other end gets the sentence, unless another answer has begun.
+    /// Refuses the request and closes the connection. The client gets the sentence if no answer has begun yet.
     func refuse(_ status: HTTPResponseStatus, _ sentence: String) {
         guard stage == .open else { return }
         if current?.bytesLeft == nil {
