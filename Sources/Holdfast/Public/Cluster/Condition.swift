@@ -22,6 +22,8 @@ public struct Condition: Codable, Sendable, Hashable {
     public var text: String
     /// The command to type next; nil if there is nothing to do but wait.
     public var command: String?
+    /// What the cluster does about it without a person, in a sentence; nil if it does nothing, or `text` says it.
+    public var automatic: String?
 
     /// A condition as a test or a gateway builds it.
     public init(
