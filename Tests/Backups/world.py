@@ -6,6 +6,7 @@ import json
 import os
 import pathlib
 import random
+import re
 import shutil
 import subprocess
 import time
@@ -126,7 +127,10 @@ class World(Caller):
 
     def begin(self, *arguments, **environment): return Command(self, arguments, environment)
 
-    def site(self, members=1): return Site(self, members)
+    def site(self, members=1, serve=(), settings=None, environment=None):
+        """Its nodes start with the words of `serve`, with `settings` such as {"logLevel": "debug"}, and `environment`."""
+        named = {"HOLDFAST_" + re.sub("([A-Z])", r"_\1", name).upper(): str(value) for name, value in (settings or {}).items()}
+        return Site(self, members, arguments=list(map(str, serve)), environment=named | (environment or {}))
 
     def folder(self): return Folder(self.path("repository"), self.seed.key, self.seed.directory)
 
@@ -177,11 +181,11 @@ class World(Caller):
 class Site(Cluster, Caller):
     """A cluster that remembers what was written to it. With `restored`, it is the one node that a restore has made."""
 
-    def __init__(self, world, members=1, restored=None):
+    def __init__(self, world, members=1, restored=None, **options):
         self.world, self.path, self.written, self.nodes, self.siblings = world, world.path, State({}, {}), [], []
         world.sites.append(self)
         if not restored:
-            return super().__init__(world.program, world.path("site"), members, writes=False)
+            return super().__init__(world.program, world.path("site"), members, writes=False, **options)
         self.program, self.work, self.options, self.nodes = world.program, world.work, {}, [restored]
         self.token = (restored.directory / "admin.token").read_text().strip()
         self.start(restored)
@@ -200,7 +204,8 @@ class Site(Cluster, Caller):
     def join(self, directory):
         node = Node(len(self.nodes) + 1, *free_ports(), directory)
         token = self("access", "token", "create", "--join").output.decode().strip()
-        node.start(self.program, arguments=["--join", self.nodes[0].endpoint, "--join-token", token, "--listen", node.endpoint])
+        node.start(self.program, arguments=["--join", self.nodes[0].endpoint, "--join-token", token, "--listen", node.endpoint],
+                   environment=self.options.get("environment"))
         eventually("the new node had all models", lambda: any(
             each["endpoint"] == node.endpoint and each.get("complete") for each in self.json("cluster", "status")["nodes"]))
         self.nodes.append(node)

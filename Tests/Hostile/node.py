@@ -62,12 +62,12 @@ class Node:
 
     def __str__(self): return f"node {self.number}"
 
-    def start(self, program, files=None, unread=False, arguments=()):
+    def start(self, program, files=None, unread=False, arguments=(), environment=None):
         """`files` limits its open files. With `unread`, its standard error is a pipe that nobody reads."""
         command = [program, "serve", "--data", self.directory, *arguments]
         if files:
             command = ["sh", "-c", f'ulimit -n {files} && exec "$0" "$@"', *command]
-        environment = os.environ | BACKTRACE | {"XDG_CONFIG_HOME": str(self.directory.parent)}
+        environment = os.environ | BACKTRACE | {"XDG_CONFIG_HOME": str(self.directory.parent)} | (environment or {})
         with open(self.log, "ab") as log:
             self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, env=environment,
                                             stderr=subprocess.PIPE if unread else log)
