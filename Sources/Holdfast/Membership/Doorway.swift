@@ -33,6 +33,11 @@ final class Doorway: Sendable {
     /// What a member of a known cluster has claimed before this node's member was made.
     var claim: Claim? { heard.withLock { $0 } }
 
+    /// Looks at other addresses before the member is made.
+    var probe: AddressProbe { AddressProbe(loop: loops.request, settings: settings) }
+
+    private var advertised: Endpoint? { configuration.advertise.flatMap { Endpoint($0) } }
+
     /// Listens for the node of a formatted directory.
     func open(for stores: MemberStores) async throws(HoldfastError) -> Door {
         let identity = stores.directory.identity
@@ -53,8 +58,8 @@ final class Doorway: Sendable {
             ?? stores.applier.roster[identity.node]?.endpoint
         let known = kept ?? named.flatMap { Endpoint($0) }
         let listener = try await bind(try asked(kept: kept) ?? [known].compactMap { $0 })
-        return Door(
-            listener: listener, address: listener.endpoint.isWildcard ? known ?? listener.endpoint : listener.endpoint)
+        let bound = listener.endpoint
+        return Door(listener: listener, address: advertised ?? (bound.isWildcard ? known ?? bound : bound))
     }
 
     /// Listens for a node that makes, or has made, its own cluster. It never tries another port: a member that has lost its
@@ -71,6 +76,7 @@ final class Doorway: Sendable {
     ///
     /// - Parameter kept: an address to try first, if it is on the same host.
     func open(beside member: Endpoint, kept: Endpoint?) async throws(HoldfastError) -> Door {
+        if let advertised { return door(try await bind(try asked(kept: kept) ?? []), host: advertised.host) }
         guard let host = await member.sourceHost else {
             throw HoldfastError(.unavailable, "This machine cannot reach the member at \(member). Check the network.")
         }
@@ -80,10 +86,12 @@ final class Doorway: Sendable {
     }
 
     /// Shows a certificate of node 0 that nobody trusts. A node without keys needs it to hear claims.
-    func showPlaceholder() throws(HoldfastError) {
+    ///
+    /// - Parameter authority: shows other first members that this node has their secret.
+    func showPlaceholder(signedBy authority: PrivateKey? = nil) throws(HoldfastError) {
         let key = PrivateKey()
         do {
-            let certificate = try Signer(authority: key).certify(key.publicKey, as: .node(0))
+            let certificate = try Signer(authority: authority ?? key).certify(key.publicKey, as: .node(0))
             try settings.identity.replace(chain: [certificate.der], key: key.der)
         } catch {
             throw HoldfastError(.unavailable, "\(error)")
@@ -102,7 +110,8 @@ final class Doorway: Sendable {
 
     private func door(_ listener: Listener, host: String) -> Door {
         let bound = listener.endpoint
-        return Door(listener: listener, address: bound.isWildcard ? Endpoint(host: host, port: bound.port) : bound)
+        let own = bound.isWildcard ? Endpoint(host: host, port: bound.port) : bound
+        return Door(listener: listener, address: advertised ?? own)
     }
 
     /// Listens on the first of these addresses that is free. `mayJoin` says that the node could join whoever is there.

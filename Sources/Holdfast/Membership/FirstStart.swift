@@ -10,6 +10,7 @@ internal import Transport
 /// ```
 ///   found:  listen ─▶ nobody claims this address ─▶ note ─▶ format
 ///   join:   ask for the members ─▶ listen ─▶ note, key ─▶ the leader gives an ID and a certificate ─▶ format
+///   with a secret:  listen ─▶ look at the other first members ─▶ format, or join
 /// ```
 /// The node keeps listening from then on, so that no other node of this machine takes its port.
 struct FirstStart: Sendable {
@@ -27,7 +28,12 @@ struct FirstStart: Sendable {
         let endpoints = configuration.join.isEmpty ? note?.join ?? [] : configuration.join
         try doorway.showPlaceholder()
         guard !endpoints.isEmpty else { return try await found() }
-        guard let token = configuration.joinToken else {
+        var token = configuration.joinToken
+        if token == nil, let secret = try await readSecret() {
+            if note?.join.isEmpty != false, let door = try await foundTogether(secret) { return door }
+            token = secret.administratorToken
+        }
+        guard let token else {
             throw HoldfastError(
                 .invalidArgument,
                 "\(directory) is empty. If it was a member's, mount its disk. A new node needs --join-token TOKEN: "
@@ -96,7 +102,12 @@ struct FirstStart: Sendable {
                     "This node would be at \(door.address) and another member is at \(member), but other machines can "
                         + "reach only one of them. Leave out --listen.")
             }
-            try await enter(cluster, at: endpoints, as: "\(door.address)")
+            var old = configuration.replace
+            if old == nil, configuration.secretFile != nil {
+                old = report.addresses.first { $0.endpoint == "\(door.address)" }?.node
+                if let old { logger.warning("The disk of node \(old) is empty, so this node takes its place.") }
+            }
+            try await enter(cluster, at: endpoints, as: "\(door.address)", replacing: old)
             return door
         } catch {
             await door.listener.close()
@@ -128,7 +139,9 @@ struct FirstStart: Sendable {
     }
 
     /// Gets an ID from the leader, and formats the directory with it.
-    private func enter(_ cluster: Store, at endpoints: [String], as address: String) async throws(HoldfastError) {
+    private func enter(
+        _ cluster: Store, at endpoints: [String], as address: String, replacing old: UInt64?
+    ) async throws(HoldfastError) {
         let preparation = try await onDisk { try Preparation(at: directory, endpoint: address, join: endpoints) }
         defer { preparation.end() }
         let disk = preparation.note.incarnation
@@ -139,7 +152,7 @@ struct FirstStart: Sendable {
             return try files.readKey()
         }
         let applicant = Applicant(
-            endpoint: address, incarnation: disk, key: Base64(key.publicKey.der), replaces: configuration.replace)
+            endpoint: address, incarnation: disk, key: Base64(key.publicKey.der), replaces: old)
         let answer: JoinAnswer
         do throws(HoldfastError) {
             answer = try await cluster.carryOut(JoinRequests.join, applicant)
@@ -159,7 +172,8 @@ struct FirstStart: Sendable {
         logger.notice("This node has joined as node \(node), and waits for the leader to reach it at \(address).")
     }
 
-    private func onDisk<Value: Sendable>(_ body: @escaping @Sendable () throws -> Value) async throws(HoldfastError)
+    /// Runs file work on a thread of its own.
+    func onDisk<Value: Sendable>(_ body: @escaping @Sendable () throws -> Value) async throws(HoldfastError)
         -> Value
     {
         do {

@@ -38,7 +38,7 @@ extension Member {
         }
         // Without `join`, or on all addresses, the node may stand behind a proxy that does not run yet.
         let isWildcard = door.listener.endpoint.isWildcard
-        let isAsked = !configuration.join.isEmpty && !isWildcard
+        let isAsked = !configuration.join.isEmpty && (!isWildcard || configuration.advertise != nil)
         let mayMove = (isAsked || directory.address == endpoint) && !door.address.isWildcard
         if isMissed, !isAsked, let former, now.endpoint(of: node) == former {
             let listening = door.listener.endpoint

@@ -373,6 +373,7 @@ extension NodeConfiguration {
             throw HoldfastError(.invalidArgument, "certificateMilliseconds must be 1000 or more.")
         }
         try checkCertificateNames()
+        try checkPlace()
         if joinToken != nil, join.isEmpty {
             throw HoldfastError(.invalidArgument, "A join token does not say where its cluster is. Add --join HOST.")
         }

@@ -1,6 +1,7 @@
 internal import Certificates
 internal import ReplicaCore
 internal import Storage
+internal import Transport
 
 /// Everything a node is told at its start. Times are in milliseconds, sizes in bytes.
 public struct NodeConfiguration: Sendable {
@@ -27,6 +28,12 @@ public struct NodeConfiguration: Sendable {
     public var createsStore = true
     /// Where a member listens, `HOST:PORT`; port 0 lets the system choose. Nil takes the member's own address from its directory.
     public var listen: String?
+    /// The address that others dial, `HOST:PORT`, if `listen` names all addresses. It need not resolve at the start.
+    public var advertise: String?
+    /// A file with a `FoundingSecret`, for nodes that all have the same settings. Only an empty directory needs it. If
+    /// all nodes in `join` are empty, they start a cluster. Otherwise this node joins, in place of the member that has
+    /// its address.
+    public var secretFile: String?
     /// Whether a member with an empty directory, and nothing in `join`, starts a new cluster. It refuses if the cluster of
     /// one of `tokens` expects a member at its address.
     public var foundsCluster = false
@@ -94,6 +101,21 @@ public struct NodeConfiguration: Sendable {
 
     /// A configuration of `kind` with every default.
     public init(_ kind: Kind) { self.kind = kind }
+
+    /// Throws unless `advertise` and `secretFile` have the settings that they need.
+    func checkPlace() throws(HoldfastError) {
+        if let advertise {
+            guard NodeIdentity.Member.isEndpoint(advertise), Endpoint(advertise)?.isWildcard == false else {
+                throw HoldfastError(.invalidArgument, "Other nodes cannot dial '\(advertise)'. Advertise HOST:PORT.")
+            }
+            guard listen.flatMap({ Endpoint($0) })?.isWildcard == true else {
+                throw HoldfastError(.invalidArgument, "With --advertise, listen on all addresses: --listen 0.0.0.0")
+            }
+        }
+        if secretFile != nil, join.isEmpty || listen == nil {
+            throw HoldfastError(.invalidArgument, "--secret-file needs --listen, and --join with all first members.")
+        }
+    }
 
     /// Throws unless `certificateNames` fit into a certificate.
     func checkCertificateNames() throws(HoldfastError) {

@@ -36,6 +36,12 @@ struct ServeCommand: AsyncParsableCommand {
                 + "Port 0 lets the system choose.", valueName: "host:port"
         ))
     var listen: String?
+    @Option(help: ArgumentHelp("With --listen 0.0.0.0: the address that others dial.", valueName: "host:port"))
+    var advertise: String?
+    @Option(
+        help: ArgumentHelp("Start a cluster with all nodes in --join, which have the same secret.", valueName: "file"),
+        completion: .file())
+    var secretFile: String?
     @Option(help: ArgumentHelp("More host names for the HTTPS certificate.", valueName: "host,…"))
     var certificateNames: String?
     @Flag(help: "Keep the directory encrypted. It must be empty at first.")
@@ -138,6 +144,8 @@ struct ServeCommand: AsyncParsableCommand {
         flags[.encrypt] = encrypt ? "true" : nil
         flags[.keyFile] = keyFile
         flags[.listen] = listen
+        flags[.advertise] = advertise
+        flags[.secretFile] = secretFile
         flags[.join] = join
         flags[.joinToken] = joinToken
         flags[.certificateMilliseconds] = certificateMilliseconds

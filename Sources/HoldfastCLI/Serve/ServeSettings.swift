@@ -11,7 +11,7 @@ struct ServeSettings {
             timeoutMilliseconds
         case rowCacheBytes, uploadIdleMilliseconds, sweepMilliseconds, historyMilliseconds, auditMilliseconds
         case logBytesMax, logEntriesMax, absenceMilliseconds, snapshotBytesPerSecond
-        case encrypt, keyFile
+        case encrypt, keyFile, advertise, secretFile
         case joinToken, certificateMilliseconds, certificateNames
         case scrubMilliseconds, scrubBytesPerSecond, autoSuspend
         case featureVersionMax, logLevel
@@ -62,6 +62,10 @@ struct ServeSettings {
         configuration.program = BackupCommand.program
         if let listen = values[.listen] { configuration.listen = try Endpoint.check(listen.text, portZero: true) }
         if let join = values[.join] { configuration.join = try Place.list([join.text]) }
+        if let own = values[.advertise] { configuration.advertise = try Endpoint.check(own.text, portZero: false) }
+        if let file = values[.secretFile] {
+            configuration.secretFile = try TypedPath.read(file.text, from: file.origin)
+        }
         if let token = values[.joinToken] {
             do {
                 configuration.joinToken = try Token(token.text)

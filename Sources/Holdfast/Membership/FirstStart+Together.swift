@@ -1,0 +1,119 @@
+internal import Certificates
+internal import Logging
+internal import NIOCore
+internal import ReplicaCore
+internal import Storage
+internal import Transport
+
+// The first start of nodes that all have the same settings, with a secret file.
+//
+// An empty disk does not say whether the cluster is new or the disk was lost. The certificates of the other nodes do,
+// because a cluster leaves the secret's authority when it has met all its first members. A node founds only when it has
+// seen all others. So two nodes that lose their disks never make a second cluster while the third is down.
+extension FirstStart {
+    /// What the certificates of another node say about it.
+    private enum Sight {
+        /// It has the same secret, and waits too, or its cluster still lacks a first member.
+        case founding
+        /// Its cluster came from this secret, and has met all first members.
+        case established
+        /// Its cluster did not come from this secret.
+        case foreign
+        /// It does not answer, or starts without this secret.
+        case unknown
+
+        init(_ certificates: [[UInt8]]?, authority: PublicKey) {
+            guard let chain = certificates.flatMap({ CertificateChain($0) }), let node = chain.node else {
+                self = .unknown
+                return
+            }
+            if node == 0 {
+                self = chain.first.isSigned(by: authority) ? .founding : .unknown
+            } else if chain.path(to: authority.fingerprint) == nil {
+                self = .foreign
+            } else {
+                self = chain.others.contains { $0.role == .authority && $0.key != authority } ? .established : .founding
+            }
+        }
+    }
+
+    /// The secret in `secretFile`; nil if there is no such setting, or the file was deleted.
+    func readSecret() async throws(HoldfastError) -> FoundingSecret? {
+        guard let path = configuration.secretFile else { return nil }
+        let bytes: [UInt8]?
+        do {
+            bytes = try await LaneThread.run("hf-open") { try PrivateFile.read(path) }
+        } catch {
+            throw HoldfastError(.invalidArgument, "Holdfast \(error). Check secretFile.")
+        }
+        guard let bytes else {
+            logger.warning("There is no secret at \(path), so this node cannot start a new cluster.")
+            return nil
+        }
+        return try FoundingSecret(String(decoding: SavedText.utf8(bytes), as: UTF8.self))
+    }
+
+    /// Formats the directory for a first member. Returns nil, and does nothing, if the cluster exists already.
+    func foundTogether(_ secret: FoundingSecret) async throws(HoldfastError) -> Door? {
+        try doorway.showPlaceholder(signedBy: secret.authority)
+        let door = try await doorway.openForFounder(kept: nil)
+        let own = "\(door.address)"
+        // Sorted, so that the order of `join` does not matter.
+        let first = Set(configuration.join).sorted().enumerated().map {
+            NodeIdentity.Member(node: UInt64($0.offset + 1), endpoint: $0.element)
+        }
+        do throws(HoldfastError) {
+            if let node = try await awaitPlace(of: own, among: first, secret.authority.publicKey) {
+                try await onDisk {
+                    let preparation = try Preparation(at: directory, endpoint: own, join: [])
+                    defer { preparation.end() }
+                    var request = FormatRequest(
+                        node: node, cluster: "holdfast", token: secret.authority.publicKey.fingerprint.hex,
+                        members: first, nowMilliseconds: WallClock.milliseconds)
+                    request.preparation = preparation
+                    _ = try MemberStores.format(directory, request, shared: secret)
+                }
+                logger.notice("All first members are new, so this node starts a cluster with them, as node \(node).")
+                return door
+            }
+            try doorway.showPlaceholder()
+        } catch {
+            await door.listener.close()
+            throw error
+        }
+        await door.listener.close()
+        return nil
+    }
+
+    /// Waits until all first members are founding, and returns this node's ID. Nil if the cluster exists already.
+    private func awaitPlace(
+        of own: String, among first: [NodeIdentity.Member], _ authority: PublicKey
+    ) async throws(HoldfastError) -> UInt64? {
+        let node = first.first { $0.endpoint == own }?.node
+        if node == nil { logger.notice("\(own) is not in --join, so this node can only join a cluster that runs.") }
+        var told: [String] = []
+        while true {
+            var missing: [String] = []
+            for other in first.map(\.endpoint) where other != own {
+                switch Sight(await doorway.probe.look(at: other, patience: .seconds(5)).chain, authority: authority) {
+                case .founding: break
+                case .established: return nil
+                case .unknown: missing.append(other)
+                case .foreign:
+                    throw HoldfastError(
+                        .incompatible,
+                        "The cluster at \(other) was not made from this secret. Correct the secret, or add "
+                            + "--join-token TOKEN: holdfast access token create --join --endpoint \(other)")
+                }
+            }
+            if missing.isEmpty, let node { return node }
+            if missing != told, !missing.isEmpty {
+                logger.notice(
+                    "The directory is empty. This node waits until these nodes run with the same secret.",
+                    metadata: ["nodes": "\(missing.joined(separator: ","))"])
+            }
+            told = missing
+            try await Self.wait(.milliseconds(500)) { false }
+        }
+    }
+}
