@@ -49,6 +49,9 @@ extension NodeParts {
         do throws(HoldfastError) {
             try await replica.ask { .transfer($0, to: successor) }
             services.log(.notice, "Node \(successor) leads now, because the disk of this node is full.", [:])
+            events.note(
+                kind: "hand-over", "Node \(identity.node) has handed the leadership to node \(successor).",
+                reasons: ["The disk of node \(identity.node) is full."], isAutomatic: true)
         } catch {
             services.log(.debug, "Node \(successor) did not take over from this full node.", ["reason": error.message])
         }

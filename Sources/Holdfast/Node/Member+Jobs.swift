@@ -21,9 +21,21 @@ extension Member {
         ]
     }
 
+    /// A local store has none of these.
+    var eventJobs: [MemberJob] {
+        guard parts.events.isKept else { return [] }
+        return [
+            MemberJob("events", isAwaited: false) { [parts] in await EventWatch.run(at: parts) },
+            MemberJob("alerts", isAwaited: false) { [events = parts.events] in await events.keepAlerting() },
+            MemberJob("event file", isAwaited: true) { [events = parts.events, space, fault] in
+                await events.keepSaving(isDiskFull: { space.report.isFull }, failure: { fault.error })
+            },
+        ]
+    }
+
     /// The repair of this node's log. It records `mark` first, so that the repair goes on after a restart.
     func logRepair(marking mark: RepairMark? = nil) -> MemberJob {
-        MemberJob("log repair", isAwaited: false) { [services, state, logger] in
+        MemberJob("log repair", isAwaited: false) { [services, state, logger, events = parts.events] in
             do {
                 if let mark { try await LaneThread.run("hf-repair") { try services.directory.record(mark) } }
             } catch {
@@ -35,6 +47,9 @@ extension Member {
             // First, so that the metric shows the repair when the status shows the vote.
             services.replica.figures.logRepairs.increment()
             state.update { $0.hasNoVote = false }
+            events.note(
+                kind: "log-repair", "The others have repaired the log of node \(services.directory.identity.node).",
+                reasons: ["Its log was damaged, or an older copy of its disk was put back."], isAutomatic: true)
         }
     }
 }

@@ -82,6 +82,10 @@ extension Member {
 
     /// Rows that were fetched anew, and say the same, are in force.
     func rebuilt(_ rows: ReplicatedState) {
+        parts.events.note(
+            kind: "rebuild", "Node \(parts.identity.node) has copied its database from another node.",
+            reasons: state.now.quarantine.map { ["It was quarantined: \($0)."] } ?? [],
+            isAutomatic: stores.directory.repairMarks.last(where: { $0.concernsRows })?.cause == .rows)
         show(rows)
         inbox.post { $0.replica.take(.rebuilt(rows)) }
         shelf.forgetAll()
@@ -138,7 +142,9 @@ extension Member {
         raiser.check()
         logger.info(
             "\(leadership.sentence(of: replica.raft.id))", metadata: ["term": "\(leadership.term)"])
-        guard leadership.role == .leader, state.now.lineage == nil else { return }
+        guard leadership.role == .leader else { return }
+        parts.events.note(kind: "leader", "Node \(leadership.leader) is the leader, in term \(leadership.term).")
+        guard state.now.lineage == nil else { return }
         Task { [state, router, raiser, logger] in
             // Whoever waits for the lineage of a new cluster then also finds its feature version.
             await raiser.attemptEnded()

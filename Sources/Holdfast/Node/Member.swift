@@ -264,6 +264,7 @@ final class Member: Sendable {
             identity: identity, endpoint: "\(endpoint)", replica: replica, state: state, peers: peers, chunks: chunks,
             integrity: integrity, orphans: orphans, snapshots: shelf, seal: seal, versions: versions, space: space,
             diskUse: diskUse, abuse: abuse, services: services, site: site, accessLog: accessLog, backups: backups,
+            events: EventLog(directory: stores.directory, configuration: configuration, logger: logger),
             metricsText: {
                 sampler.sample($0)
                 return registry.text()
@@ -297,6 +298,10 @@ final class Member: Sendable {
             throw HoldfastError(log: error, at: path)
         }
         chunks.start()
+        if parts.events.isKept { await parts.events.load() }
+        let node = stores.directory.identity.node
+        parts.events.note(
+            kind: "start", "Node \(node) started at \(endpoint), with Holdfast \(HoldfastVersion.number).")
         let interval = TimeAmount.milliseconds(Int64(tickMilliseconds))
         await replica.loop.run { [self] in
             let events = PeerEvents(
@@ -351,6 +356,7 @@ final class Member: Sendable {
             }
             running.withLock { $0.clocks = [clock, care] }
             jobs.start(backgroundJobs)
+            jobs.start(eventJobs)
             if replica.raft.confState.voters == [replica.raft.id] { replica.take(.campaign) }
         }
     }

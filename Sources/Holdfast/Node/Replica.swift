@@ -225,6 +225,9 @@ final class Replica: @unchecked Sendable {
             logger.notice(
                 "This leader lacks chunks of models, so it hands over to a node that has them.",
                 metadata: ["to": "\(node)"])
+            inbox.member?.parts.events.note(
+                kind: "hand-over", "Node \(raft.id) hands the leadership to node \(node).",
+                reasons: ["Node \(raft.id) lacks parts of models, and node \(node) has them."], isAutomatic: true)
         case .snapshotRefused(let node, let index, let isBad):
             logger.notice(
                 "A follower could not install a snapshot.",

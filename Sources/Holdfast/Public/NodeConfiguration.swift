@@ -99,6 +99,10 @@ public struct NodeConfiguration: Sendable {
     /// it has started. The store acts as the node, so the handler must find out who asks: see `Store.acting(as:from:)`.
     public var webHandler: (@Sendable (Store) -> WebHandler)?
 
+    /// Hears of each condition of the cluster that begins or ends, in order, with the name of the cluster. If all members
+    /// have one, only one of them hears of a change. What it throws becomes an event. It must end when it is cancelled.
+    public var onConditionChange: (@Sendable (_ event: ClusterEvent, _ cluster: String) async throws -> Void)?
+
     /// A configuration of `kind` with every default.
     public init(_ kind: Kind) { self.kind = kind }
 

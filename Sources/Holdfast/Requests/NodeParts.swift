@@ -25,6 +25,7 @@ final class NodeParts: Sendable {
     let site: SiteService
     let accessLog: AccessLog
     let backups: BackupService
+    let events: EventLog
     let metricsText: @Sendable ([Condition]) -> String
     let conditionLog = Mutex(ConditionLog())
     /// The kinds of condition that the last regular look found.
@@ -37,7 +38,7 @@ final class NodeParts: Sendable {
         chunks: NodeChunks, integrity: IntegrityService, orphans: NodeOrphans, snapshots: SnapshotShelf,
         seal: FeatureSeal, versions: PeerVersions, space: SpaceWatch, diskUse: DiskUse, abuse: AbuseWatch,
         services: NodeServices,
-        site: SiteService, accessLog: AccessLog, backups: BackupService,
+        site: SiteService, accessLog: AccessLog, backups: BackupService, events: EventLog,
         metricsText: @escaping @Sendable ([Condition]) -> String
     ) {
         self.identity = identity
@@ -58,6 +59,7 @@ final class NodeParts: Sendable {
         self.site = site
         self.accessLog = accessLog
         self.backups = backups
+        self.events = events
         self.metricsText = metricsText
     }
 

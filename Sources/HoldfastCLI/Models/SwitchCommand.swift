@@ -1,7 +1,7 @@
 internal import Foundation
 internal import Holdfast
 
-/// The command of `model follow --exec`.
+/// The command of `model follow --exec`, or of an alert.
 ///
 /// It runs in a process group of its own. The first process of this group is a guard that reads a pipe. If the
 /// follower is killed, the pipe closes, and the guard kills the group. So two commands never run at once. What a command
@@ -10,9 +10,20 @@ struct SwitchCommand {
     let text: String
     /// How long it may take.
     let seconds: Double
+    /// For messages: what sets that limit, and who runs the command.
+    var limitHint = " (see --exec-timeout)"
+    var owner = "follower"
 
     /// Throws unless the command ends in time with status 0.
     func run(for version: ServedVersion) async throws {
+        try await run(with: [
+            "HOLDFAST_MODEL_NAME": version.name, "HOLDFAST_MODEL_VERSION": version.version,
+            "HOLDFAST_MODEL_PATH": version.path, "HOLDFAST_MODEL_ROOT": version.root,
+        ])
+    }
+
+    /// The same with these variables added to the environment.
+    func run(with variables: [String: String]) async throws {
         // If the parent has ignored this signal, `waitpid` would not get the status.
         signal(SIGCHLD, SIG_DFL)
         var ends: [Int32] = [0, 0]
@@ -23,10 +34,6 @@ struct SwitchCommand {
             kill(group, SIGKILL)
             Task { await Self.end(of: group) }
         }
-        let variables = [
-            "HOLDFAST_MODEL_NAME": version.name, "HOLDFAST_MODEL_VERSION": version.version,
-            "HOLDFAST_MODEL_PATH": version.path, "HOLDFAST_MODEL_ROOT": version.root,
-        ]
         let child = try Self.spawn(text, input: nil, group: group, variables: variables)
         let timer = Task {
             try await Task.sleep(for: .seconds(seconds))
@@ -42,13 +49,13 @@ struct SwitchCommand {
         guard status != 0 else { return }
         if case .success = timeout {
             let text =
-                "The command did not end within \(Units.seconds(seconds)), so it was killed (see --exec-timeout)."
+                "The command did not end within \(Units.seconds(seconds)), so it was killed\(limitHint)."
             throw HoldfastError(.preconditionFailed, text)
         }
         let number = status & 0x7F
         let how = number == 0 ? "failed with status \(status >> 8)" : "was ended by signal \(number)"
         throw HoldfastError(
-            .preconditionFailed, "The command \(Task.isCancelled ? "was stopped with the follower" : how).")
+            .preconditionFailed, "The command \(Task.isCancelled ? "was stopped with the \(owner)" : how).")
     }
 
     /// Starts a shell. Its output goes to standard error, and it inherits no other file and no signal's setting.

@@ -48,6 +48,10 @@ struct ServeCommand: AsyncParsableCommand {
     var encrypt = false
     @Flag(help: "Suspend tokens that act as if they were stolen.")
     var autoSuspend = false
+    @Option(
+        help: ArgumentHelp(
+            "Run this when a condition begins or ends. It reads the change as JSON.", valueName: "command"))
+    var alertCommand: String?
     @Flag(inversion: .prefixedNo, exclusivity: .chooseLast, help: .private)
     var allowPlaintext: Bool?
     @Option(help: DiskKey.help, completion: .file())
@@ -143,6 +147,7 @@ struct ServeCommand: AsyncParsableCommand {
         flags[.autoSuspend] = autoSuspend ? "true" : nil
         flags[.encrypt] = encrypt ? "true" : nil
         flags[.keyFile] = keyFile
+        flags[.alertCommand] = alertCommand
         flags[.listen] = listen
         flags[.advertise] = advertise
         flags[.secretFile] = secretFile

@@ -12,7 +12,7 @@ struct ServeSettings {
         case rowCacheBytes, uploadIdleMilliseconds, sweepMilliseconds, historyMilliseconds, auditMilliseconds
         case logBytesMax, logEntriesMax, absenceMilliseconds, snapshotBytesPerSecond
         case encrypt, keyFile, advertise, secretFile
-        case joinToken, certificateMilliseconds, certificateNames
+        case alertCommand, joinToken, certificateMilliseconds, certificateNames
         case scrubMilliseconds, scrubBytesPerSecond, autoSuspend
         case featureVersionMax, logLevel
 
@@ -94,6 +94,10 @@ struct ServeSettings {
         try set(.snapshotBytesPerSecond, &configuration.snapshotBytesPerSecond)
         try set(.scrubMilliseconds, &configuration.scrubMilliseconds)
         try set(.scrubBytesPerSecond, &configuration.scrubBytesPerSecond)
+        if let text = values[.alertCommand]?.text, !text.isEmpty {
+            let command = AlertCommand(text: text)
+            configuration.onConditionChange = { try await command.send($0, of: $1) }
+        }
         configuration.featureVersionMax = try number(.featureVersionMax)
         return configuration
     }
