@@ -1,3 +1,4 @@
+package import Storage
 internal import Synchronization
 
 /// What a node's chunk plane has done since its start.
@@ -41,8 +42,8 @@ package struct ChunkFigures: Sendable, Hashable {
     package var failedSweeps: UInt64 = 0
     /// Chunks whose bytes had changed on disk and that were moved to the quarantine.
     package var quarantinedChunks: UInt64 = 0
-    /// Time that writers spent in hashing, writing and fsync, in nanoseconds, summed over the threads.
-    package var writeNanoseconds: UInt64 = 0
+    /// The times that writers spent in hashing, writing and fsync.
+    package var writeTimes = Histogram()
 
     package init() {}
 }

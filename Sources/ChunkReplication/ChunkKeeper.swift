@@ -150,7 +150,7 @@ package final class ChunkKeeper: Sendable {
     }
 
     private func countWriting(since begun: NIODeadline) {
-        counters.count { $0.writeNanoseconds += UInt64(max(0, (NIODeadline.now() - begun).nanoseconds)) }
+        counters.count { $0.writeTimes.add(nanoseconds: UInt64(max(0, (NIODeadline.now() - begun).nanoseconds))) }
     }
 
     /// Keeps (3).

@@ -81,7 +81,7 @@ def a_failover_suggests_only_what_can_help(world):
          [("never-drilled", "drill", None)], "the objections about drills are")
     standby("site", "promote", "--force", "--accept-loss", "unknown", says="holdfast backup list")
     for name in ("log_fsync", "chunks_write"):
-        standby("node", "metrics", says=f"# TYPE holdfast_{name}_seconds_sum gauge")
+        standby("node", "metrics", says=f"# TYPE holdfast_{name}_seconds histogram")
     file = str(world.path("orphans"))
     same(standby.json("site", "orphans", "export", file), {"file": file, "orphans": 0}, "the export says")
     same(standby.json("site", "orphans", "drop", "--through", 1), {"nextGroup": None}, "the drop says")

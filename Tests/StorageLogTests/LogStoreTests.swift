@@ -289,7 +289,7 @@ import Testing
         #expect(figures.entries == 20)
         #expect(figures.entryBytes == 800)
         #expect(figures.fsyncs == 1)
-        #expect(figures.fsyncBuckets.reduce(0, +) == 1)
+        #expect(figures.fsyncTimes.buckets.reduce(0, +) == 1)
         // After the acknowledgement, the writer still waits for the disk to take the frame headers.
         log.store.close()
         #expect(log.store.flushStarted == 0)

@@ -89,6 +89,12 @@ final class FigureSampler: Sendable {
         sampleBackups()
     }
 
+    /// Sets the histograms that the node keeps itself.
+    func sampleTimes(_ figures: NodeFigures) {
+        set("commit_seconds", figures.commitTimes.histogram)
+        for (kind, times) in figures.requestTimes.all { set("request_seconds", times.histogram, [("kind", kind)]) }
+    }
+
     private func sampleBackups() {
         let now = WallClock.milliseconds
         func age(_ time: UInt64?) -> Double { time.map { Double(now - min(now, $0)) / 1e3 } ?? -1 }
@@ -164,8 +170,8 @@ final class FigureSampler: Sendable {
         set("chunks_swept_bytes", figures.sweptBytes)
         set("chunks_sweeps_failed", figures.failedSweeps)
         set("chunks_quarantined", figures.quarantinedChunks)
-        gauge("chunks_write_time_seconds", Double(figures.writeNanoseconds) / 1e9)
-        gauge("chunks_write_seconds_sum", Double(figures.writeNanoseconds) / 1e9)
+        gauge("chunks_write_time_seconds", Double(figures.writeTimes.nanoseconds) / 1e9)
+        set("chunks_write_seconds", figures.writeTimes)
     }
 
     private func sampleSnapshots() {
@@ -185,8 +191,8 @@ final class FigureSampler: Sendable {
         set("log_entries", figures.entries)
         set("log_written_bytes", figures.writtenBytes)
         set("log_fsyncs", figures.fsyncs)
-        gauge("log_fsync_time_seconds", Double(figures.fsyncNanoseconds) / 1e9)
-        gauge("log_fsync_seconds_sum", Double(figures.fsyncNanoseconds) / 1e9)
+        gauge("log_fsync_time_seconds", Double(figures.fsyncTimes.nanoseconds) / 1e9)
+        set("log_fsync_seconds", figures.fsyncTimes)
         gauge("log_fsync_seconds_max", Double(figures.fsyncNanosecondsMax) / 1e9)
         set("log_segments_recycled", figures.recycledSegments)
         set("log_pending_bytes", UInt64(log.pendingBytes))
@@ -237,6 +243,20 @@ final class FigureSampler: Sendable {
     private func set(_ name: String, _ value: UInt64, _ dimensions: [(String, String)] = []) {
         gauge(name, Double(value), dimensions)
     }
+
+    /// A factory takes no finished histogram, so each series is a gauge. `MetricsRegistry` puts them together again.
+    private func set(_ name: String, _ times: Histogram, _ dimensions: [(String, String)] = []) {
+        var count: UInt64 = 0
+        for (edge, bucket) in zip(Self.edges, times.buckets) {
+            count += bucket
+            set(name + "_bucket", count, dimensions + [("le", edge)])
+        }
+        set(name + "_count", count, dimensions)
+        gauge(name + "_sum", Double(times.nanoseconds) / 1e9, dimensions)
+    }
+
+    private static let edges =
+        Histogram.edgeMicroseconds.map { $0 % 1_000_000 == 0 ? "\($0 / 1_000_000)" : "\(Double($0) / 1e6)" } + ["+Inf"]
 
     private func gauge(_ name: String, _ value: Double, _ dimensions: [(String, String)] = []) {
         Gauge(label: "holdfast_" + name, dimensions: dimensions, factory: factory).record(value)

@@ -4,10 +4,23 @@ internal import ReplicaCore
 internal import Transport
 
 extension Inbox {
-    /// What the member answers over HTTPS: its metrics, and on all other paths what `handler` says.
-    func answer(_ exchange: HTTPExchange, orAsk handler: WebHandler?) async -> HTTPAnswer {
+    /// What the member answers over HTTPS: its metrics, and on all other paths what `handler` says. The member answers
+    /// the probes unless the handler has pages of that name.
+    func answer(
+        _ exchange: HTTPExchange, orAsk handler: (@Sendable (WebRequest) async -> WebResponse?)?
+    ) async -> HTTPAnswer {
         let isForMetrics = exchange.head.uri.prefix { $0 != "?" } == "/metrics"
-        if !isForMetrics, let handler { return await handler(WebRequest(exchange: exchange)).answer }
+        let arrival = NIODeadline.now()
+        let response = isForMetrics ? nil : await handler?(WebRequest(exchange: exchange))
+        if let probe = Probe(exchange.head) {
+            if let response, response.status != .notFound { return response.answer }
+            let parts = handler == nil || response != nil ? member?.parts : nil
+            return await probe.response { (parts?.readiness ?? .unavailable).rawValue }.answer
+        }
+        if !isForMetrics, handler != nil {
+            member?.service.figures.requestTimes.http.add(since: arrival)
+            return response?.answer ?? HTTPAnswer(.serviceUnavailable, "The node is starting or stopping.")
+        }
         guard exchange.head.method == .GET else { return Self.page(.methodNotAllowed, "Use GET.\n") }
         guard isForMetrics else { return Self.page(.notFound, "There is no such page. Try /metrics.\n") }
         let words = exchange.head.headers.first(name: "Authorization")?.split(separator: " ") ?? []

@@ -1,7 +1,25 @@
 /// The help line of each metric. `Docs/Reference/Metrics.md` also says when to worry.
 enum MetricHelp {
     /// The sentence for a metric; nil if the metric is not one of a node.
-    static func text(for name: String) -> String? { texts[String(name.trimmingPrefix("holdfast_"))] }
+    static func text(for name: String) -> String? {
+        let short = String((histogram(of: name) ?? name).trimmingPrefix("holdfast_"))
+        return texts[short] ?? histograms[short]
+    }
+
+    /// The name of the node's histogram that a series belongs to; nil for other series.
+    static func histogram(of series: String) -> String? {
+        guard let suffix = ["_bucket", "_sum", "_count"].first(where: series.hasSuffix), series.hasPrefix("holdfast_")
+        else { return nil }
+        let name = series.dropLast(suffix.count)
+        return histograms[String(name.trimmingPrefix("holdfast_"))] == nil ? nil : String(name)
+    }
+
+    private static let histograms = [
+        "request_seconds": "The time from the arrival of a request to its answer, by kind.",
+        "commit_seconds": "The time from a proposal at the leader until it is committed and applied.",
+        "log_fsync_seconds": "The time of a flush of the log to disk.",
+        "chunks_write_seconds": "The time to hash or store a chunk.",
+    ]
 
     private static let texts: [String: String] = [
         "node_info": "Always 1. The labels say which node answered.",
@@ -61,7 +79,6 @@ enum MetricHelp {
         "log_written_bytes": "Bytes written to the log.",
         "log_fsyncs": "How often the log was flushed to disk.",
         "log_fsync_time_seconds": "Time spent flushing the log to disk.",
-        "log_fsync_seconds_sum": "An older name of holdfast_log_fsync_time_seconds.",
         "log_fsync_seconds_max": "The longest flush of the log.",
         "log_pending_bytes": "Log data that waits for the disk.",
         "log_first_index": "The first entry that the log holds.",
@@ -95,7 +112,6 @@ enum MetricHelp {
         "chunks_swept_bytes": "Unused model data that the node removed.",
         "chunks_sweeps_failed": "Clean-ups that stopped at unreadable data.",
         "chunks_write_time_seconds": "Time spent storing chunks, over all threads.",
-        "chunks_write_seconds_sum": "An older name of holdfast_chunks_write_time_seconds.",
         "backup_age_seconds": "The age of the newest backup; -1 for none.",
         "backup_proven_age_seconds": "The age of the newest backup that has passed this level; -1 for none.",
         "backup_recovery_point_seconds": "Seconds of writes that the repository may lack; -1 if it has nothing.",

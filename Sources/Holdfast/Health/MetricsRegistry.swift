@@ -3,7 +3,8 @@ internal import Synchronization
 
 /// A metrics factory that keeps every value in memory and prints them in the Prometheus text format (version 0.0.4).
 ///
-/// Labels become dimensions; timers become summaries in seconds.
+/// Labels become dimensions; timers become summaries in seconds. The series of a node's histograms arrive as gauges, and
+/// are printed as histograms.
 public final class MetricsRegistry: MetricsFactory, Sendable {
     private struct Identity: Hashable {
         var label: String
@@ -73,12 +74,20 @@ public final class MetricsRegistry: MetricsFactory, Sendable {
     /// Everything registered, sorted by name, in the Prometheus text format.
     public func text() -> String {
         var lines: [(name: String, type: String, lines: [String])] = []
+        var histograms: [Identity: [(edge: Double, line: String)]] = [:]
         contents.withLock { contents in
             for (identity, counter) in contents.counters {
                 lines.append((identity.label, "counter", [line(identity, "", Double(counter.total))]))
             }
             for (identity, gauge) in contents.gauges {
-                lines.append((identity.label, "gauge", [line(identity, "", gauge.value)]))
+                let series = line(identity, "", gauge.value)
+                guard let name = MetricHelp.histogram(of: identity.label) else {
+                    lines.append((identity.label, "gauge", [series]))
+                    continue
+                }
+                let others = identity.dimensions.filter { $0[0] != "le" }.map { ($0[0], $0[1]) }
+                let edge = identity.dimensions.first { $0[0] == "le" }.flatMap { Double($0[1]) }
+                histograms[Identity(name, others), default: []].append((edge ?? .infinity, series))
             }
             for (identity, summary) in contents.summaries {
                 let (count, sum, longest) = summary.values
@@ -89,6 +98,9 @@ public final class MetricsRegistry: MetricsFactory, Sendable {
                     ))
                 lines.append((identity.label + "_max", "gauge", [line(identity, "_max", longest)]))
             }
+        }
+        for (identity, series) in histograms {
+            lines.append((identity.label, "histogram", series.sorted { $0 < $1 }.map(\.line)))
         }
         lines.sort { ($0.name, $0.lines[0]) < ($1.name, $1.lines[0]) }
         var text = ""

@@ -22,6 +22,9 @@ final class NodeFigures: Sendable {
     let logRepairs: Counter
     let rebuilds: Counter
     let auditEventsLost: Counter
+    let requestTimes = RequestTimes()
+    /// From a proposal at the leader until it is applied there.
+    let commitTimes = Stopwatch()
 
     private let factory: any MetricsFactory
 

@@ -53,6 +53,7 @@ final class BulkConnection: ConnectionHandler, @unchecked Sendable {
             isReadHeld = true
             connection.pauseReading()
         }
+        let (times, arrival) = (service.figures.requestTimes[FrameKind(rawValue: header.kind)], NIODeadline.now())
         Task { [account] in
             let answer: BulkAnswer
             do throws(HoldfastError) {
@@ -61,6 +62,7 @@ final class BulkConnection: ConnectionHandler, @unchecked Sendable {
             } catch {
                 answer = .failure(error)
             }
+            if !gate.sender.isMember { times.add(since: arrival) }
             connection.eventLoop.execute {
                 account?.carryOut(-cost)
                 account?.answer(-reserved)

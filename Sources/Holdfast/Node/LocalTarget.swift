@@ -19,6 +19,8 @@ final class LocalTarget: RequestTarget {
         _ kind: FrameKind, _ body: ByteBuffer, deadline: NIODeadline
     ) async throws(CallFailure) -> ByteBuffer {
         guard let member = inbox.member else { throw Self.gone }
+        let arrival = NIODeadline.now()
+        defer { member.service.figures.requestTimes[kind].add(since: arrival) }
         if kind.purpose == .bulk { return try await bulk(kind, body, deadline: deadline, member) }
         var payload = ByteBuffer()
         RequestHead.encode(deadline: deadline, into: &payload)

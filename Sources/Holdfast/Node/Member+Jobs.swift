@@ -9,6 +9,7 @@ extension Member {
         (stores.start.withholdsVotes ? [logRepair()] : []) + [
             MemberJob("scrub", isAwaited: false) { [scrub] in await scrub.run() },
             MemberJob("start check", isAwaited: false) { [startCheck] in await startCheck.run() },
+            MemberJob("readiness", isAwaited: false) { [parts] in await parts.catchUp() },
             MemberJob("other site", isAwaited: false) { [site] in await site.run() },
             MemberJob("abuse", isAwaited: false) { [abuse = parts.abuse, services] in await abuse.run(at: services) },
             MemberJob("housekeeping", isAwaited: false) { [housekeeping] in await housekeeping.run() },

@@ -267,6 +267,7 @@ final class Member: Sendable {
             events: EventLog(directory: stores.directory, configuration: configuration, logger: logger),
             metricsText: {
                 sampler.sample($0)
+                sampler.sampleTimes(figures)
                 return registry.text()
             })
         service = RequestService(

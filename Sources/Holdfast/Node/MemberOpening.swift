@@ -17,8 +17,8 @@ struct MemberOpening: Sendable {
     private let registry: MetricsRegistry
     private let factory: any MetricsFactory
     private let logger: Logger
-    /// Answers HTTPS on every path but `/metrics`.
-    var webHandler: WebHandler?
+    /// Answers HTTPS on every path but `/metrics`. It returns nil while the node starts or stops.
+    var webHandler: (@Sendable (WebRequest) async -> WebResponse?)?
 
     init(
         _ directory: String, isLocal: Bool, configuration: NodeConfiguration, registry: MetricsRegistry,

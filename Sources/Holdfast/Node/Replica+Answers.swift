@@ -5,13 +5,14 @@ internal import ReplicaCore
 // The engine's answers on their way to the callers, and its failures in words.
 extension Replica {
     func answer(_ caller: Caller, _ answer: Engine.Answer) {
+        if case .command(_, let start) = caller, case .outcome = answer { figures.commitTimes.add(since: start) }
         switch (caller, answer) {
-        case (.command(let reply), .outcome(.refused(let refusal))):
+        case (.command(let reply, _), .outcome(.refused(let refusal))):
             reply.fail(
                 refusal.code == .fenced
                     ? HoldfastError(refusal, details: state.now.fenceDetails) : HoldfastError(refusal))
-        case (.command(let reply), .outcome(let outcome)): reply.succeed { $0.writeBytes(outcome.encoded()) }
-        case (.command(let reply), .failed(let failure)): reply.fail(error(failure))
+        case (.command(let reply, _), .outcome(let outcome)): reply.succeed { $0.writeBytes(outcome.encoded()) }
+        case (.command(let reply, _), .failed(let failure)): reply.fail(error(failure))
         case (.read(let job), .failed(let failure)): job.reply.fail(error(failure))
         case (.task(let complete), .failed(let failure)): complete(.failure(error(failure)))
         case (.task(let complete), _): complete(.success(answer))

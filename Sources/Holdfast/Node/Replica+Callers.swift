@@ -6,7 +6,7 @@ internal import Synchronization
 
 /// Who waits for an answer of the engine.
 enum Caller {
-    case command(Reply)
+    case command(Reply, since: NIODeadline)
     case read(ReadJob)
     /// A task of this node.
     case task(@Sendable (Result<Engine.Answer, HoldfastError>) -> Void)
@@ -53,7 +53,7 @@ extension Replica {
     /// Takes a command; `reply` is answered when it is applied, or at once where this node does not lead.
     func propose(_ envelope: [UInt8], isWrite: Bool = false, reply: Reply) {
         taken += 1
-        take(.command(waiting.add(.command(reply)), envelope: envelope, isWrite: isWrite))
+        take(.command(waiting.add(.command(reply, since: .now())), envelope: envelope, isWrite: isWrite))
     }
 
     /// Proposes the waiting commands that may now enter the log.

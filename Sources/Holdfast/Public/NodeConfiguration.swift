@@ -97,6 +97,7 @@ public struct NodeConfiguration: Sendable {
 
     /// Makes what answers HTTPS requests on a member's port, for every path but `/metrics`. The node calls it once, when
     /// it has started. The store acts as the node, so the handler must find out who asks: see `Store.acting(as:from:)`.
+    /// If the handler answers `/healthz` or `/readyz` with status 404, the node answers them itself.
     public var webHandler: (@Sendable (Store) -> WebHandler)?
 
     /// Hears of each condition of the cluster that begins or ends, in order, with the name of the cluster. If all members

@@ -116,7 +116,8 @@ extension NodeParts {
             removed: now.roster.records.filter(\.isRemoved).map(\.node),
             nextID: now.roster.nextID(beside: now.members), featureVersion: now.featureVersion,
             site: SiteWord(now.site, own: now.lineage), otherSite: now.site.peer?.site ?? .zero,
-            siteRole: SiteStatus.Role(now.site.role), leader: now.leadership.leader)
+            siteRole: SiteStatus.Role(now.site.role), leader: now.leadership.leader, readiness: readiness.rawValue,
+            isSuspected: suspected.contains(identity.node))
     }
 }
 
@@ -170,6 +171,9 @@ struct MembershipReport: Codable, Sendable, Hashable {
     var siteRole: SiteStatus.Role?
     /// The leader; 0 if the node knows none.
     var leader: UInt64?
+    /// The `Readiness` of the node that answers, and whether it is suspected of being slow. Older releases say neither.
+    var readiness: String?
+    var isSuspected: Bool?
 }
 
 extension MembershipReport {

@@ -27,6 +27,8 @@ final class NodeParts: Sendable {
     let backups: BackupService
     let events: EventLog
     let metricsText: @Sendable ([Condition]) -> String
+    /// See `catchUp`.
+    let hasCaughtUp = Atomic(false)
     let conditionLog = Mutex(ConditionLog())
     /// The kinds of condition that the last regular look found.
     let loggedConditions = Mutex<Set<String>>([])

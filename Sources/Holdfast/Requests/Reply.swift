@@ -4,8 +4,7 @@ internal import Transport
 
 /// Where the answer to one request goes: back over its connection, or to a caller in this process. Answered exactly once.
 enum Reply: Sendable {
-    /// `bytes` is how much memory the request takes until it is answered.
-    case connection(ServerConnection, id: UInt64, bytes: Int)
+    case connection(ServerConnection, id: UInt64, ServerConnection.OpenRequest)
     case local(@Sendable (Result<ByteBuffer, HoldfastError>) -> Void)
 
     /// Answers with what `body` writes; on the control loop.
@@ -23,10 +22,10 @@ enum Reply: Sendable {
     /// Answers with an error; on the control loop.
     func fail(_ error: HoldfastError) {
         switch self {
-        case .connection(let connection, let id, let bytes):
+        case .connection(let connection, let id, let request):
             connection.log(error, of: id)
             connection.send(.failure, id: id) { ErrorCodec.encode(error, into: &$0) }
-            connection.answered(bytes)
+            connection.answered(request)
         case .local(let complete):
             complete(.failure(error))
         }
@@ -44,13 +43,13 @@ enum Reply: Sendable {
 
     /// The request does not end with one answer, because a watch has begun. The watch is counted separately.
     func becomesStream() {
-        if case .connection(let connection, _, let bytes) = self { connection.answered(bytes) }
+        if case .connection(let connection, _, let request) = self { connection.answered(request) }
     }
 
     private func succeeded(_ isSent: Bool) {
-        guard case .connection(let connection, let id, let bytes) = self else { return }
+        guard case .connection(let connection, let id, let request) = self else { return }
         if !connection.carried.isEmpty { connection.carried[id] = nil }
-        guard !isSent else { return connection.answered(bytes) }
+        guard !isSent else { return connection.answered(request) }
         // The answer is too long for a frame, or the connection has no room; then it has none for this error either.
         // The caller must not wait in vain. A command is already applied. If the caller asks again, its session returns
         // a shorter answer.

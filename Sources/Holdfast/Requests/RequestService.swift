@@ -104,8 +104,8 @@ final class RequestService: @unchecked Sendable {
         Task {
             await gate.catchUp()
             replica.loop.execute { [self] in
-                if case .connection(let connection, _, let bytes) = reply, !connection.isOpen {
-                    return connection.answered(bytes)
+                if case .connection(let connection, _, let request) = reply, !connection.isOpen {
+                    return connection.answered(request)
                 }
                 handle(kind, payload, from: sender, reply: reply, isRepeated: true)
                 replies.flush()

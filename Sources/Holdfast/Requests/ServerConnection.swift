@@ -70,6 +70,14 @@ final class ServerConnection: ConnectionHandler, @unchecked Sendable {
 
     // MARK: Requests under way
 
+    /// A request that has no answer yet.
+    struct OpenRequest: Sendable {
+        let kind: FrameKind?
+        /// How much memory it takes.
+        let bytes: Int
+        let arrival = NIODeadline.now()
+    }
+
     /// Counts a request that has begun. Keeps (1).
     private func began(_ bytes: Int) {
         if underWay.bytes == 0 { account?.setInUse(true) }
@@ -79,9 +87,10 @@ final class ServerConnection: ConnectionHandler, @unchecked Sendable {
         connection?.pauseReading()
     }
 
-    /// A request of this size was answered, or needs no answer any more. Keeps (1).
-    func answered(_ bytes: Int) {
-        account?.carryOut(underWay.change(by: -bytes))
+    /// A request was answered, or needs no answer any more. Keeps (1).
+    func answered(_ request: OpenRequest) {
+        if !sender.isMember { service.figures.requestTimes[request.kind].add(since: request.arrival) }
+        account?.carryOut(underWay.change(by: -request.bytes))
         if underWay.bytes == 0 { showUse() }
         guard isReadHeld, underWay.bytes <= RequestLimits.underWayBytesMax / 2 else { return }
         isReadHeld = false
@@ -145,7 +154,7 @@ final class ServerConnection: ConnectionHandler, @unchecked Sendable {
         let kind = FrameKind(rawValue: header.kind)
         let bytes = RequestLimits.cost(of: kind, payloadBytes: payload.readableBytes)
         let hasRoom = account?.mayCarryOut(bytes, own: underWay.bytes) ?? true
-        let reply = Reply.connection(self, id: header.id, bytes: bytes)
+        let reply = Reply.connection(self, id: header.id, OpenRequest(kind: kind, bytes: bytes))
         began(bytes)
         guard let kind else {
             return reply.fail(

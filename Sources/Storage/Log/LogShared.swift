@@ -26,11 +26,8 @@ final class LogShared: Sendable {
         let took = monotonicNanoseconds() - started
         figures.withLock { figures in
             figures.fsyncs += 1
-            figures.fsyncNanoseconds += took
+            figures.fsyncTimes.add(nanoseconds: took)
             figures.fsyncNanosecondsMax = max(figures.fsyncNanosecondsMax, took)
-            let microseconds = took / 1000
-            let bucket = UInt64.bitWidth - microseconds.leadingZeroBitCount
-            figures.fsyncBuckets[min(bucket, figures.fsyncBuckets.count - 1)] += 1
         }
     }
 

@@ -60,13 +60,10 @@ package struct LogFigures: Sendable, Equatable {
     package var writtenBytes: UInt64 = 0
     /// Waits for the disk to hold entries durably (a write with O_DSYNC, or a write and its fdatasync).
     package var fsyncs: UInt64 = 0
-    /// Sum of those waits.
-    package var fsyncNanoseconds: UInt64 = 0
     /// The longest of those waits.
     package var fsyncNanosecondsMax: UInt64 = 0
-    /// Those waits by duration: bucket `n` counts waits below 2^n microseconds that no earlier bucket counts;
-    /// the last one counts the rest.
-    package var fsyncBuckets: [UInt64] = Array(repeating: 0, count: 24)
+    /// Those waits by duration.
+    package var fsyncTimes = Histogram()
     /// Times that term and vote were made durable.
     package var hardStateWrites: UInt64 = 0
     /// Segments used again after compaction, reset or a torn end.
