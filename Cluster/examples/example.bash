@@ -1,15 +1,15 @@
 # What the `run` of each example does before its story begins. Sourced, never run.
 # shellcheck shell=bash
 source "$(dirname "${BASH_SOURCE[0]}")/../cluster.bash"
+example=$(cd "$(dirname "$0")" && pwd)
 
 # need_python: sets $python to an environment with the example's requirements.txt, which is installed once.
 # It imports `holdfast` from this repository, and `nodes` from this folder.
 need_python() {
-    example=$(cd "$(dirname "$0")" && pwd)
     python3 -c 'import ensurepip' 2>/dev/null || need_packages python3 python3-venv
     python=$("$repository/Cluster/real_clients.py" "example-${example##*/}/python") ||
         fail "The packages of $example/requirements.txt cannot be installed."
-    export PYTHONPATH=$repository/Sources/Python:$repository/Cluster/examples
+    export PYTHONPATH=$repository/Sources/Python:$repository/Cluster/examples:$repository/Cluster
     # Python compiles each package once, and leaves nothing in the repository.
     export PYTHONPYCACHEPREFIX=$cache/pycache
     unset PYTHONDONTWRITEBYTECODE

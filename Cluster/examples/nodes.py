@@ -110,8 +110,11 @@ class Cluster:
 
 
 @contextlib.contextmanager
-def three_nodes(name: str) -> Iterator[Cluster]:
-    """Starts a new cluster. In this process and its children, `holdfast.connect()` then finds it."""
+def three_nodes(name: str, *options: str) -> Iterator[Cluster]:
+    """Starts a new cluster with these options of `serve`.
+
+    In this process and its children, `holdfast.connect()` then finds it.
+    """
     for number in (signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, lambda received, _: sys.exit(128 + received))
     cluster = Cluster(Path(tempfile.mkdtemp(prefix=f"holdfast-{name}-")))
@@ -126,7 +129,7 @@ def three_nodes(name: str) -> Iterator[Cluster]:
         for node in cluster.endpoints:
             cluster.call("node", "format", "--data", cluster.directory(node), "--id", str(node), "--cluster", name,
                          "--members", members, "--secret-file", secret)
-            cluster.start(node)
+            cluster.start(node, *options)
         os.environ["HOLDFAST_ENDPOINT"] = ",".join(cluster.endpoints.values())
         os.environ["HOLDFAST_TOKEN_FILE"] = str(cluster.directory(1) / "admin.token")
         os.environ["HOLDFAST_TIMEOUT"] = str(PATIENCE_SECONDS)
