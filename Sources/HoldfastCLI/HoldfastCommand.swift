@@ -10,7 +10,7 @@ struct HoldfastCommand: AsyncParsableCommand {
             ModelCommand.self, TensorCommand.self, KeyCommand.self, ServeCommand.self, GatewayCommand.self,
             LoginCommand.self,
             EnvCommand.self, AccessCommand.self, AuditVerb.self, ClusterCommand.self, NodeCommand.self,
-            SiteCommand.self, EventsCommand.self,
+            SiteCommand.self, EventsCommand.self, AutomationCommand.self,
             BackupCommand.self, SnapshotCommand.self, PlanCommand.self, BenchCommand.self, CompletionCommand.self,
             PipeCommand.self, VersionCommand.self,
         ]

@@ -74,7 +74,7 @@ final class AbuseWatch: Sendable {
                     if suspends { due.insert(alarm) }
                 }
                 due.formIntersection(tally.withLock { $0.alarms })
-                for alarm in due {
+                for alarm in due where services.state.automation.pause == nil {
                     try await suspend(alarm.token, at: services)
                     due.remove(alarm)
                 }

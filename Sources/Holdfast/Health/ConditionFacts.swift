@@ -12,6 +12,7 @@ struct ConditionFacts: Sendable {
         case quarantined
         case noVote = "no-vote"
         case nodeSilent = "node-silent"
+        case automationPaused = "automation-paused"
         case changingMembers = "changing-members"
         case joining
         case waitsForPartner = "waits-for-partner"
@@ -50,6 +51,7 @@ struct ConditionFacts: Sendable {
         var severity: Condition.Severity {
             switch self {
             case .renewalFailed: .warning
+            case .automationPaused: .info
             case .diskFull, .historiesDiffer, .noLeader, .quarantined, .siteFenced, .sitesDiverged, .standbyStuck,
                 .quorumDiskFull, .addressClaimed, .oldDisk, .noQuorum, .siteReplaced, .linkBroken, .versionLost:
                 .critical
@@ -71,8 +73,11 @@ struct ConditionFacts: Sendable {
 
         /// Whether an operator must know this before a forced promotion. A silent primary is the reason for one.
         var standsAgainstPromotion: Bool {
-            ![.manyRefusals, .massDownload, .siteSilent, .upgradeUnfinished, .joining, .waitsForPartner, .lastMember]
-                .contains(self)
+            ![
+                .automationPaused, .manyRefusals, .massDownload, .siteSilent, .upgradeUnfinished, .joining,
+                .waitsForPartner, .lastMember,
+            ]
+            .contains(self)
         }
     }
 
@@ -116,6 +121,9 @@ struct ConditionFacts: Sendable {
         var lostVersions: [(name: String, version: String)] = []
         /// Whether the leader is the only member of a cluster that had more.
         var isLastMember = false
+        /// What the spares mean for a member that is silent.
+        var spareAdvice: [UInt64: SpareAdvice] = [:]
+        var automation: Automation?
     }
 
     /// What is wrong now. `since` is not known here.
@@ -153,7 +161,13 @@ struct ConditionFacts: Sendable {
         for new in cluster.joining {
             add(.joining, node: new, "Node \(new) has joined. New nodes become voters once they hold everything.")
         }
-        found += cluster.silentMembers.map { .silent($0.node, at: $0.endpoint) }
+        for (member, endpoint) in cluster.silentMembers {
+            var silent = Condition.silent(member, at: endpoint)
+            silent.automatic = cluster.spareAdvice[member]?.automatic
+            silent.command = cluster.spareAdvice[member]?.command ?? silent.command
+            found.append(silent)
+        }
+        if let paused = cluster.automation?.condition { found.append(paused) }
         if !cluster.fullQuorum.isEmpty {
             let names = cluster.fullQuorum.map { String($0) }.joined(separator: ", ")
             add(
@@ -252,6 +266,7 @@ extension Condition {
         let advice = successor.map { "Node \($0) is taking its place." } ?? "Start it, unless it is just starting."
         var calm = self
         (calm.text, calm.command) = ("Node \(node) does not answer at \(endpoint). \(advice)", nil)
+        if successor != nil { calm.automatic = nil } else if automatic != nil { calm.command = command }
         return calm
     }
 

@@ -17,7 +17,8 @@ extension NodeParts {
 
     /// Looks for what is wrong; about once a second, on the control loop.
     func lookForConditions() {
-        let connected = peers.connected
+        // A process that hangs may keep its connections.
+        let connected = peers.connected.subtracting(spares.missing)
         let others = state.now.members.everyone.filter { $0 != identity.node && !connected.contains($0) }
         silentMembers.withLock { $0 = others }
         space.note(isStandby: state.now.site.role == .standby)
@@ -58,7 +59,8 @@ extension NodeParts {
                 featureVersion: now.featureVersion, knownFeatureVersion: seal.known,
                 site: now.site.role == .alone ? nil : site.knownStatus(now.site, at: now.applied.revision),
                 lostVersions: chunks.lostVersions.map { ($0.name, $0.version) },
-                isLastMember: now.members.everyone.count == 1 && now.roster.hasShrunk)
+                isLastMember: now.members.everyone.count == 1 && now.roster.hasShrunk,
+                spareAdvice: spareAdvice, automation: automation)
         }
         return facts
     }

@@ -19,6 +19,11 @@ extension Member {
             MemberJob("trust", isAwaited: false) { [services] in await TrustKeeper(node: services).run() },
             MemberJob("S3 keys", isAwaited: false) { [s3 = service.s3] in await s3.run() },
             MemberJob("growth", isAwaited: false) { [services] in await Reconfiguration.keepGrowing(at: services) },
+            MemberJob("spares", isAwaited: false) { [parts, replacing] in
+                await SpareKeeper.run(
+                    at: parts, afterMilliseconds: replacing.afterMilliseconds,
+                    gapMilliseconds: replacing.gapMilliseconds)
+            },
         ]
     }
 

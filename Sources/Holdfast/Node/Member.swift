@@ -32,6 +32,8 @@ final class Member: Sendable {
     /// The authorities of other clusters that this machine has tokens for: see `Claim`.
     let acquaintances: Set<Digest>
     private let tickMilliseconds: Int
+    /// The times of `SpareKeeper`.
+    let replacing: (afterMilliseconds: UInt64, gapMilliseconds: UInt64)
     let replica: Replica
     let state: MemberState
     let peers: Peers
@@ -133,6 +135,7 @@ final class Member: Sendable {
         self.listener = listener
         joinsByItself = !configuration.join.isEmpty
         tickMilliseconds = configuration.heartbeatMilliseconds
+        replacing = (UInt64(configuration.replaceAfterMilliseconds), UInt64(configuration.replaceGapMilliseconds))
         let identity = stores.directory.identity
         let endpoint = address ?? listener.endpoint
         let figures = NodeFigures(factory: factory, cluster: identity.cluster, node: identity.node)

@@ -43,6 +43,12 @@ public struct NodeConfiguration: Sendable {
     public var joinToken: Token?
     /// The member whose place a joining node takes.
     public var replace: UInt64?
+    /// Whether a joining node becomes a spare: it holds everything, and votes only once it has replaced a lost voter.
+    public var spare = false
+    /// How long a voter must be gone before a spare takes its place. The leader's setting counts.
+    public var replaceAfterMilliseconds = 600_000
+    /// How long after a replacement no spare takes the place of another voter. The leader's setting counts.
+    public var replaceGapMilliseconds = 3_600_000
     /// How often a leader is heard of, in milliseconds.
     public var heartbeatMilliseconds = 50
     /// The shortest election timeout; the longest is twice as long.
@@ -119,6 +125,19 @@ public struct NodeConfiguration: Sendable {
         }
         if secretFile != nil, join.isEmpty || listen == nil {
             throw HoldfastError(.invalidArgument, "--secret-file needs --listen, and --join with all first members.")
+        }
+    }
+
+    /// Throws unless the settings about spares can work.
+    func checkSpares() throws(HoldfastError) {
+        guard !spare || replace == nil else {
+            throw HoldfastError(
+                .invalidArgument, "A spare replaces whichever node is lost. Leave out --replace or --spare.")
+        }
+        guard replaceAfterMilliseconds > 0, replaceGapMilliseconds > 0 else {
+            throw HoldfastError(
+                .invalidArgument,
+                "replaceAfterMilliseconds and replaceGapMilliseconds must be more than 0.")
         }
     }
 

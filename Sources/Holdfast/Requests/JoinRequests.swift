@@ -51,6 +51,9 @@ enum JoinRequests {
         try await call.parts.replica.barrier(deadline: call.deadline)
         // First, so that a mistake in the command does not use up the token.
         let now = call.parts.state.now
+        guard wish != .spare || now.featureVersion >= FeatureVersion.fourth else {
+            throw HoldfastError(ReplicaCore.Refusal.needsUpgrade("A spare"))
+        }
         if let refusal = Growth.refusal(
             ofJoining: asked.endpoint, disk, wish, now.members, now.roster, endpointOf: now.endpoint)
         {
@@ -59,7 +62,7 @@ enum JoinRequests {
         // After a removal, the same disk is another applicant.
         let removals = now.roster.records.count { $0.incarnation == disk && $0.isRemoved }
         try await useToken(of: call, by: key, as: "disk \(disk.hex) \(removals)")
-        if let old = asked.replaces { await call.parts.orphans.look(at: old) }
+        if let old = asked.replaces, wish != .spare { await call.parts.orphans.look(at: old) }
         try await TrustKeeper(node: call.parts.services).catchUp(deadline: call.deadline)
         let report = try await ClusterRequests.carryOut(.join(endpoint: asked.endpoint, disk: disk, wish: wish), call)
         guard let node = report.addresses.first(where: { $0.incarnation == disk })?.node else {
@@ -98,7 +101,7 @@ struct Applicant: Codable, Sendable {
     var incarnation: Incarnation
     /// Its public key, as DER.
     var key: Base64
-    /// The member whose place it takes.
+    /// The member whose place it takes. A spare sends the number of `VoteWish.spare`.
     var replaces: UInt64?
 }
 

@@ -111,9 +111,13 @@ extension NodeParts {
             answering.contains(state.now.leadership.leader)
             ? nil : Condition.noQuorum(of: now.members, answering: answering)
         if lack != nil { status.leader = nil }
-        let seen = (lack.map { [$0] } ?? []) + nodes.compactMap(\.condition)
+        let said = reports.flatMap(\.conditions)
+        // The leader knows more about a silent node: what the spares will do.
+        let silences = said.filter { $0.id == ConditionFacts.Kind.nodeSilent.rawValue }
+        let lines = nodes.filter { node in node.role != .unreachable || !silences.contains { $0.node == node.id } }
+        let seen = (lack.map { [$0] } ?? []) + lines.compactMap(\.condition)
         let time = WallClock.milliseconds
-        let found = reports.flatMap(\.conditions).adding(seen, now: time).compactMap { condition -> Condition? in
+        let found = said.adding(seen, now: time).compactMap { condition -> Condition? in
             guard condition.id == ConditionFacts.Kind.nodeSilent.rawValue, let silent = condition.node else {
                 return condition
             }

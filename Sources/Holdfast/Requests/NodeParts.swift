@@ -29,6 +29,7 @@ final class NodeParts: Sendable {
     let metricsText: @Sendable ([Condition]) -> String
     /// See `catchUp`.
     let hasCaughtUp = Atomic(false)
+    let spares = SpareNotes()
     let conditionLog = Mutex(ConditionLog())
     /// The kinds of condition that the last regular look found.
     let loggedConditions = Mutex<Set<String>>([])

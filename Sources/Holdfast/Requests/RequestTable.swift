@@ -31,7 +31,7 @@ struct RequestTable: Sendable {
             + NodeRequests.handlers + PolicyRequests.handlers
             + SiteRequests.handlers + LinkRequests.handlers + ModelLogRequests.handlers + SpaceRequests.handlers
             + AuditRequests.handlers + AccessRequests.handlers + BackupRequests.handlers + ActingRequests.handlers
-            + ServingRequests.handlers + EventRequests.handlers
+            + ServingRequests.handlers + EventRequests.handlers + AutomationRequests.handlers
     }
 
     /// The request with frames of this kind.

@@ -29,12 +29,15 @@ struct MembersDocument: Encodable {
     var members: [Member]
     var nextID: UInt64
     var removed: [UInt64]
+    /// Left out if there are none.
+    var spares: [UInt64]?
 
     init(_ members: ClusterMembers) {
         changing = members.isChanging
         self.members = members.members.map { Member(id: $0.id, endpoint: $0.endpoint, role: $0.role.rawValue) }
         nextID = members.nextID
         removed = members.removed
+        spares = members.spares.isEmpty ? nil : members.spares
     }
 }
 
@@ -66,11 +69,19 @@ struct MembersVerb: AsyncParsableCommand {
             table.add(["\(member.id)", StatusTable.address(member.endpoint), member.role.rawValue])
         }
         for line in table.lines { StandardOutput.line(line) }
+        if !members.spares.isEmpty { StandardOutput.line(Self.sentence(ofSpares: members.spares)) }
         if members.isChanging { StandardOutput.line("A change of the voters is under way.") }
         if !members.removed.isEmpty {
             let used = members.removed.map { "\($0)" }.joined(separator: ", ")
             StandardOutput.line("Removed: \(used). The next free ID is \(members.nextID).")
         }
+    }
+
+    /// Names the spares of a cluster.
+    static func sentence(ofSpares spares: [UInt64]) -> String {
+        let names = spares.map { "\($0)" }.joined(separator: ", ")
+        return spares.isEmpty
+            ? "There is no spare." : spares.count == 1 ? "Node \(names) is a spare." : "Nodes \(names) are spares."
     }
 }
 

@@ -30,6 +30,12 @@ struct ServeCommand: AsyncParsableCommand {
     var joinToken: String?
     @Option(help: ArgumentHelp("With --join: take the place of this lost node.", valueName: "id"))
     var replace: String?
+    @Flag(help: "With --join: wait, and take the place of a node that is lost.")
+    var spare = false
+    @Option(help: ArgumentHelp("How long a node is gone before a spare steps in.", valueName: "n", visibility: .hidden))
+    var replaceAfterMilliseconds: String?
+    @Option(help: ArgumentHelp("The least time between two replacements.", valueName: "n", visibility: .hidden))
+    var replaceGapMilliseconds: String?
     @Option(
         help: ArgumentHelp(
             "Where to listen. A new cluster uses 127.0.0.1:7001. Write 0.0.0.0 to let other machines connect. "
@@ -156,6 +162,9 @@ struct ServeCommand: AsyncParsableCommand {
         flags[.certificateMilliseconds] = certificateMilliseconds
         flags[.certificateNames] = certificateNames
         flags[.replace] = replace
+        flags[.spare] = spare ? "true" : nil
+        flags[.replaceAfterMilliseconds] = replaceAfterMilliseconds
+        flags[.replaceGapMilliseconds] = replaceGapMilliseconds
         flags[.heartbeatMilliseconds] = heartbeatMilliseconds
         flags[.electionMilliseconds] = electionMilliseconds
         flags[.timeoutMilliseconds] = timeoutMilliseconds

@@ -12,6 +12,7 @@ struct ServeSettings {
         case rowCacheBytes, uploadIdleMilliseconds, sweepMilliseconds, historyMilliseconds, auditMilliseconds
         case logBytesMax, logEntriesMax, absenceMilliseconds, snapshotBytesPerSecond
         case encrypt, keyFile, advertise, secretFile
+        case spare, replaceAfterMilliseconds, replaceGapMilliseconds
         case alertCommand, joinToken, certificateMilliseconds, certificateNames
         case scrubMilliseconds, scrubBytesPerSecond, autoSuspend
         case featureVersionMax, logLevel
@@ -79,6 +80,9 @@ struct ServeSettings {
         configuration.certificateNames =
             values[.certificateNames]?.text.split { $0 == "," || $0 == " " }.map(String.init) ?? []
         configuration.replace = try number(.replace).map { UInt64($0) }
+        configuration.spare = try truth(.spare) ?? false
+        try set(.replaceAfterMilliseconds, &configuration.replaceAfterMilliseconds)
+        try set(.replaceGapMilliseconds, &configuration.replaceGapMilliseconds)
         try set(.heartbeatMilliseconds, &configuration.heartbeatMilliseconds)
         try set(.electionMilliseconds, &configuration.electionMilliseconds)
         try set(.timeoutMilliseconds, &configuration.timeoutMilliseconds)

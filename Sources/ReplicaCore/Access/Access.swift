@@ -70,6 +70,7 @@ extension Command {
         // What an operator begins. The later steps are the leader's own, so that a revocation leaves nothing half done.
         case .site(.freeze), .site(.force), .site(.limit), .site(.pace), .site(.dropOrphans): .cluster(.sites)
         case .site(.rewind): .cluster(.sites)
+        case .automation: .cluster(.members)
         case .audit: .members
         case .backup(let command): command.access
         case .complete, .lineage, .uploadExpire, .raiseFeatures, .site, .free: .members

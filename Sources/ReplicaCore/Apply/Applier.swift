@@ -26,6 +26,8 @@ package struct Applier: Sendable {
     package internal(set) var completeness: [Completeness] = []
     /// This cluster's part in a pair of sites.
     package internal(set) var site = SiteRecord()
+    /// Whether this site acts by itself.
+    package internal(set) var automation = AutomationRecord()
     /// Tokens and roles.
     package internal(set) var access = AccessTable()
     /// How far the other site has followed.
@@ -80,6 +82,7 @@ package struct Applier: Sendable {
         members = try rows.value(Members.self, at: RowKey.members) ?? Members(voters: [])
         roster = try Roster(loading: rows)
         trust = try rows.value(Trust.self, at: RowKey.trust)
+        automation = try rows.value(AutomationRecord.self, at: RowKey.automation) ?? AutomationRecord()
         lineage = try ModelReader.lineage(rows: rows)
         featureVersion = try ModelReader.featureVersion(rows: rows)
         completeness = try ModelReader.completeness(rows: rows)
@@ -322,6 +325,7 @@ package struct Applier: Sendable {
         case .site(let command): return try perform(command, &group)
         case .audit(let command): return try perform(command, &group)
         case .backup(let command): return try perform(command, &group)
+        case .automation(let reason): return pauseAutomation(reason, &group)
         case .openSession, .closeSession: preconditionFailure("sessions are handled before")
         }
     }

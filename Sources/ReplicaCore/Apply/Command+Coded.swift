@@ -29,6 +29,7 @@ extension Command: Coded {
         static let site: UInt8 = 40
         static let audit: UInt8 = 48
         static let backup: UInt8 = 64
+        static let automation: UInt8 = 72
     }
 
     package func encode(into writer: inout ByteWriter) {
@@ -120,6 +121,9 @@ extension Command: Coded {
         case .backup(let command):
             writer.byte(Tag.backup)
             command.encode(into: &writer)
+        case .automation(let reason):
+            writer.byte(Tag.automation)
+            writer.optionalText(reason)
         case .site(let command):
             writer.byte(Tag.site)
             command.encode(into: &writer)
@@ -164,6 +168,7 @@ extension Command: Coded {
         case Tag.raiseFeatures: return .raiseFeatures(to: try reader.fixed32())
         case Tag.audit: return .audit(try .decode(from: &reader))
         case Tag.backup: return .backup(try .decode(from: &reader))
+        case Tag.automation: return .automation(pausedFor: try reader.optionalText())
         case Tag.site: return .site(try SiteCommand.decode(from: &reader))
         case let tag: throw .unknownTag(what: codedName, tag)
         }

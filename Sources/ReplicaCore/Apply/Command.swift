@@ -71,6 +71,8 @@ package enum Command: Sendable, Hashable {
     case site(SiteCommand)
     case audit(AuditCommand)
     case backup(BackupCommand)
+    /// Pauses what this site does by itself, for this reason; nil resumes it. It needs `FeatureVersion.fourth`.
+    case automation(pausedFor: String?)
 }
 
 extension Command {
@@ -90,7 +92,7 @@ extension Command {
         case .put, .delete, .transaction, .compact, .openSession, .closeSession, .uploadBegin, .uploadAdd, .uploadAbort,
             .deletion, .free, .alias:
             nil
-        case .access(.found), .audit, .backup: .leader
+        case .access(.found), .audit, .backup, .automation: .leader
         case .policy(.endorse): .leader
         case .policy: nil
         case .access: nil

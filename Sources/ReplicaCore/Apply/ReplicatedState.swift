@@ -17,6 +17,8 @@ package struct ReplicatedState: Sendable {
     package var featureVersion = FeatureVersion.first
     /// This cluster's part in a pair of sites.
     package var site = SiteRecord()
+    /// Whether this site acts by itself.
+    package var automation = AutomationRecord()
     /// Tokens and roles.
     package var access = AccessTable()
     /// Whether rows of a seed are staged here.
@@ -53,6 +55,7 @@ extension Applier {
         replicated.lineage = lineage
         replicated.featureVersion = featureVersion
         replicated.site = site
+        replicated.automation = automation
         replicated.access = access
         replicated.isSeeding = seed != nil
         replicated.publishedRevision = publishedRevision

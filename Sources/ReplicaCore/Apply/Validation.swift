@@ -40,6 +40,10 @@ extension Command {
             return lineage == .zero ? Refusal(.invalidArgument, "A cluster ID must not be zero.") : nil
         case .audit: return nil
         case .backup(let command): return command.refusal
+        case .automation(let reason):
+            guard let reason, reason.utf8.count > AutomationRecord.reasonBytesMax else { return nil }
+            return Refusal(
+                .invalidArgument, "A reason has at most \(AutomationRecord.reasonBytesMax) bytes. Shorten it.")
         case .raiseFeatures(let version):
             return version > FeatureVersion.first
                 ? nil : Refusal(.invalidArgument, "Every cluster has feature version \(version) already.")

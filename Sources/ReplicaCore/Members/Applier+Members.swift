@@ -17,6 +17,7 @@ extension Applier {
             }
             changed = try members.changed(by: change)
             try check(change, to: changed)
+            try checkUnasked(change, to: changed)
         } catch {
             refusal = error
         }
@@ -73,6 +74,7 @@ extension Applier {
 
     private mutating func install(_ changed: Members, _ change: MembershipChange, _ group: inout ApplyGroup) {
         if let stamp = change.stamp {
+            noteReplacement(by: changed, at: stamp.time, &group)
             for step in change.steps {
                 let action = AuditAction(step, at: change.addresses?.last { $0.node == step.node }?.endpoint)
                 deferEvent(DeferredEvent(time: stamp.time, sender: access.named(stamp.sender), action: action), &group)

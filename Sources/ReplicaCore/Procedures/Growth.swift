@@ -5,6 +5,10 @@ package struct VoteWish: Sendable, Hashable, Codable {
     /// The member whose place the node takes; 0 if the node comes in addition.
     package var replaces: NodeID
 
+    /// The wish of a spare: it takes the place of whichever voter is lost. No node has this ID, so a leader that knows
+    /// no spares refuses the node, instead of giving it a vote. It needs `FeatureVersion.fourth`.
+    package static let spare = VoteWish(replaces: .max)
+
     package init(replaces: NodeID = 0) { self.replaces = replaces }
 }
 
@@ -25,7 +29,7 @@ package struct Growth: Sendable {
     package init(_ members: Members, _ roster: Roster) {
         step = members.voters.count.isMultiple(of: 2) ? 1 : 2
         for node in members.everyone {
-            guard let wish = roster[node]?.wish else { continue }
+            guard let wish = roster[node]?.wish, wish != .spare else { continue }
             if members.learners.contains(node) {
                 if members.contains(wish.replaces) {
                     replacements.append((wish.replaces, node))
@@ -61,12 +65,17 @@ package struct Growth: Sendable {
         }
         let old = wish.replaces
         guard !members.contains(old) else { return nil }
-        if old != 0, roster[old] == nil { return MembershipPlan.stranger(old) }
+        if old != 0, wish != .spare, roster[old] == nil { return MembershipPlan.stranger(old) }
         guard let other = members.everyone.first(where: { endpointOf($0) == endpoint }) else { return nil }
+        let remedy =
+            wish != .spare
+            ? "add --replace \(other) to this command"
+            : members.voters.contains(other)
+                ? "write --replace \(other) in place of --spare" : "first type 'holdfast cluster remove \(other)'"
         return Refusal(
             .alreadyExists,
             "The data directory is empty, but \(endpoint) is the address of node \(other). Is its disk mounted? "
-                + "If the disk is lost, add --replace \(other) to this command. For an additional node, choose "
+                + "If the disk is lost, \(remedy). For an additional node, choose "
                 + "another address with --listen.")
     }
 }

@@ -8,6 +8,7 @@ package struct Reconfiguration<Node: MemberServices>: Sendable {
     private let node: Node
     private let request: MembershipRequest
     private let end: UInt64
+    private var objection: @Sendable () async -> Refusal? = { nil }
     /// Up to which revision each member has found every chunk on its disk, and until when this answer counts.
     private var looks: [NodeID: (through: UInt64, until: UInt64)] = [:]
     /// When the leader first asked each member that has not answered yet. A slow look then counts for the next question.
@@ -26,9 +27,14 @@ package struct Reconfiguration<Node: MemberServices>: Sendable {
     }
 
     /// Returns when the members are as asked for. Throws `notLeader` if another node must go on with the request.
-    package static func carryOut(_ request: MembershipRequest, at node: Node, patience: Duration) async throws(Refusal)
-    {
+    ///
+    /// - Parameter objection: is asked right before each proposal. Its refusal ends the change.
+    package static func carryOut(
+        _ request: MembershipRequest, at node: Node, patience: Duration,
+        unless objection: @escaping @Sendable () async -> Refusal? = { nil }
+    ) async throws(Refusal) {
         var change = Reconfiguration(node: node, request: request, end: node.now + patience.nanoseconds)
+        change.objection = objection
         try await change.run()
     }
 
@@ -85,6 +91,7 @@ package struct Reconfiguration<Node: MemberServices>: Sendable {
 
     /// Proposes one step. Returns nil once it is applied, or why it must be tried again.
     private func propose(_ step: ConfigurationChange) async throws(Refusal) -> String? {
+        if let refusal = await objection() { throw refusal }
         var step = step
         if var newcomer = request.newcomer, step.steps == [.init(.addLearner, newcomer.node)] {
             newcomer.incarnation = try await node.visit(newcomer) ?? .zero

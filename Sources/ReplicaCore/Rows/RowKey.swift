@@ -219,6 +219,8 @@ enum RowKey {
     static let configurationIndex: [UInt8] = [metaByte, 17]
     /// The authority and the members' keys; absent until they first change.
     static let trust: [UInt8] = [metaByte, 18]
+    /// The `AutomationRecord`; absent until it first changes. It lies within `membership`.
+    static let automation: [UInt8] = [metaByte, 19]
     /// The replicated feature version; absent while it is the first.
     static let featureVersion: [UInt8] = [metaByte, 24]
 

@@ -35,6 +35,8 @@ public struct ClusterMembers: Sendable, Hashable {
     public var nextID: UInt64
     /// Whether a change of the voters is under way: decisions need the old and the new majority.
     public var isChanging: Bool
+    /// The learners that wait to take the place of a lost voter.
+    public var spares: [UInt64] = []
 
     /// Members as a test or a gateway builds them.
     public init(members: [Member], removed: [UInt64], nextID: UInt64, isChanging: Bool) {
