@@ -53,7 +53,7 @@ extension FirstStart {
         return try FoundingSecret(String(decoding: SavedText.utf8(bytes), as: UTF8.self))
     }
 
-    /// Formats the directory for a first member. Returns nil, and does nothing, if the cluster exists already.
+    /// Formats the directory for a first member. Returns nil if the cluster exists already.
     func foundTogether(_ secret: FoundingSecret) async throws(HoldfastError) -> Door? {
         try doorway.showPlaceholder(signedBy: secret.authority)
         let door = try await doorway.openForFounder(kept: nil)
@@ -63,10 +63,11 @@ extension FirstStart {
             NodeIdentity.Member(node: UInt64($0.offset + 1), endpoint: $0.element)
         }
         do throws(HoldfastError) {
+            // Before the wait, so that a command with --local makes no store here meanwhile.
+            let preparation = try await onDisk { try Preparation(at: directory, endpoint: own, join: []) }
+            defer { preparation.end() }
             if let node = try await awaitPlace(of: own, among: first, secret.authority.publicKey) {
                 try await onDisk {
-                    let preparation = try Preparation(at: directory, endpoint: own, join: [])
-                    defer { preparation.end() }
                     var request = FormatRequest(
                         node: node, cluster: "holdfast", token: secret.authority.publicKey.fingerprint.hex,
                         members: first, nowMilliseconds: WallClock.milliseconds)
