@@ -31,6 +31,7 @@ SETS = {
              "runai-model-streamer==0.18.0", "runai-model-streamer-s3==0.18.0"],
     # What the package in Sources/Python needs, and what it is compared with.
     "arrays": ["numpy==2.4.6", "ml_dtypes==0.7.0", "safetensors==0.8.0"],
+    "kubernetes": ["kubernetes-validate==1.37.0"],
     "hub1": ["huggingface_hub==1.33.0", XET],
     "hub036": ["huggingface_hub==0.36.2", XET],
     "conda": ["rclone=1.73.3", "skopeo=1.22.0", "crane=0.21.6", "ollama=0.24.0=cpu*", "llama.cpp=9222=cpu*"],

@@ -1,0 +1,98 @@
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: llama
+spec:
+  replicas: 1
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: llama
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/name: llama
+    spec:
+      nodeSelector:
+        kubernetes.io/arch: amd64
+      automountServiceAccountToken: false
+      enableServiceLinks: false
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 10001
+        runAsGroup: 10001
+        fsGroup: 10001
+        seccompProfile:
+          type: RuntimeDefault
+      initContainers:
+        # The server starts only when the model is there.
+        - name: fetch
+          image: holdfast
+          command: [holdfast, model, follow, team/llama@prod, /models/llama, --once]
+          env: &follower
+            - name: HOLDFAST_ENDPOINT
+              value: holdfast-0.holdfast-nodes,holdfast-1.holdfast-nodes,holdfast-2.holdfast-nodes
+            # The follower reads a renewed token from a file without a restart.
+            - name: HOLDFAST_TOKEN_FILE
+              value: /run/holdfast/token
+          securityContext: &restricted
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities:
+              drop: [ALL]
+          volumeMounts: &mounts
+            - {name: models, mountPath: /models}
+            - {name: token, mountPath: /run/holdfast, readOnly: true}
+      containers:
+        - name: server
+          image: ghcr.io/ggml-org/llama.cpp:server
+          # The lock keeps the follower from removing the version that is loaded.
+          command:
+            - sh
+            - -ec
+            - |
+              version=`realpath /models/llama/current`
+              echo "$version" >/tmp/loaded
+              exec flock --shared --no-fork "$version" \
+                /app/llama-server --model "$version/model.gguf" --host 0.0.0.0 --port 8000
+          ports:
+            - name: http
+              containerPort: 8000
+          # Restarts the server when the follower has switched to another version.
+          livenessProbe:
+            exec:
+              command: [sh, -c, 'test /models/llama/current -ef "`cat /tmp/loaded`"']
+            initialDelaySeconds: 5
+            periodSeconds: 5
+            timeoutSeconds: 5
+            failureThreshold: 1
+          readinessProbe:
+            httpGet: {path: /health, port: http}
+            periodSeconds: 5
+          securityContext: *restricted
+          volumeMounts:
+            - {name: models, mountPath: /models, readOnly: true}
+            - {name: tmp, mountPath: /tmp}
+        - name: follower
+          image: holdfast
+          command: [holdfast, model, follow, team/llama@prod, /models/llama]
+          env: *follower
+          securityContext: *restricted
+          volumeMounts: *mounts
+      volumes:
+        - name: models
+          emptyDir: {}
+        - name: tmp
+          emptyDir: {}
+        - name: token
+          secret:
+            secretName: llama-token
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: llama
+spec:
+  selector:
+    app.kubernetes.io/name: llama
+  ports:
+    - {name: http, port: 8000, targetPort: http}
