@@ -58,7 +58,7 @@ struct Failure: Error, Equatable {
     }
 
     /// Errors repeat wrong arguments, and a token may have been typed in the wrong place.
-    private static func withoutSecrets(_ text: String) -> String {
+    static func withoutSecrets(_ text: String) -> String {
         text.replacing(/((?:hold[js]?_|hf_hold)[0-9A-Za-z]{8})[0-9A-Za-z]{32,}/) { "\($0.1)…" }
     }
 
@@ -70,7 +70,10 @@ struct Failure: Error, Equatable {
                 separator: " ")
         }
         // Other verbs need no store. A command for the other site names that site itself.
-        let verbs = ["access", "key", "model", "tensor", "cluster", "snapshot save", "site", "backup"]
+        let verbs = [
+            "access", "key", "model", "tensor", "cluster", "snapshot save", "site", "backup", "status", "events",
+            "automation", "audit",
+        ]
         guard verbs.contains(where: { command.hasPrefix("holdfast " + $0) }),
             // Somebody else must resume a token, with another token.
             !words.starts(with: ["access", "token", "resume"]),

@@ -17,15 +17,16 @@ enum Help {
 
     /// With the prompt after it, this fits a screen of 24 lines.
     private static var overview: String {
-        let rare = ["env", "audit", "snapshot", "plan", "bench", "completion", "pipe", "version"]
+        let rare = [
+            "events", "automation", "node", "env", "audit", "snapshot", "plan", "bench", "completion", "pipe", "version",
+        ]
         let verbs = VerbPath().children.filter { !rare.contains($0.name) }.map { verb in
             "  \(verb.name)\(String(repeating: " ", count: max(1, 12 - verb.name.count)))\(verb.command.configuration.abstract)"
         }
         return """
             \(HoldfastCommand.configuration.abstract)
-
             \(verbs.joined(separator: "\n"))
-              \(rare.joined(separator: ", "))
+            \(Screen.wrapped("  " + rare.joined(separator: ", "), columns: Screen.usualColumns))
 
               --endpoint HOST:PORT  Use this cluster (or set HOLDFAST_ENDPOINT).
               --token-file FILE     Use the token in this file (or set HOLDFAST_TOKEN).

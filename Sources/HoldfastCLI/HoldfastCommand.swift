@@ -7,6 +7,7 @@ struct HoldfastCommand: AsyncParsableCommand {
         commandName: "holdfast",
         abstract: "Holdfast is a replicated store for AI models and for keys.",
         subcommands: [
+            StatusCommand.self,
             ModelCommand.self, TensorCommand.self, KeyCommand.self, ServeCommand.self, GatewayCommand.self,
             LoginCommand.self,
             EnvCommand.self, AccessCommand.self, AuditVerb.self, ClusterCommand.self, NodeCommand.self,

@@ -278,6 +278,7 @@ MESSAGES = [
     named("backup.secrets", id=UPLOAD.hex()),
     named("backup.visit", repository="hostile", index=1),
     named("cluster.status"),
+    named("cluster.holdings"),
     named("cluster.members"),
     named("cluster.join", MEMBERS, endpoint=NOWHERE, incarnation="01" * 16, key="AAAA", replaces=97),
     named("cluster.certify", MEMBERS, node=96, key="AAAA"),

@@ -25,6 +25,8 @@ struct ConditionFacts: Sendable {
         case manyRefusals = "many-refusals"
         case massDeletion = "mass-deletion"
         case massDownload = "mass-download"
+        case tokenEnding = "token-ending"
+        case shortTokenEnding = "short-token-ending"
         case upgradeUnfinished = "upgrade-unfinished"
         case siteFenced = "site-fenced"
         case sitesDiverged = "sites-diverged"
@@ -55,7 +57,8 @@ struct ConditionFacts: Sendable {
             case .diskFull, .historiesDiffer, .noLeader, .quarantined, .siteFenced, .sitesDiverged, .standbyStuck,
                 .quorumDiskFull, .addressClaimed, .oldDisk, .noQuorum, .siteReplaced, .linkBroken, .versionLost:
                 .critical
-            case .trailsDiffer: .warning
+            case .trailsDiffer, .tokenEnding: .warning
+            case .shortTokenEnding: .info
             case .backupOld, .backupUnproven, .backupFailed, .backupDamaged, .backupStopped, .archiveBehind,
                 .archiveGap:
                 .warning
@@ -75,7 +78,7 @@ struct ConditionFacts: Sendable {
         var standsAgainstPromotion: Bool {
             ![
                 .automationPaused, .manyRefusals, .massDownload, .siteSilent, .upgradeUnfinished, .joining,
-                .waitsForPartner, .lastMember,
+                .waitsForPartner, .lastMember, .tokenEnding, .shortTokenEnding,
             ]
             .contains(self)
         }
@@ -124,6 +127,8 @@ struct ConditionFacts: Sendable {
         /// What the spares mean for a member that is silent.
         var spareAdvice: [UInt64: SpareAdvice] = [:]
         var automation: Automation?
+        /// The conditions about tokens that end soon.
+        var endingTokens: [Condition] = []
     }
 
     /// What is wrong now. `since` is not known here.
@@ -207,6 +212,7 @@ struct ConditionFacts: Sendable {
                 "Node \(node) is the only member that is left, so no other member has its data. Add two nodes.",
                 "holdfast access token create --join")
         }
+        found += cluster.endingTokens
         if let site = cluster.site { found += site.conditions }
         return found
     }

@@ -28,6 +28,7 @@ struct RequestTable: Sendable {
 
     static var handlers: [Handler] {
         KeyRequests.handlers + ModelRequests.handlers + ClusterRequests.handlers + JoinRequests.handlers
+            + OverviewRequests.handlers
             + NodeRequests.handlers + PolicyRequests.handlers
             + SiteRequests.handlers + LinkRequests.handlers + ModelLogRequests.handlers + SpaceRequests.handlers
             + AuditRequests.handlers + AccessRequests.handlers + BackupRequests.handlers + ActingRequests.handlers

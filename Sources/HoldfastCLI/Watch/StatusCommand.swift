@@ -43,7 +43,7 @@ struct StatusCommand: AsyncParsableCommand {
                 var problem = failure.error
                 problem.message = Failure.withoutSecrets(problem.message)
                 show(Overview(failure: problem))
-                guard watch, failure.status == ExitStatus.unavailable else { throw ExitCode(2) }
+                guard watch, failure.status != ExitStatus.permission else { throw ExitCode(2) }
             }
             try await Task.sleep(for: Self.pause)
         }

@@ -104,6 +104,10 @@ import Testing
                 #"{"cluster":\#(members),"node":2,"trust":"AQ=="}"#),
             try same(
                 JoinRequests.certify, #"{"key":"AQ==","node":2}"#, #"{"cluster":\#(members),"node":2,"trust":"AQ=="}"#),
+            try same(
+                OverviewRequests.holdings, "{}",
+                #"{"backups":[{"name":"main","newestMilliseconds":3,"provenMilliseconds":2,"restoredMilliseconds":1}],"maySeeBackups":true,"models":{"names":1,"versions":2}}"#
+            ),
             try same(JoinRequests.authority, "{}", #"{"fingerprint":"\#(Digest.zero.hex)","milliseconds":1}"#),
             try same(ClusterRequests.addLearner, #"{"endpoint":"h:1","node":1}"#, members),
             try same(ClusterRequests.promote, #"{"node":1}"#, members),
