@@ -72,7 +72,7 @@ struct Failure: Error, Equatable {
         // Other verbs need no store. A command for the other site names that site itself.
         let verbs = [
             "access", "key", "model", "tensor", "cluster", "snapshot save", "site", "backup", "status", "events",
-            "automation", "audit",
+            "automation",
         ]
         guard verbs.contains(where: { command.hasPrefix("holdfast " + $0) }),
             // Somebody else must resume a token, with another token.

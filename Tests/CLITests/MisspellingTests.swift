@@ -12,7 +12,7 @@ import Testing
     @Test(arguments: [
         "put a b": "key put a b", "models list": "model list", "--local d model ls": "--local d model list",
         "modle pussh m ./d": "model push m ./d", "model pussh": "model push --help", "key gut a": "key get a",
-        "status": "cluster status", "key set a b": "key put a b", "frob": "--help", "help modle": "model --help",
+        "health": "status", "key set a b": "key put a b", "frob": "--help", "help modle": "model --help",
         "model pul m d --force": "model pull --help", "model rm m": "model --help", "kye delete a": "key --help",
     ])
     func `a mistyped verb gets the command that was meant`(typed: String, meant: String) {
