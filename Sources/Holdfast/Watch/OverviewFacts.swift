@@ -8,7 +8,7 @@ struct OverviewFacts {
     /// Nil without a second site, or without a leader.
     var site: Result<SiteStatus?, HoldfastError>
     var vitals: Result<[NodeVitals], HoldfastError>
-    var automation: Result<Automation?, HoldfastError>
+    var automation: Result<Automation, HoldfastError>
     var holdings: Result<Overview.Holdings, HoldfastError>
     /// Nil if the caller may pull nothing.
     var serving: Result<ServingStatus?, HoldfastError>

@@ -16,9 +16,7 @@ extension Store {
             status.siteRole != nil && status.hasLeader ? try await store.siteStatus() : nil
         }
         async let vitals = brief.part { (store) async throws(HoldfastError) in try await store.vitals() }
-        async let automation = brief.part { (store) async throws(HoldfastError) -> Automation? in
-            status.hasLeader ? try await store.automation() : nil
-        }
+        async let automation = brief.part { (store) async throws(HoldfastError) in try await store.automation() }
         let holdings = await brief.part { (store) async throws(HoldfastError) in
             try await store.router.callNewerNode(OverviewRequests.holdings, Nothing(), deadline: store.deadline)
         }
