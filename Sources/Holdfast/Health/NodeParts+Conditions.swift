@@ -61,7 +61,8 @@ extension NodeParts {
                 lostVersions: chunks.lostVersions.map { ($0.name, $0.version) },
                 isLastMember: now.members.everyone.count == 1 && now.roster.hasShrunk,
                 spareAdvice: spareAdvice, automation: automation)
-            facts.cluster?.endingTokens = state.access.endingTokens(at: WallClock.milliseconds, isPrimary: now.fence == nil)
+            facts.cluster?.endingTokens = state.access.endingTokens(
+                at: WallClock.milliseconds, isPrimary: now.fence == nil)
         }
         return facts
     }

@@ -28,7 +28,8 @@ extension AccessTable {
                 kind == .tokenEnding
                 ? "Give its users a new one, and revoke it." : "It was made for a day or less, so this may be intended."
             return Condition(
-                kind, node: nil, "The token \(first.id) ends in \(Wording.span(Double(first.end - now) / 1_000))\(others). \(advice)",
+                kind, node: nil,
+                "The token \(first.id) ends in \(Wording.span(Double(first.end - now) / 1_000))\(others). \(advice)",
                 "holdfast access token list")
         }
     }

@@ -10,7 +10,8 @@ extension OverviewFacts {
             ("backups", "Backups", Self.words(of: holdings, backups)), ("disks", "Disks", disks),
         ]
         return all.map {
-            Overview.Line(id: $0.id, title: $0.title, value: $0.words.value, detail: $0.words.details.joined(separator: "; "))
+            Overview.Line(
+                id: $0.id, title: $0.title, value: $0.words.value, detail: $0.words.details.joined(separator: "; "))
         }
     }
 
@@ -40,7 +41,9 @@ extension OverviewFacts {
             "\(group.word) " + group.nodes.map { String($0.id) }.joined(separator: ", ")
         }
         let verb = answering.count == 1 ? "answers" : "answer"
-        return ("\(answering.count) of \(status.nodes.count) \(verb)", (status.hasLeader ? [] : ["no leader"]) + details)
+        return (
+            "\(answering.count) of \(status.nodes.count) \(verb)", (status.hasLeader ? [] : ["no leader"]) + details
+        )
     }
 
     private var models: Words {
@@ -59,7 +62,8 @@ extension OverviewFacts {
         guard let serving else { return Self.hidden }
         let all = Overview.Followers(serving)
         let counts = [(all.behind, "behind"), (all.silent, "silent"), (all.failing, "with an error")]
-        let details = counts.filter { $0.0 > 0 }.map { "\($0.0) \($0.1)" } + (all.isPartial ? ["some may be unheard"] : [])
+        let details =
+            counts.filter { $0.0 > 0 }.map { "\($0.0) \($0.1)" } + (all.isPartial ? ["some may be unheard"] : [])
         return (all.count == 0 ? "none" : "\(all.count - all.behind - all.silent) of \(all.count) current", details)
     }
 
@@ -91,7 +95,8 @@ extension OverviewFacts {
         guard let worst = holdings.backups.min(by: { $0.newestMilliseconds ?? 0 < $1.newestMilliseconds ?? 0 }) else {
             return ("none", ["no repository is set up"])
         }
-        let place = "in '\(worst.name)'" + (holdings.backups.count > 1 ? ", the oldest of \(holdings.backups.count)" : "")
+        let place =
+            "in '\(worst.name)'" + (holdings.backups.count > 1 ? ", the oldest of \(holdings.backups.count)" : "")
         guard let newest = worst.newestMilliseconds else { return ("none yet", [place]) }
         func age(_ time: UInt64) -> String { Wording.span(Double(now - min(now, time)) / 1_000) + " old" }
         let proof = worst.provenMilliseconds.map { $0 >= newest ? "proven" : "proven: \(age($0))" } ?? "not proven"
@@ -106,7 +111,9 @@ extension OverviewFacts {
         guard let least = answering.min(by: { $0.freeBytes < $1.freeBytes }) else { return ("unknown", []) }
         var details = ["node \(least.id) has \(Wording.size(least.freeBytes)) free"]
         if let full = answering.first(where: \.full) { return ("node \(full.id) is full", details) }
-        let forecasts = measured.compactMap { each in each.diskFullInSeconds.map { (node: each.node, seconds: Double($0)) } }
+        let forecasts = measured.compactMap { each in
+            each.diskFullInSeconds.map { (node: each.node, seconds: Double($0)) }
+        }
         if let first = forecasts.min(by: { $0.seconds < $1.seconds }) {
             details.append("node \(first.node) is full in \(Wording.span(first.seconds))")
         }

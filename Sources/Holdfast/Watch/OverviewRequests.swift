@@ -3,7 +3,8 @@ internal import ReplicaCore
 /// What an `Overview` needs beside the status.
 enum OverviewRequests {
     /// Counts and times from the node's own rows. They name no model and no address.
-    static let holdings = Request("cluster.holdings", Nothing.self, answers: Overview.Holdings.self, for: .cluster(.status))
+    static let holdings = Request(
+        "cluster.holdings", Nothing.self, answers: Overview.Holdings.self, for: .cluster(.status))
 
     static var handlers: [Handler] {
         [

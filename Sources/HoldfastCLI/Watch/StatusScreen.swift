@@ -14,9 +14,11 @@ struct StatusScreen {
     var lines: [String] {
         var lines = Self.paragraph(overview.level.rawValue.uppercased(), overview.summary)
         guard overview.status != nil else { return lines }
-        lines += Self.paragraph("", "Cluster \(overview.cluster), \(Units.time(milliseconds: overview.timeMilliseconds))")
+        lines += Self.paragraph(
+            "", "Cluster \(overview.cluster), \(Units.time(milliseconds: overview.timeMilliseconds))")
         let width = (overview.lines.map(\.value.count).max() ?? 0) + 2
-        lines += [""] + overview.lines.map { Self.cut(Self.padded($0.title, 12) + Self.padded($0.value, width) + $0.detail) }
+        lines +=
+            [""] + overview.lines.map { Self.cut(Self.padded($0.title, 12) + Self.padded($0.value, width) + $0.detail) }
         if Screen.isWide, !overview.vitals.isEmpty { lines += [""] + vitals.lines }
         var rest = overview.conditions[...]
         while let condition = rest.first {
@@ -72,7 +74,7 @@ struct StatusScreen {
     }
 
     private static func cut(_ line: String) -> String {
-        let line = Visible.line(line).trimmingSpaces
+        let line = Visible.line(line)[...].trimmingSpaces
         return Screen.isWide || line.count <= Screen.usualColumns ? line : line.prefix(Screen.usualColumns - 1) + "…"
     }
 
