@@ -10,7 +10,7 @@ public import Logging
 /// ```
 ///
 /// A request with a Holdfast token has that token's rights. Credentials for other services are ignored. One gateway
-/// answers many requests at the same time, from any task.
+/// answers many requests at the same time, from any task. Browsers find a read-only console at `/console`.
 public struct Gateway: Sendable {
     /// How a gateway works.
     public struct Options: Sendable {
@@ -36,6 +36,7 @@ public struct Gateway: Sendable {
     private let hub: HubDoor
     private let s3: S3Door
     private let oci: OCIDoor
+    private let console: ConsoleDoor
 
     /// Makes a gateway. It touches neither the store nor the directory before the first request.
     public init(store: Store, options: Options, logger: Logger) {
@@ -47,16 +48,19 @@ public struct Gateway: Sendable {
                 store: store, upstream: options.upstream, directory: directory, catalog: catalog, logger: logger))
         s3 = S3Door(catalog: catalog)
         oci = OCIDoor(catalog: catalog, directory: directory)
+        console = ConsoleDoor(catalog: catalog)
     }
 
     /// Answers one request. A failure becomes a status, and an outage is a 5xx status within nine seconds.
     public func answer(_ request: WebRequest) async -> WebResponse {
+        if let answer = await store.answerProbe(request) { return answer }
         let visit: Visit
         do {
             visit = try Visit(request, store: store, readsWithoutToken: readsWithoutToken, logger: logger)
         } catch {
             return Refusal(error).hubResponse
         }
+        if ConsoleDoor.takes(visit) { return await console.answer(visit) }
         // A model may be called `models` or `v2`, so its downloads are picked out first.
         if HubAddress(download: visit.path) == nil {
             if S3Door.takes(visit) { return await s3.answer(visit) }
