@@ -32,6 +32,8 @@ SETS = {
     # What the package in Sources/Python needs, and what it is compared with.
     "arrays": ["numpy==2.4.6", "ml_dtypes==0.7.0", "safetensors==0.8.0"],
     "kubernetes": ["kubernetes-validate==1.37.0"],
+    # Cluster/tour signs its model with this. It imports the last two packages, but does not ask for them.
+    "signing": ["model-signing==1.1.1", "sigstore==4.6.0", "certifi==2026.10.19.post1", "pyOpenSSL==26.5.1"],
     "hub1": ["huggingface_hub==1.33.0", XET],
     "hub036": ["huggingface_hub==0.36.2", XET],
     "conda": ["rclone=1.73.3", "skopeo=1.22.0", "crane=0.21.6", "ollama=0.24.0=cpu*", "llama.cpp=9222=cpu*"],
