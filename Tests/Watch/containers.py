@@ -54,7 +54,7 @@ def the_manifests_are_valid_and_fit_together(world):
     file.write_text("---\n".join(texts))
     output = call(real_clients.find("kubernetes/kubernetes-validate"), "--strict", file)
     nodes, serving = map(documents, texts)
-    same(output.count("passed for resource"), len(nodes + serving), f"the number of validated documents in '{output}' is")
+    same(output.count("passed for resource"), len(nodes + serving), f"{output}: the number that passed is")
     (stateful,), (budget,) = of_kind("StatefulSet", nodes), of_kind("PodDisruptionBudget", nodes)
     for group, workload in (nodes, stateful), (serving, *of_kind("Deployment", serving)):
         template = workload["spec"]["template"]
@@ -284,13 +284,16 @@ def try_serving(nodes, client):
 
 
 def try_life_of_a_cluster(nodes, token):
-    """A rolling update, a lost volume after the secret was deleted, and two more pods."""
+    """A rolling update, a lost volume during a pause and without the secret, and two more pods."""
     for number in 2, 1, 0:
         nodes.delete(number)
         nodes.start(number, 30 + number)
         nodes.is_ready_with(1, 4, 3)
-    secret = nodes.secrets.pop("holdfast")
+    nodes.pods[0].main.execute("holdfast", "automation", "pause")
     nodes.delete(1, with_volume=True)
+    nodes.start(1, 33).main.ends(1, says="automation is paused")
+    nodes.pods.pop(1).host.unplug()
+    secret = nodes.secrets.pop("holdfast")
     nodes.start(1, 33).main.ends(64, says="--join-token")
     nodes.pods.pop(1).host.unplug()
     join = nodes.pods[0].main.execute("holdfast", "access", "token", "create", "--join")

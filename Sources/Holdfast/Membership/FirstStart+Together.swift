@@ -86,6 +86,24 @@ extension FirstStart {
         return nil
     }
 
+    /// The member whose place a joining node takes: that of `replace`, or with `secretFile` the one at its address.
+    func predecessor(
+        at own: String, in report: MembershipReport, of cluster: Store
+    ) async throws(HoldfastError) -> UInt64? {
+        guard configuration.replace == nil, configuration.secretFile != nil,
+            let old = report.addresses.first(where: { $0.endpoint == own })?.node
+        else { return configuration.replace }
+        // A join token is a person's decision.
+        if configuration.joinToken == nil, try await cluster.automation().isPaused {
+            throw HoldfastError(
+                .preconditionFailed,
+                "The disk of node \(old) is empty, and automation is paused. Mount the disk, or add --replace \(old), "
+                    + "or type: holdfast automation resume")
+        }
+        logger.warning("The disk of node \(old) is empty, so this node takes its place.")
+        return old
+    }
+
     /// Waits until all first members are founding, and returns this node's ID. Nil if the cluster exists already.
     private func awaitPlace(
         of own: String, among first: [NodeIdentity.Member], _ authority: PublicKey

@@ -102,11 +102,7 @@ struct FirstStart: Sendable {
                     "This node would be at \(door.address) and another member is at \(member), but other machines can "
                         + "reach only one of them. Leave out --listen.")
             }
-            var old = configuration.replace
-            if old == nil, configuration.secretFile != nil {
-                old = report.addresses.first { $0.endpoint == "\(door.address)" }?.node
-                if let old { logger.warning("The disk of node \(old) is empty, so this node takes its place.") }
-            }
+            let old = try await predecessor(at: "\(door.address)", in: report, of: cluster)
             try await enter(cluster, at: endpoints, as: "\(door.address)", replacing: old)
             return door
         } catch {

@@ -3,7 +3,6 @@ internal import ChunkReplication
 public import CoreMetrics
 public import Logging
 internal import NIOCore
-internal import NIOHTTP1
 internal import NIOPosix
 internal import ReplicaCore
 internal import Storage
@@ -322,10 +321,7 @@ public final class HoldfastNode: Sendable {
             logger: logger)
         if configuration.webHandler != nil {
             // Weak, because the store that the handler holds leads back to the listener.
-            opening.webHandler = { [weak self] request in
-                await self?.running?.webHandler?(request)
-                    ?? WebResponse(.serviceUnavailable, body: ByteBuffer(string: "The node is starting or stopping.\n"))
-            }
+            opening.webHandler = { [weak self] request in await self?.running?.webHandler?(request) }
         }
         let (member, group) = try await opening.run()
         let source = RoutedChunks(
