@@ -87,9 +87,11 @@ extension FirstStart {
     }
 
     /// The member whose place a joining node takes: that of `replace`, or with `secretFile` the one at its address.
+    /// A spare has a number of its own.
     func predecessor(
         at own: String, in report: MembershipReport, of cluster: Store
     ) async throws(HoldfastError) -> UInt64? {
+        if configuration.spare { return VoteWish.spare.replaces }
         guard configuration.replace == nil, configuration.secretFile != nil,
             let old = report.addresses.first(where: { $0.endpoint == own })?.node
         else { return configuration.replace }

@@ -27,10 +27,15 @@ struct FirstStart: Sendable {
         let note = try await onDisk { try Preparation.note(at: directory) }
         let endpoints = configuration.join.isEmpty ? note?.join ?? [] : configuration.join
         try doorway.showPlaceholder()
-        guard !endpoints.isEmpty else { return try await found() }
+        guard !endpoints.isEmpty else {
+            guard configuration.spare else { return try await found() }
+            throw HoldfastError(
+                .invalidArgument, "A spare joins a cluster that runs. Add --join HOST --join-token TOKEN.")
+        }
         var token = configuration.joinToken
         if token == nil, let secret = try await readSecret() {
-            if note?.join.isEmpty != false, let door = try await foundTogether(secret) { return door }
+            let mayFound = !configuration.spare && note?.join.isEmpty != false
+            if mayFound, let door = try await foundTogether(secret) { return door }
             token = secret.administratorToken
         }
         guard let token else {
@@ -155,6 +160,10 @@ struct FirstStart: Sendable {
         } catch {
             if [.alreadyExists, .notFound, .permissionDenied, .unauthenticated].contains(error.code) {
                 try await onDisk { try preparation.abandon() }
+            }
+            // A leader that knows no spares takes the wish for the ID of a node.
+            if configuration.spare, error.code == .notFound {
+                throw HoldfastError(ReplicaCore.Refusal.needsUpgrade("A spare"))
             }
             guard error.code == .outcomeUnknown else { throw error }
             throw HoldfastError(

@@ -346,6 +346,7 @@ extension NodeConfiguration {
         let times = [
             heartbeatMilliseconds, electionMilliseconds, timeoutMilliseconds, uploadIdleMilliseconds, sweepMilliseconds,
             scrubMilliseconds, absenceMilliseconds, historyMilliseconds, certificateMilliseconds, auditMilliseconds,
+            replaceAfterMilliseconds, replaceGapMilliseconds,
         ]
         guard times.allSatisfy({ $0 <= Self.millisecondsMax }) else {
             throw HoldfastError(
@@ -370,6 +371,7 @@ extension NodeConfiguration {
         }
         try checkCertificateNames()
         try checkPlace()
+        try checkSpares()
         if joinToken != nil, join.isEmpty {
             throw HoldfastError(.invalidArgument, "A join token does not say where its cluster is. Add --join HOST.")
         }
