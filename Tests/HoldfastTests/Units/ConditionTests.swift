@@ -58,7 +58,14 @@ import Transport
         found += repository.conditions(at: 1 << 40)
         repository.isOwn = false
         found += repository.conditions(at: 0)
-        #expect(Set(found.map(\.id)) == Set(ConditionFacts.Kind.allCases.map(\.rawValue)))
+        // These come from measurements, tokens and a replicated record, which these facts only pass on.
+        let passedOn: Set<String> = [
+            "node-suspected", "node-slow", "link-slow", "cluster-slow", "disk-filling", "memory-high",
+            "open-files-high",
+            "token-ending", "short-token-ending", "automation-paused",
+        ]
+        let expected = Set(ConditionFacts.Kind.allCases.map(\.rawValue)).subtracting(passedOn)
+        #expect(Set(found.map(\.id)) == expected)
         #expect(found.filter { $0.id == "node-silent" }.map(\.node) == [1, 3])
         #expect(found.first { $0.id == "quarantined" }?.command == "holdfast cluster rebuild 2")
         #expect(found.allSatisfy { $0.text.hasSuffix(".") })
