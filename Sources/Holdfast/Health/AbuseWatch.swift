@@ -52,7 +52,7 @@ final class AbuseWatch: Sendable {
     }
 
     /// Looks four times a second, until the task is cancelled.
-    func run(at services: NodeServices) async {
+    func run(at services: NodeServices, events: EventLog) async {
         var due: Set<AbuseTally.Alarm> = []
         var models = (names: Set<String>(), readAt: UInt64.zero)
         while await services.sleeps(.milliseconds(250)) {
@@ -75,7 +75,7 @@ final class AbuseWatch: Sendable {
                 }
                 due.formIntersection(tally.withLock { $0.alarms })
                 for alarm in due where services.state.automation.pause == nil {
-                    try await suspend(alarm.token, at: services)
+                    try await suspend(alarm, at: services, events)
                     due.remove(alarm)
                 }
             } catch {
@@ -98,7 +98,10 @@ final class AbuseWatch: Sendable {
     private static let listSeconds: UInt64 = 10
 
     /// Throws if another try may succeed.
-    private func suspend(_ id: TokenID, at services: NodeServices) async throws(ReplicaCore.Refusal) {
+    private func suspend(
+        _ alarm: AbuseTally.Alarm, at services: NodeServices, _ events: EventLog
+    ) async throws(ReplicaCore.Refusal) {
+        let id = alarm.token
         guard let token = state.access[id], token.state == .active else { return }
         do throws(ReplicaCore.Refusal) {
             guard token.isLocal || state.now.fence == nil else {
@@ -108,6 +111,9 @@ final class AbuseWatch: Sendable {
             if case .refused(let refusal) = try await services.propose(command, patience: .seconds(5)) { throw refusal }
             services.log(
                 .warning, "This node has suspended the token \(id).", ["command": "holdfast access token resume \(id)"])
+            events.note(
+                kind: "suspend", "Node \(node) has suspended the token \(id).", reasons: [alarm.sign.sentence(id)],
+                isAutomatic: true)
         } catch {
             guard [.preconditionFailed, .fenced, .notFound].contains(error.code) else { throw error }
             services.log(.warning, "This node has not suspended the token \(id).", ["reason": error.message])

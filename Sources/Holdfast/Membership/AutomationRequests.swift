@@ -37,9 +37,16 @@ enum AutomationRequests {
             if reason == nil { return answer(call) }
             throw HoldfastError(ReplicaCore.Refusal.needsUpgrade("Pausing"))
         }
+        let before = call.parts.automation
         let outcome = try await call.parts.services.commands.propose(
             .automation(pausedFor: reason), deadline: call.deadline)
         if case .refused(let refusal) = outcome { throw HoldfastError(refusal) }
+        if case let now = call.parts.automation, now != before {
+            call.parts.events.note(
+                kind: reason == nil ? "resume" : "pause",
+                now.by.map { "Automation was paused by \($0)." } ?? "Automation was resumed.",
+                reasons: [now.reason].compactMap(\.self))
+        }
         return answer(call)
     }
 

@@ -69,6 +69,9 @@ extension NodeParts: SpareServices {
 
     func record(_ kind: String, _ text: String, reasons: [String]) async throws(ReplicaCore.Refusal) {
         services.log(.warning, text, reasons.isEmpty ? [:] : ["reason": reasons.joined(separator: " ")])
+        try await services.refusing { () throws(HoldfastError) in
+            try await events.record(kind: kind, text, reasons: reasons, isAutomatic: true)
+        }
     }
 
     func show(_ prospects: [Prospect]) { spares.outlook.withLock { $0 = (prospects, WallClock.milliseconds) } }

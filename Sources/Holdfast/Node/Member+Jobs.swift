@@ -11,7 +11,9 @@ extension Member {
             MemberJob("start check", isAwaited: false) { [startCheck] in await startCheck.run() },
             MemberJob("readiness", isAwaited: false) { [parts] in await parts.catchUp() },
             MemberJob("other site", isAwaited: false) { [site] in await site.run() },
-            MemberJob("abuse", isAwaited: false) { [abuse = parts.abuse, services] in await abuse.run(at: services) },
+            MemberJob("abuse", isAwaited: false) { [abuse = parts.abuse, events = parts.events, services] in
+                await abuse.run(at: services, events: events)
+            },
             MemberJob("housekeeping", isAwaited: false) { [housekeeping] in await housekeeping.run() },
             MemberJob("access log", isAwaited: false) { [accessLog] in await accessLog.run() },
             MemberJob("disk use", isAwaited: false) { [use = parts.diskUse] in await use.run() },

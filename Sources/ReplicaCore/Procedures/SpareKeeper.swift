@@ -126,7 +126,7 @@ package struct SpareKeeper<Host: SpareServices>: Sendable {
         let old = due.missing
         if recorded?.prospect != due {
             try await host.record(
-                "replacing", "Node \(spare) (spare) is taking the place of node \(old).",
+                "replace", "Node \(spare) (spare) is taking the place of node \(old).",
                 reasons: [
                     "Node \(old) has not answered for \(absences[old, default: 0] / 1_000) s, and the cluster had a quorum.",
                     "None of \(MembershipPlan.names(witnesses)) can reach it, and no other voter is missing.",
@@ -137,14 +137,14 @@ package struct SpareKeeper<Host: SpareServices>: Sendable {
         }
         let request = MembershipRequest.replace(old: old, new: spare, endpoint: node.endpoint(of: spare) ?? "")
         do throws(Refusal) {
-            try await Reconfiguration.carryOut(request, at: node, patience: .seconds(600)) { [self] in
+            try await Reconfiguration.carryOut(request, at: node, patience: .seconds(120)) { [self] in
                 await objection(to: old, spare)
             }
         } catch {
-            guard recorded?.failure != error.message else { return }
+            guard recorded?.failure != error.message, !Task.isCancelled else { return }
             recorded?.failure = error.message
             return try await host.record(
-                "replacing-stopped", "This node has stopped replacing node \(old).", reasons: [error.message])
+                "replace-stopped", "This node has stopped replacing node \(old).", reasons: [error.message])
         }
         host.show([])
         // A person may have replaced it by another node.
