@@ -61,6 +61,8 @@ final class Process {
     private(set) lazy var services = SimulatedServices(process: self)
     /// The part in a pair of sites; nil in a cluster by itself.
     private(set) var site: SimulatedSite?
+    /// Nil in a world without spares.
+    private(set) var spares: SimulatedSpares?
 
     /// Which nodes have said what they remember of this one, and what it told them.
     var told: Set<NodeID> = []
@@ -92,6 +94,7 @@ final class Process {
         self.rows = rows
         // They are made now: the end of the world uses them, and can make nothing any more.
         let services = self.services
+        if world.hasSpares { spares = SimulatedSpares(services) }
         if let sites = world.sites { site = SimulatedSite(services, of: sites) }
     }
 
@@ -215,6 +218,7 @@ final class Process {
 
     func receive(_ message: Message) {
         guard hears(message) else { return }
+        spares?.hears(message)
         tell(.message(message))
     }
 

@@ -103,7 +103,11 @@ final class SimulatedServices: MemberServices, @unchecked Sendable {
 
     func ask(_ input: @escaping @Sendable (ReplicaCore.Ticket) -> Engine.Input) async throws(Refusal) -> Engine.Answer {
         guard ended == nil else { throw .stopping }
-        return try await ask(process, patience: .seconds(3_600), input)
+        return try await ask(process, patience: .seconds(3_600)) { ticket in
+            let asked = input(ticket)
+            guard let spares = process.spares, case .change(_, let change) = asked else { return asked }
+            return .change(ticket, spares.proposes(change))
+        }
     }
 
     func tell(_ input: Engine.Input) { if ended == nil { process.tell(input) } }
@@ -146,7 +150,7 @@ final class SimulatedServices: MemberServices, @unchecked Sendable {
     }
 
     /// Asks a node of this cluster. The network may lose or repeat the question and the answer.
-    private func ask<Reply: Sendable>(
+    func ask<Reply: Sendable>(
         _ member: NodeID, patience: Duration,
         _ question: @escaping @Sendable (SimulatedServices) async throws(Refusal) -> Reply
     ) async throws(Refusal) -> Reply {

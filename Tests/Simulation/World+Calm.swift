@@ -57,7 +57,7 @@ extension World {
         let members = newestMembers
         if members.isJoint { return "the configuration is joint" }
         if let gone = members.everyone.first(where: { node($0).isGone }) { return "node \(gone) is lost and a member" }
-        if !members.learners.isEmpty { return "nodes \(members.learners) are learners" }
+        if !hasSpares, !members.learners.isEmpty { return "nodes \(members.learners) are learners" }
         var processes: [Process] = []
         for member in members.everyone {
             guard let process = node(member).process else { return "node \(member) is not running" }

@@ -32,7 +32,7 @@ extension World {
         case .outage:
             for node in nodes where node.isRunning { crash(node, restartAfter: own.between(1_000, 1_500_000)) }
         case .transfer: return handOver(&own)
-        case .membership: return operate()
+        case .membership: return hasSpares ? pause(true) : operate()
         case .recovery: return recover(&own)
         default:
             guard let victim = victim(&own) else { return false }
@@ -148,6 +148,8 @@ extension World {
     func canLose(_ node: SimulatedNode) -> Bool {
         guard !isOperating else { return false }
         let members = newestMembers
+        // Spares make up for one loss at a time.
+        if hasSpares, members.everyone.contains(where: { $0 != node.id && !self.node($0).isSound }) { return false }
         let left = nodes.filter { $0.id != node.id && $0.isSound }.map(\.id)
         guard members.isQuorum(left), isSettled(members) || areAQuorumAnywhere(left, members) else { return false }
         return checks.published.survives(without: node.id, members) { self.node($0).chunks.holds($1) }

@@ -60,7 +60,8 @@ extension World {
         return true
     }
 
-    private func ask(_ request: MembershipRequest, _ leader: Process) -> Bool {
+    /// Has the leader carry a request out.
+    func ask(_ request: MembershipRequest, _ leader: Process) -> Bool {
         note { "the operator asks node \(leader.id): \(request)" }
         let services = leader.services
         leader.changesUnderWay += 1
@@ -90,7 +91,7 @@ extension World {
     }
 
     /// Nodes that were removed some time ago are switched off; until then they may do what they like.
-    private func retireRemoved() {
+    func retireRemoved() {
         // The operator waits until a leader says that the change is over.
         guard !isOperating, let leader = leaderOfAll, !leader.engine.isChanging else { return }
         let members = newestMembers

@@ -17,6 +17,7 @@ extension World {
             schedule(.tick(node.id, node.life), after: dice.between(1, climate.tick))
             schedule(.care(node.id, node.life), after: dice.between(1, climate.careGap))
             if process.raft.withholdsVotes { process.repairLog() }
+            process.spares?.start()
             if process.raft.confState.voters == [node.id] { process.take(.campaign) }
             process.endTurn()
         } catch {

@@ -17,6 +17,10 @@ package final class World {
     package let climate: Climate
     /// Faults beyond this number are left out.
     let faultsMax: Int
+    /// Whether spares replace the lost voters, instead of an operator.
+    let hasSpares: Bool
+    /// When a leader first proposed each spare as a voter.
+    var firstChosen: [NodeID: Instant] = [:]
     let teller: ((String) -> Void)?
 
     package internal(set) var now: Instant = 0
@@ -59,15 +63,18 @@ package final class World {
     var recoveredThrough: [UInt64] = []
 
     /// Makes the world of a seed; `teller` gets its story, line by line.
-    package init(seed: UInt64, faultsMax: Int = .max, teller: ((String) -> Void)? = nil) {
+    package init(seed: UInt64, faultsMax: Int = .max, hasSpares: Bool = false, teller: ((String) -> Void)? = nil) {
         self.seed = seed
         self.faultsMax = faultsMax
+        self.hasSpares = hasSpares
         self.teller = teller
         sites = nil
         place = 0
         (executor, ownsExecutor) = (OrderedExecutor(), true)
         var dice = Dice(seed: seed)
-        climate = Climate(&dice)
+        var climate = Climate(&dice)
+        if hasSpares { climate.prepareForSpares(seed: seed, isQuiet: faultsMax == 0) }
+        self.climate = climate
         faultDice = dice.split()
         self.dice = dice.split()
         note { "\(self.climate)" }
@@ -76,6 +83,7 @@ package final class World {
         for _ in 0..<climate.pushers { customers.append(Pusher(world: self, number: customers.count)) }
         for number in customers.indices { schedule(.wake(number), after: dice.between(500_000, 2_000_000)) }
         schedule(.fault, after: 1_000_000)
+        if hasSpares { schedule(.operate, after: 500_000) }
         schedule(.calm, after: climate.stormLength)
     }
 
@@ -88,6 +96,7 @@ package final class World {
         self.place = place
         (executor, ownsExecutor) = (sites.executor, false)
         faultsMax = sites.faultsMax
+        hasSpares = false
         var dice = Dice(seed: seed)
         faultDice = dice.split()
         self.dice = dice.split()
@@ -166,7 +175,7 @@ package final class World {
         case .fault: strike()
         case .setBack(let id): setBack(node(id))
         case .weatherEnds(let kind, let number): endWeather(kind, number)
-        case .operate: operate()
+        case .operate: if hasSpares { keepSpares() } else { operate() }
         case .calm: calmDown()
         case .verdict: judge()
         default: preconditionFailure("an event of a process")

@@ -11,6 +11,8 @@ struct Options {
     var tells = false
     /// Two sites in each world.
     var hasSites = false
+    /// Spares replace the lost voters.
+    var hasSpares = false
     /// Run seeds in this process, up to the first that fails.
     var isWorker = false
 
@@ -21,6 +23,7 @@ struct Options {
             switch name {
             case "--trace": tells = true
             case "--sites": hasSites = true
+            case "--spares": hasSpares = true
             case "--worker": isWorker = true
             case "--seeds": seeds = Self.number(name, &rest)
             case "--from": from = Self.number(name, &rest)
@@ -40,7 +43,7 @@ struct Options {
 
     private static func fail(_ message: String) -> Never {
         say(
-            "\(message)\nusage: simulate [--sites] --seeds N [--from S] [--minutes M] | [--sites] --only SEED [--faults-max K] [--trace]"
+            "\(message)\nusage: simulate [--sites | --spares] --seeds N [--from S] [--minutes M] | [--sites | --spares] --only SEED [--faults-max K] [--trace]"
         )
         exit(64)
     }

@@ -8,7 +8,7 @@ struct Supervisor {
     private let options: Options
 
     /// What makes a child run the same kind of world.
-    private var kind: [String] { options.hasSites ? ["--sites"] : [] }
+    private var kind: [String] { options.hasSites ? ["--sites"] : options.hasSpares ? ["--spares"] : [] }
 
     init(_ options: Options) { self.options = options }
 

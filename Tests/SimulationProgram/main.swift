@@ -35,7 +35,7 @@ func run(_ seed: UInt64, _ options: Options, teller: ((String) -> Void)? = nil) 
             hash: sites.traceHash,
             tally: sites.tally)
     }
-    let world = World(seed: seed, faultsMax: options.faultsMax, teller: teller)
+    let world = World(seed: seed, faultsMax: options.faultsMax, hasSpares: options.hasSpares, teller: teller)
     let violation = world.run()
     return Result(line: line(world.events, world.faults, violation), violation: violation, hash: world.traceHash)
 }

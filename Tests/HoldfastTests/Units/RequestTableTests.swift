@@ -30,7 +30,7 @@ import Testing
                 "backup.node", "backup.visit", "cluster.forgetProgress", "cluster.move", "node.address", "node.compare",
                 "node.differs",
                 "node.feedHash", "node.forgetOrphans",
-                "node.look", "node.needs", "node.position", "node.seal",
+                "node.look", "node.needs", "node.position", "node.reaches", "node.seal",
             ])
     }
 
@@ -110,6 +110,12 @@ import Testing
             ),
             try same(JoinRequests.authority, "{}", #"{"fingerprint":"\#(Digest.zero.hex)","milliseconds":1}"#),
             try same(ClusterRequests.addLearner, #"{"endpoint":"h:1","node":1}"#, members),
+            try same(AutomationRequests.status, "{}", #"{"isPaused":false,"spares":[4]}"#),
+            try same(
+                AutomationRequests.pause, #"{"reason":"r"}"#,
+                #"{"by":"b","isPaused":true,"reason":"r","sinceMilliseconds":1,"spares":[]}"#),
+            try same(AutomationRequests.resume, "{}", #"{"isPaused":false,"spares":[]}"#),
+            try same(AutomationRequests.reaches, #"{"node":1}"#, #"{"isReached":true}"#),
             try same(ClusterRequests.promote, #"{"node":1}"#, members),
             try same(ClusterRequests.remove, #"{"node":1}"#, members),
             try same(ClusterRequests.replace, #"{"new":{"endpoint":"h:1","node":1},"old":2}"#, members),

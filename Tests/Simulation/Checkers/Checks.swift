@@ -108,6 +108,9 @@ extension World {
 
     func checkConfigured(_ outcome: ConfigurationOutcome, _ process: Process) {
         report(checks.configurations.applied(process.id, outcome))
+        if hasSpares, outcome.members.voters.count != climate.voters {
+            fail("spares have made \(outcome.members.voters) of \(climate.voters) voters")
+        }
         note {
             "node \(process.id) applies the configuration at \(outcome.index): \(outcome.members) \(String(describing: outcome.refusal))"
         }
