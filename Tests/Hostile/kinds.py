@@ -303,6 +303,8 @@ MESSAGES = [
     named("node.metrics"),
     named("node.seal", featureVersion=1),
     named("node.needs"),
+    named("node.events", marks=[1, 1]),
+    named("cluster.events", sinceMilliseconds=1, limit=1),
     named("model.cost", groups=[{"name": "hostile", "versions": ["1"]}], isNow=False),
     named("node.look", ageMilliseconds=1000),
     named("node.snapshot", index=0),

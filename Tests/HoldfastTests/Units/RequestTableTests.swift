@@ -28,7 +28,7 @@ import Testing
         #expect(
             Set(names) == [
                 "backup.node", "backup.visit", "cluster.forgetProgress", "cluster.move", "node.address", "node.compare",
-                "node.differs",
+                "node.differs", "node.events",
                 "node.feedHash", "node.forgetOrphans",
                 "node.look", "node.needs", "node.position", "node.reaches", "node.seal",
             ])
@@ -51,7 +51,11 @@ import Testing
         let report =
             #"{"alias":"prod","directory":"d","error":"e","id":"1","isLeaving":false,"model":"m","name":"h","preparedRoot":"cd","sentMilliseconds":2,"servedRoot":"ab","servedVersion":"1","sinceMilliseconds":1}"#
         let site = Lineage(1, 2).hex
+        let happened =
+            #"{"events":[{"condition":\#(condition),"isAlerted":true,"isAutomatic":false,"kind":"condition-began","node":1,"number":6,"reasons":["r"],"text":"t","timeMilliseconds":5}],"leader":1}"#
         let kept = [
+            try same(EventRequests.list, #"{"limit":2,"sinceMilliseconds":1}"#, happened),
+            try same(EventRequests.copy, #"{"marks":[1,5]}"#, happened),
             try same(ServingRequests.report, report, "{}"),
             try same(
                 ServingRequests.followers, #"{"model":"m","node":1,"site":"\#(site)"}"#,
