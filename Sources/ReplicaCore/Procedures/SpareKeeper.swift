@@ -62,7 +62,7 @@ package struct SpareKeeper<Host: SpareServices>: Sendable {
     }
 
     private mutating func look() async throws(Refusal) {
-        if node.ledTerm != term { (term, absences) = (node.ledTerm, [:]) }
+        if node.ledTerm != term { (term, absences, recorded) = (node.ledTerm, [:], nil) }
         // With fewer voters, none can be missing while there is a leader.
         guard term != nil, node.state.members.voters.count >= 3, node.state.featureVersion >= FeatureVersion.fourth
         else { return host.show([]) }
