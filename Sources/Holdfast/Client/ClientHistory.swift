@@ -23,6 +23,8 @@ final class ClientHistory: Sendable {
         var stranger: (lineage: Lineage, since: NIODeadline)?
         /// A node with unknown certificates has answered since then.
         var hasMetStranger = false
+        /// The history that judges all further hellos in the place of this one.
+        var judge: ClientHistory?
     }
 
     /// Longer than it takes to restart all nodes and elect a leader.
@@ -41,6 +43,7 @@ final class ClientHistory: Sendable {
     /// Why the client must not ask a node that has answered its hello; nil if the node belongs to the history. Keeps
     /// (1) and (2).
     func refusal(of node: PeerIdentity, now: NIODeadline = .now()) -> TransportError? {
+        if let judge = state.withLock({ $0.judge }) { return judge.refusal(of: node, now: now) }
         let lineage = Lineage(node.lineage) ?? .zero
         if take(lineage, otherSite: Lineage(node.otherSite) ?? .zero) { return nil }
         return state.withLock { state in
@@ -66,6 +69,9 @@ final class ClientHistory: Sendable {
             return true
         }
     }
+
+    /// This history was only a trial, and its cluster belongs to `other`.
+    func giveWay(to other: ClientHistory) { state.withLock { $0.judge = other } }
 
     /// Adds a cluster that a node of the history has named.
     func add(_ cluster: Lineage) { state.withLock { Self.add(cluster, to: &$0) } }

@@ -169,14 +169,21 @@ struct RoutedChunks: ChunkSource {
     let directory: DataLayout?
     /// The version whose chunks are read.
     var model: ModelReference?
+    /// Whether the version is worth a connection to each node.
+    var isLarge = false
 
     func source(for model: ModelVersion) -> any ChunkSource {
-        RoutedChunks(router: router, timeout: timeout, directory: directory, model: model.reference)
+        RoutedChunks(
+            router: router, timeout: timeout, directory: directory, model: model.reference,
+            isLarge: model.bytes > 2 * ModelLimits.chunkBytesMax)
     }
 
     func readChunk(_ id: ChunkID) async throws(HoldfastError) -> ByteBuffer {
-        let body = ChunkGet(id: id, model: model).encoded
-        return try await router.send(.getChunk, body, to: .any, deadline: .now() + timeout, attempt: .seconds(30))
+        let get = ChunkGet(id: id, model: model)
+        if let bytes = await router.spreadChunk(get, isOfLargeModel: isLarge, deadline: .now() + timeout) { return bytes }
+        if Task.isCancelled { throw HoldfastError(wrapping: CancellationError()) }
+        return try await router.send(
+            .getChunk, get.encoded, to: .any, deadline: .now() + timeout, attempt: Router.chunkPatience)
     }
 
     func localFile(of id: ChunkID) -> String? { directory.flatMap { ChunkStore.file(of: id, in: $0.chunks) } }
@@ -185,6 +192,7 @@ struct RoutedChunks: ChunkSource {
     func doubt(_ id: ChunkID) async {
         let message = ByteBuffer(bytes: ChunkRequest.suspect(id).encoded())
         do throws(HoldfastError) {
+            if try await router.doubtSender(of: id, deadline: .now() + timeout) { return }
             _ = try await router.send(
                 .chunkMessage, message, to: .any, deadline: .now() + timeout, attempt: .seconds(30))
         } catch {

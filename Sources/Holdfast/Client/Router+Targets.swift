@@ -28,15 +28,17 @@ extension Router {
         }
     }
 
-    func answered(_ target: any RequestTarget, _ route: Route) {
+    /// A target has answered. Without a route, later requests do not follow it there.
+    func answered(_ target: any RequestTarget, _ route: Route?) {
         let learns = state.withLock { state in
             // The targets may have changed since it was asked.
             guard let place = state.targets.firstIndex(where: { $0 === target }) else { return false }
             state.history.answered()
             switch route {
-            case .any: if seat == nil { state.preferred = place }
-            case .leader: state.leader = place
-            case .uploads: state.uploads = place
+            case .any?: if seat == nil { state.preferred = place }
+            case .leader?: state.leader = place
+            case .uploads?: state.uploads = place
+            case nil: break
             }
             guard let next = state.nextLearning, next <= .now() else { return false }
             state.nextLearning = .now() + Self.learningPause

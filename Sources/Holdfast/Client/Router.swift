@@ -47,6 +47,8 @@ final class Router: Sendable {
         var detour: (asked: String, primary: [String], isAnswered: Bool)?
         /// The last node that was asked for keys or models without the need to be the primary.
         var staleReader: String?
+        var spread = Spread()
+        var reading = Reading()
         /// When each target last showed that it hears of all changes.
         var current: [String: NIODeadline] = [:]
         /// Why requests wait, as long as somebody observes them and has found a reason.
@@ -129,8 +131,9 @@ final class Router: Sendable {
                 state.closure = error
                 state.targets = []
                 state.makeTarget = nil
+                state.reading = Reading()
             }
-            return state.targets
+            return state.targets + state.reading.scouts
         }
         for target in targets { (target as? RemoteNode)?.close() }
     }
@@ -156,17 +159,22 @@ final class Router: Sendable {
         let needsNewest = needsNewest ?? Self.needsNewest(kind, body)
         let needsQuorum = needsQuorum || needsNewest || route == .leader
         let (sentKind, sentBody) = credential?.wrap(kind, body) ?? (kind, body)
+        let isRead = route == .any && !isWrite && (isOfPrimary || kind == .range)
+        if isRead, !needsNewest { keepReader() }
         return try await ask(
-            route, isWrite: isWrite, needsQuorum: needsQuorum, deadline: deadline, in: history ?? self.history
+            route, isWrite: isWrite, needsQuorum: needsQuorum, deadline: deadline, in: history ?? self.history,
+            isSpread: isRead && needsNewest
         ) {
-            target throws(CallFailure) in
+            (target, firstTryEnd) throws(CallFailure) in
+            let deadline = firstTryEnd ?? deadline
             if needsNewest {
                 try await self.tellEpoch(target, deadline: deadline)
             } else if isOfPrimary || kind == .range {
                 self.state.withLock { $0.staleReader = target.name }
             }
             let answer = try await target.call(sentKind, sentBody, deadline: min(deadline, .now() + attempt))
-            self.answered(target, route)
+            let stays = isRead && needsNewest ? self.readerAnswered(target) || firstTryEnd == nil : true
+            self.answered(target, stays ? route : nil)
             if needsNewest { self.answeredAsPrimary(target) }
             return answer
         }
@@ -180,23 +188,33 @@ final class Router: Sendable {
         guard credential == nil else {
             return try await watchForToken(request, deadline: deadline, in: history, take: take)
         }
+        keepReader()
         return try await ask(.any, isWrite: false, needsQuorum: false, deadline: deadline, in: history) {
-            target throws(CallFailure) in
+            (target, _) throws(CallFailure) in
             self.state.withLock { $0.staleReader = target.name }
             return (target, try await target.watch(request, deadline: deadline, take: take))
         }
     }
 
     /// Asks one node after the other until one answers, `Attempts` gives up, or the deadline passes.
+    ///
+    /// - Parameter isSpread: first tries the node whose turn it is. For that try, `call` gets an earlier deadline.
     private func ask<Answer: Sendable>(
         _ route: Route, isWrite: Bool, needsQuorum: Bool, deadline: NIODeadline, in history: ClientHistory,
-        _ call: (any RequestTarget) async throws(CallFailure) -> Answer
+        isSpread: Bool = false, _ call: (any RequestTarget, NIODeadline?) async throws(CallFailure) -> Answer
     ) async throws(HoldfastError) -> Answer {
         requests.begun.add(1, ordering: .relaxed)
         if needsQuorum { quorumRequests.begun.add(1, ordering: .relaxed) }
         defer {
             if needsQuorum { quorumRequests.ended.add(1, ordering: .relaxed) }
             requests.ended.add(1, ordering: .relaxed)
+        }
+        if isSpread, let target = await reader(in: history, deadline: deadline) {
+            do throws(CallFailure) {
+                return try await call(target, .now() + .nanoseconds((deadline - .now()).nanoseconds / 2))
+            } catch {
+                try readerFailed(target, error)
+            }
         }
         var attempts = Attempts(isWrite: isWrite)
         while true {
@@ -208,7 +226,7 @@ final class Router: Sendable {
                 throw attempts.outcome(after: error)
             }
             do throws(CallFailure) {
-                return try await call(target)
+                return try await call(target, nil)
             } catch {
                 if error.isAnswer { history.answered() }
                 let isFollowed = error.error.code == .fenced && follow(error.error, from: target.name)

@@ -28,6 +28,11 @@ extension NodeParts {
         if now.quarantine != nil { return .quarantined }
         if !now.members.contains(identity.node) || now.members.voters.contains(replaced ?? noNode) { return .joining }
         if now.leadership.leader == noNode { return .leaderless }
+        // A learner never campaigns, so it remembers a leader that is long gone.
+        if !now.members.voters.contains(identity.node) {
+            let silent = silentMembers.withLock { $0 }
+            if !now.members.isQuorum(now.members.everyone.filter { !silent.contains($0) }) { return .leaderless }
+        }
         if now.isSeeding { return .seeding }
         return hasCaughtUp.load(ordering: .relaxed) && !now.hasNoVote && !now.isMoving ? .ready : .behind
     }
