@@ -1,6 +1,7 @@
 internal import NIOCore
 internal import ReplicaCore
 internal import Storage
+internal import Synchronization
 internal import Transport
 
 /// Requests about the cluster and its members.
@@ -79,6 +80,8 @@ enum ClusterRequests {
                         + "\(Limits.nodeIDMax)")
             }
         }
+        call.parts.spares.operations.add(1, ordering: .relaxed)
+        defer { call.parts.spares.operations.subtract(1, ordering: .relaxed) }
         if let leaver = request.leaver { await call.parts.orphans.look(at: leaver) }
         // The answer must be on its way before the caller gives up.
         let patience = (call.deadline - .milliseconds(300)).patience
@@ -101,7 +104,7 @@ extension NodeParts {
     /// Who is a member, as applied here.
     var members: MembershipReport {
         let now = state.now
-        let everyone = now.members.everyone
+        let (everyone, spares) = (now.members.everyone, now.replicated.spares)
         return MembershipReport(
             cluster: identity.cluster, bootstrap: identity.bootstrap, lineage: now.lineage ?? .zero,
             first: identity.members.map {
@@ -117,7 +120,7 @@ extension NodeParts {
             nextID: now.roster.nextID(beside: now.members), featureVersion: now.featureVersion,
             site: SiteWord(now.site, own: now.lineage), otherSite: now.site.peer?.site ?? .zero,
             siteRole: SiteStatus.Role(now.site.role), leader: now.leadership.leader, readiness: readiness.rawValue,
-            isSuspected: suspected.contains(identity.node))
+            isSuspected: suspected.contains(identity.node), spares: spares.isEmpty ? nil : spares)
     }
 }
 
@@ -174,6 +177,8 @@ struct MembershipReport: Codable, Sendable, Hashable {
     /// The `Readiness` of the node that answers, and whether it is suspected of being slow. Older releases say neither.
     var readiness: String?
     var isSuspected: Bool?
+    /// The learners that are spares; nil if there are none.
+    var spares: [UInt64]?
 }
 
 extension MembershipReport {
