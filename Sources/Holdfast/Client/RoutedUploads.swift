@@ -180,7 +180,9 @@ struct RoutedChunks: ChunkSource {
 
     func readChunk(_ id: ChunkID) async throws(HoldfastError) -> ByteBuffer {
         let get = ChunkGet(id: id, model: model)
-        if let bytes = await router.spreadChunk(get, isOfLargeModel: isLarge, deadline: .now() + timeout) { return bytes }
+        if let bytes = await router.spreadChunk(get, isOfLargeModel: isLarge, deadline: .now() + timeout) {
+            return bytes
+        }
         if Task.isCancelled { throw HoldfastError(wrapping: CancellationError()) }
         return try await router.send(
             .getChunk, get.encoded, to: .any, deadline: .now() + timeout, attempt: Router.chunkPatience)

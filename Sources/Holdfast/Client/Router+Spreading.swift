@@ -94,7 +94,8 @@ extension Router {
     /// all reads go to one node.
     func keepReader() {
         state.withLock { state in
-            guard state.staleReader == nil, let last = state.reading.last.take(), state.fit.contains(where: { $0 === last })
+            guard state.staleReader == nil, let last = state.reading.last.take(),
+                state.fit.contains(where: { $0 === last })
             else { return }
             state.preferred = state.targets.firstIndex { $0 === last } ?? state.preferred
             state.reading.turn.reads = 0

@@ -52,6 +52,7 @@ final class FigureSampler: Sendable {
         set("commit_index", now.commit)
         set("revision", now.applied.revision)
         gauge("certificate_days_left", keyring.daysLeft)
+        gauge("certificate_left_seconds", (keyring.daysLeft * 86_400).rounded())
         set("term", now.leadership.term)
         set("feature_version", UInt64(now.featureVersion))
         set("is_leader", now.leadership.role == .leader ? 1 : 0)

@@ -26,14 +26,19 @@ extension Inbox {
         let words = exchange.head.headers.first(name: "Authorization")?.split(separator: " ") ?? []
         let token = words.count == 2 && words[0].lowercased() == "bearer" ? String(words[1]) : ""
         do {
-            return try await metrics(for: token, at: exchange.peer)
+            return try await metrics(
+                for: token, at: exchange.peer, isStrict: exchange.head.uri == "/metrics?names=strict")
         } catch {
             return Self.page(.serviceUnavailable, "\(error)\n")
         }
     }
 
     /// The token needs what the same request needs on any other connection.
-    private func metrics(for token: String, at address: String) async throws(HoldfastError) -> HTTPAnswer {
+    ///
+    /// - Parameter isStrict: leaves out the one released name that breaks the naming rules of Prometheus.
+    private func metrics(for token: String, at address: String, isStrict: Bool) async throws(HoldfastError)
+        -> HTTPAnswer
+    {
         guard let member else { throw HoldfastError(.unavailable, "The node is starting or stopping.") }
         do throws(HoldfastError) {
             let sender = try await member.service.gate.sender(of: token, at: address)
@@ -50,7 +55,9 @@ extension Inbox {
         do {
             let metrics = try await LocalTarget(name: member.endpoint, inbox: self)
                 .call(NodeRequests.metrics, Nothing(), deadline: .now() + .seconds(10))
-            return Self.page(.ok, metrics.text)
+            guard isStrict else { return Self.page(.ok, metrics.text) }
+            let lines = metrics.text.split(separator: "\n").filter { !$0.contains("holdfast_certificate_days_left") }
+            return Self.page(.ok, lines.joined(separator: "\n") + "\n")
         } catch {
             throw error.error
         }

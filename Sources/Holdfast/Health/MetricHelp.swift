@@ -26,6 +26,7 @@ enum MetricHelp {
         "condition": "1 for each problem that this node has found.",
         "is_leader": "1 on the leader.",
         "certificate_days_left": "Days until the certificate of this node ends.",
+        "certificate_left_seconds": "Seconds until the certificate of this node ends.",
         "term": "The Raft term.",
         "leader_changes_total": "Changes of the leader.",
         "leadership_hand_overs_total": "How often this node handed over by itself.",
