@@ -64,7 +64,7 @@ extension Store {
 extension MembershipReport {
     /// The report in public words.
     var clusterMembers: ClusterMembers {
-        ClusterMembers(
+        var list = ClusterMembers(
             members: addresses.map { address in
                 let role: ClusterMembers.Member.Role =
                     if members.voters.contains(address.node) {
@@ -77,5 +77,7 @@ extension MembershipReport {
                 return ClusterMembers.Member(id: address.node, endpoint: address.endpoint, role: role)
             },
             removed: removed, nextID: nextID, isChanging: members.isJoint)
+        list.spares = spares ?? []
+        return list
     }
 }
