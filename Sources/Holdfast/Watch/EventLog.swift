@@ -169,7 +169,7 @@ final class EventLog: Sendable {
     /// Hands the changes of conditions to `onConditionChange`, one after the other, until the task is cancelled.
     func keepAlerting() async {
         guard let alert else { return }
-        for await event in alerts.stream {
+        for await event in alerts.stream where !Task.isCancelled {
             do {
                 try await alert(event, identity.cluster)
             } catch {

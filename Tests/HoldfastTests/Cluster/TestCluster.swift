@@ -265,8 +265,8 @@ extension Store {
 func copyDataDirectory(_ directory: String, to copy: String) throws {
     try FileManager.default.createDirectory(atPath: copy, withIntermediateDirectories: false)
     for name in try FileManager.default.contentsOfDirectory(atPath: directory) {
-        if name == "log" {
-            try copyDataDirectory("\(directory)/log", to: "\(copy)/log")
+        if name == "log" || name == "events" {
+            try copyDataDirectory("\(directory)/\(name)", to: "\(copy)/\(name)")
         } else if name != "socket", !name.hasSuffix(".new") {
             try FileManager.default.copyItem(atPath: "\(directory)/\(name)", toPath: "\(copy)/\(name)")
         }
