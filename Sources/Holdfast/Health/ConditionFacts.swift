@@ -13,6 +13,13 @@ struct ConditionFacts: Sendable {
         case noVote = "no-vote"
         case nodeSilent = "node-silent"
         case automationPaused = "automation-paused"
+        case nodeSuspected = "node-suspected"
+        case nodeSlow = "node-slow"
+        case linkSlow = "link-slow"
+        case clusterSlow = "cluster-slow"
+        case diskFilling = "disk-filling"
+        case memoryHigh = "memory-high"
+        case openFilesHigh = "open-files-high"
         case changingMembers = "changing-members"
         case joining
         case waitsForPartner = "waits-for-partner"
@@ -59,6 +66,8 @@ struct ConditionFacts: Sendable {
                 .critical
             case .trailsDiffer, .tokenEnding: .warning
             case .shortTokenEnding: .info
+            case .nodeSlow, .linkSlow, .clusterSlow, .diskFilling, .memoryHigh, .openFilesHigh: .warning
+            case .nodeSuspected: .info
             case .backupOld, .backupUnproven, .backupFailed, .backupDamaged, .backupStopped, .archiveBehind,
                 .archiveGap:
                 .warning
@@ -79,6 +88,8 @@ struct ConditionFacts: Sendable {
             ![
                 .automationPaused, .manyRefusals, .massDownload, .siteSilent, .upgradeUnfinished, .joining,
                 .waitsForPartner, .lastMember, .tokenEnding, .shortTokenEnding,
+                .nodeSuspected, .nodeSlow, .linkSlow, .clusterSlow, .diskFilling,
+                .memoryHigh, .openFilesHigh,
             ]
             .contains(self)
         }
@@ -100,6 +111,8 @@ struct ConditionFacts: Sendable {
     var failedRenewal: (reason: String, daysLeft: Int)?
     /// What `AbuseWatch` has found.
     var abuse: [Condition] = []
+    /// What `VitalsWatch` has found.
+    var measured: [Condition] = []
     /// What is wrong with the backups; only the leader of the primary says so.
     var backups: [Condition] = []
     /// This node's address, if the node gets no vote until another one joins.
@@ -160,7 +173,7 @@ struct ConditionFacts: Sendable {
                 .renewalFailed, node: node,
                 "Node \(node) cannot renew its certificate, which has \(left) left. \(reason)")
         }
-        found += conditionsOfPlace + abuse + backups
+        found += conditionsOfPlace + abuse + measured + backups
         guard let cluster else { return found }
         if let trailComplaint { add(.trailsDiffer, node: nil, trailComplaint, "holdfast audit --verify") }
         for new in cluster.joining {

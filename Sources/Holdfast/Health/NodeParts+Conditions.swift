@@ -42,6 +42,7 @@ extension NodeParts {
         facts.missingBytes = chunks.completeness.missingBytes
         facts.trailComplaint = site.witness.complaint
         facts.abuse = abuse.conditions
+        facts.measured = measuredConditions
         facts.backups = backups.conditions
         facts.isVoteWithheld = now.hasNoVote
         facts.failedRenewal = keyring.failure.map { ($0, Int(keyring.daysLeft)) }

@@ -17,6 +17,8 @@ extension Member {
             MemberJob("housekeeping", isAwaited: false) { [housekeeping] in await housekeeping.run() },
             MemberJob("access log", isAwaited: false) { [accessLog] in await accessLog.run() },
             MemberJob("disk use", isAwaited: false) { [use = parts.diskUse] in await use.run() },
+            MemberJob("vitals", isAwaited: false) { [vitals = parts.vitals] in await vitals.run() },
+            MemberJob("slow leader", isAwaited: false) { [parts] in await parts.handOverWhileSlow() },
             MemberJob("backups", isAwaited: true) { [backups] in await backups.run() },
             MemberJob("trust", isAwaited: false) { [services] in await TrustKeeper(node: services).run() },
             MemberJob("S3 keys", isAwaited: false) { [s3 = service.s3] in await s3.run() },

@@ -252,6 +252,7 @@ final class Member: Sendable {
         backups = BackupService(
             node: services, rows: stores.rows, peers: peers, accessLog: accessLog, configuration: configuration)
         let diskUse = DiskUse(services)
+        let vitals = VitalsWatch(node: services, space: space, configuration: configuration)
         site = SiteService(
             node: services,
             fork: SiteFork(directory: stores.directory, rows: stores.rows, chunks: chunks, logger: logger),
@@ -266,11 +267,13 @@ final class Member: Sendable {
         parts = NodeParts(
             identity: identity, endpoint: "\(endpoint)", replica: replica, state: state, peers: peers, chunks: chunks,
             integrity: integrity, orphans: orphans, snapshots: shelf, seal: seal, versions: versions, space: space,
-            diskUse: diskUse, abuse: abuse, services: services, site: site, accessLog: accessLog, backups: backups,
+            diskUse: diskUse, abuse: abuse, vitals: vitals, services: services, site: site, accessLog: accessLog,
+            backups: backups,
             events: EventLog(directory: stores.directory, configuration: configuration, logger: logger),
             metricsText: {
                 sampler.sample($0)
                 sampler.sampleTimes(figures)
+                vitals.record(in: factory)
                 return registry.text()
             })
         service = RequestService(

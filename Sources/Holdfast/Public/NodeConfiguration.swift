@@ -65,6 +65,11 @@ public struct NodeConfiguration: Sendable {
     public var rowCacheBytes = 32 << 20
     /// Whether the node suspends a token that is refused very often, deletes very much, or pulls all that it may read.
     public var autoSuspend = false
+    /// How long a member learns the usual latencies before it can find a node slow. It keeps them across restarts.
+    public var slowLearningMilliseconds = 600_000
+    /// How often a member measures latencies; at least 10. A node is suspected after 20 bad samples of 30, and slow
+    /// after 50 of 120. Give all members the same value.
+    public var slowSampleMilliseconds = 1_000
     /// How long an upload may be idle before it expires.
     public var uploadIdleMilliseconds = 24 * 3_600_000
     /// How often a node looks for chunks that nothing names.
@@ -138,6 +143,19 @@ public struct NodeConfiguration: Sendable {
             throw HoldfastError(
                 .invalidArgument,
                 "replaceAfterMilliseconds and replaceGapMilliseconds must be more than 0.")
+        }
+    }
+
+    /// Throws unless the settings for slow nodes make sense.
+    func checkSlowness() throws(HoldfastError) {
+        guard (10...60_000).contains(slowSampleMilliseconds) else {
+            throw HoldfastError(.invalidArgument, "slowSampleMilliseconds must be from 10 to 60000.")
+        }
+        guard (1...86_400).contains(slowLearningMilliseconds / slowSampleMilliseconds) else {
+            throw HoldfastError(
+                .invalidArgument,
+                "slowLearningMilliseconds must be from 1 to 86400 times slowSampleMilliseconds (\(slowSampleMilliseconds))."
+            )
         }
     }
 

@@ -20,6 +20,7 @@ final class NodeParts: Sendable {
     let versions: PeerVersions
     let space: SpaceWatch
     let diskUse: DiskUse
+    let vitals: VitalsWatch
     let abuse: AbuseWatch
     let services: NodeServices
     let site: SiteService
@@ -40,7 +41,7 @@ final class NodeParts: Sendable {
         identity: NodeIdentity, endpoint: String, replica: Replica, state: MemberState, peers: Peers,
         chunks: NodeChunks, integrity: IntegrityService, orphans: NodeOrphans, snapshots: SnapshotShelf,
         seal: FeatureSeal, versions: PeerVersions, space: SpaceWatch, diskUse: DiskUse, abuse: AbuseWatch,
-        services: NodeServices,
+        vitals: VitalsWatch, services: NodeServices,
         site: SiteService, accessLog: AccessLog, backups: BackupService, events: EventLog,
         metricsText: @escaping @Sendable ([Condition]) -> String
     ) {
@@ -57,6 +58,7 @@ final class NodeParts: Sendable {
         self.versions = versions
         self.space = space
         self.diskUse = diskUse
+        self.vitals = vitals
         self.abuse = abuse
         self.services = services
         self.site = site

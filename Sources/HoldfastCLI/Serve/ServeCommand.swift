@@ -95,6 +95,10 @@ struct ServeCommand: AsyncParsableCommand {
     var scrubMilliseconds: String?
     @Option(help: ArgumentHelp("How fast the node checks stored models.", valueName: "n", visibility: .hidden))
     var scrubBytesPerSecond: String?
+    @Option(help: ArgumentHelp("How long the node learns the usual latencies.", valueName: "n", visibility: .hidden))
+    var slowLearningMilliseconds: String?
+    @Option(help: ArgumentHelp("How often the node measures latencies.", valueName: "n", visibility: .hidden))
+    var slowSampleMilliseconds: String?
     @Option(
         help: ArgumentHelp(
             "Hold the cluster's feature version back, so that an upgrade can still be undone.", valueName: "n",
@@ -168,6 +172,8 @@ struct ServeCommand: AsyncParsableCommand {
         flags[.heartbeatMilliseconds] = heartbeatMilliseconds
         flags[.electionMilliseconds] = electionMilliseconds
         flags[.timeoutMilliseconds] = timeoutMilliseconds
+        flags[.slowLearningMilliseconds] = slowLearningMilliseconds
+        flags[.slowSampleMilliseconds] = slowSampleMilliseconds
         flags[.rowCacheBytes] = rowCacheBytes
         flags[.uploadIdleMilliseconds] = uploadIdleMilliseconds
         flags[.sweepMilliseconds] = sweepMilliseconds

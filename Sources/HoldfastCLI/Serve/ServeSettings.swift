@@ -15,6 +15,7 @@ struct ServeSettings {
         case spare, replaceAfterMilliseconds, replaceGapMilliseconds
         case alertCommand, joinToken, certificateMilliseconds, certificateNames
         case scrubMilliseconds, scrubBytesPerSecond, autoSuspend
+        case slowLearningMilliseconds, slowSampleMilliseconds
         case featureVersionMax, logLevel
 
         /// The name of the environment's variable.
@@ -87,6 +88,8 @@ struct ServeSettings {
         try set(.electionMilliseconds, &configuration.electionMilliseconds)
         try set(.timeoutMilliseconds, &configuration.timeoutMilliseconds)
         configuration.autoSuspend = try truth(.autoSuspend) ?? false
+        try set(.slowLearningMilliseconds, &configuration.slowLearningMilliseconds)
+        try set(.slowSampleMilliseconds, &configuration.slowSampleMilliseconds)
         try set(.rowCacheBytes, &configuration.rowCacheBytes)
         try set(.uploadIdleMilliseconds, &configuration.uploadIdleMilliseconds)
         try set(.sweepMilliseconds, &configuration.sweepMilliseconds)

@@ -3,7 +3,7 @@
 //
 //   rules   one rule a line: OPERATION PART ACTION. OPERATION is write, flush, allocate, or direct (opening with O_DIRECT,
 //           which then fails with EINVAL as where a file system has no such thing); a rule holds for files whose path
-//           contains PART; ACTION is an error (EIO, ENOSPC) or stall, which waits until the rule is gone.
+//           contains PART; ACTION is an error (EIO, ENOSPC), stall, which waits until the rule is gone, or slow, which waits 0.2 s.
 //   source  is no file: HOLDFAST_SOURCE is the address that outgoing connections begin at.
 //   clock   twice eight bytes, little-endian and signed: nanoseconds that the time of day is ahead of the machine's, and that the clocks
 //           since its start are behind, as after a pause that they did not count.
@@ -82,7 +82,7 @@ static void reload(void) {
     fclose(file);
 }
 
-// The error that a call on a descriptor, or on the path that is given, is to fail with; 0 for none, -1 for a wait.
+// The error that a call on a descriptor, or on the path that is given, is to fail with; 0 for none, -1 for a wait, -2 for a delay.
 static int verdict(const char *operation, int descriptor, const char *given) {
     int error = 0;
     pthread_mutex_lock(&lock);
@@ -100,6 +100,7 @@ static int verdict(const char *operation, int descriptor, const char *given) {
             const struct rule *rule = &rules[place];
             if (strcmp(rule->operation, operation) != 0 || !strstr(path, rule->part)) continue;
             if (strcmp(rule->action, "stall") == 0) error = -1;
+            else if (strcmp(rule->action, "slow") == 0) error = -2;
             else if (strcmp(rule->action, "ENOSPC") == 0) error = ENOSPC;
             else error = EIO;
         }
@@ -113,9 +114,13 @@ static bool passes(const char *operation, int descriptor) {
     if (!rules_path[0]) return true;
     int before = errno;
     int error;
-    while ((error = verdict(operation, descriptor, NULL)) < 0) {
+    while ((error = verdict(operation, descriptor, NULL)) == -1) {
         struct timespec pause = {0, 2000000};
         nanosleep(&pause, NULL);
+    }
+    if (error == -2) {
+        usleep(200000);
+        error = 0;
     }
     errno = error ? error : before;
     return error == 0;

@@ -30,7 +30,7 @@ import Testing
                 "backup.node", "backup.visit", "cluster.forgetProgress", "cluster.move", "node.address", "node.compare",
                 "node.differs", "node.events",
                 "node.feedHash", "node.forgetOrphans",
-                "node.look", "node.needs", "node.position", "node.reaches", "node.seal",
+                "node.look", "node.needs", "node.position", "node.probe", "node.reaches", "node.seal", "node.vitals",
             ])
     }
 
@@ -44,6 +44,8 @@ import Testing
         let condition = #"{"id":"no-vote","node":1,"severity":"warning","since":5,"text":"It has none."}"#
         let members =
             #"{"addresses":[{"endpoint":"h:1","incarnation":"\#(UploadID(1, 2).hex)","node":1}],"bootstrap":"\#(zero)","cluster":"c","featureVersion":2,"first":[],"lineage":"\#(Lineage(1, 2).hex)","members":{"learners":[],"leavesAutomatically":false,"nextLearners":[],"outgoingVoters":[],"voters":[1]},"nextID":2,"otherSite":"\#(Lineage.zero.hex)","removed":[],"site":{"epoch":1,"lineage":"\#(Lineage(1, 2).hex)","site":"\#(Lineage(3, 4).hex)"}}"#
+        let vitals =
+            #"{"vitals":[{"diskBytes":9,"diskFreeBytes":8,"diskSeconds":0.5,"isSlow":false,"isSuspected":true,"memoryBytes":3,"memoryBytesMax":4,"node":1,"openFiles":5,"openFilesMax":6,"processorShare":0.25,"processorsMax":1.5,"requestsPerSecond":0.5,"timeMilliseconds":7}]}"#
         let place = #"{"index":2,"revision":1}"#
         let filter = #""filter":{"by":"ci","kind":"read","model":"m","sinceMilliseconds":1}"#
         let events =
@@ -132,6 +134,13 @@ import Testing
             try same(
                 NodeRequests.status, "{}",
                 #"{"conditions":[],"featureVersion":2,"node":\#(node),"publishedRevision":3}"#),
+            try same(VitalsRequests.present, "{}", vitals),
+            try same(VitalsRequests.lastHour, "{}", vitals),
+            try same(VitalsRequests.own, #"{"isOfLastHour":true}"#, vitals),
+            try same(
+                VitalsRequests.probe, "{}",
+                #"{"latencies":{"disk":0.5,"processor":0.25,"roundTrips":[{"node":2,"seconds":0.5}]},"queueSeconds":0.5,"slow":[2]}"#
+            ),
             try same(NodeRequests.metrics, "{}", #"{"text":"a 1\n"}"#),
             try same(NodeRequests.seal, #"{"featureVersion":2}"#, "{}"),
             try same(SpaceRequests.needs, "{}", #"{"timeMilliseconds":2,"watchedRevision":3}"#),
