@@ -372,6 +372,7 @@ extension NodeConfiguration {
         try checkCertificateNames()
         try checkPlace()
         try checkSpares()
+        try checkSlowness()
         if joinToken != nil, join.isEmpty {
             throw HoldfastError(.invalidArgument, "A join token does not say where its cluster is. Add --join HOST.")
         }
