@@ -123,6 +123,7 @@ final class RequestService: @unchecked Sendable {
             }
             throw HoldfastError(.invalidArgument, "A frame of kind \(kind) is not a request.")
         }
+        if !sender.isMember { parts.vitals.requests.wrappingAdd(1, ordering: .relaxed) }
         entry.count.increment()
         try state.require(entry.handler.access, of: sender)
         switch entry.handler.place {
