@@ -11,6 +11,7 @@ import pathlib
 import re
 import secrets
 import shutil
+import struct
 import subprocess
 import tarfile
 import unittest
@@ -148,6 +149,13 @@ def built_image(world):
         image.buildah("rm", "--all")
 
 
+def gguf(version):
+    """A model without tensors, whose name is "weights VERSION"."""
+    key, name = b"general.name", f"weights {version}".encode()
+    head = b"GGUF" + struct.pack("<IQQQ", 3, 0, 1, len(key)) + key + struct.pack("<IQ", 8, len(name)) + name
+    return head + bytes(-len(head) % 32)
+
+
 class Outsider:
     """A client that reaches one node and resolves no names, as behind a forwarded port."""
 
@@ -161,14 +169,14 @@ class Outsider:
     def release(self, version):
         folder = self.host.network.world.path("model")
         folder.mkdir()
-        (folder / "model.gguf").write_text(f"weights {version}")
+        (folder / "model.gguf").write_bytes(gguf(version))
         self("model", "push", f"team/llama@{version}", folder)
         self("model", "alias", "set", "team/llama", "prod", version)
 
     def finds(self, version):
         folder = self.host.network.world.path("pulled")
         self("model", "pull", "team/llama@prod", folder)
-        same(files_in(folder), {"model.gguf": f"weights {version}".encode()}, "the model is")
+        same(files_in(folder), {"model.gguf": gguf(version)}, "the model is")
 
 
 def new_token(container, name="me", role="administrator"):
