@@ -22,6 +22,9 @@ def look(caller, *options, **environment):
                     "condition": {each["id"]: each for each in found["conditions"]}}
 
 
+def verdict(found): return found["level"], found["summary"], found["failuresTolerated"], found["takesWrites"]
+
+
 def wait(caller, what, holds, **environment):
     return eventually(what, lambda: holds(found := look(caller, **environment)) and found)
 
@@ -29,7 +32,7 @@ def wait(caller, what, holds, **environment):
 def screen(caller, *options, status, **environment):
     """The text, which must fit one screen together with the next prompt."""
     lines = caller("status", *options, status=status, **environment).output.decode().splitlines()
-    expect(len(lines) < 24 and all(len(line) <= 80 or line.startswith("  holdfast ") for line in lines), "\n".join(lines))
+    expect(len(lines) < 24 and all(len(line) <= 80 or line.startswith("  holdfast ") for line in lines), lines)
     expect(lines[0].startswith(LEVELS[status].upper()), lines[0])
     return "\n".join(lines)
 
@@ -51,18 +54,20 @@ def the_status_follows_a_cluster_from_well_to_dead(world):
     site = world.site(3)
     for version in ("team/a@1", "team/a@2", "secret/b@1"):
         site.publish(version, files=1)
-    well = wait(site, "all was well", lambda found: found["level"] == "ok" and not found["conditions"] and len(found["vitals"]) == 3)
-    same((well["summary"], well["failuresTolerated"], well["takesWrites"]), ("Everything works. One node may fail.", 1, True), "it says")
+    well = wait(site, "all was well", lambda found: not found["condition"] and len(found["vitals"]) == 3)
+    same(verdict(well), ("ok", "Everything works. One node may fail.", 1, True), "it says")
     same(list(well["line"]), ["nodes", "models", "followers", "site", "backups", "disks"], "the lines are")
     same(well["line"]["models"], "2 models | whole on 3 of 3 nodes; 3 versions", "the models are")
     expect("% used" in screen(site, status=0), "the size of the disks is missing")
     site("status", "--wide", says="OPEN FILES")
 
-    limited, operator = new_token(site, "team", "reader", "--models", "team/*"), new_token(site, "on-call", "operator")
-    same(look(site, HOLDFAST_TOKEN=limited)["holdings"]["models"], {"names": 1, "versions": 2}, "a limited token counts")
+    limited = new_token(site, "team", "reader", "--models", "team/*")
+    operator = new_token(site, "on-call", "operator")
+    same(look(site, HOLDFAST_TOKEN=limited)["holdings"]["models"], {"names": 1, "versions": 2}, "a limited token sees")
     plain = look(site, HOLDFAST_TOKEN=operator)["line"]
     expect(plain["models"].startswith("hidden | whole on 3") and plain["followers"].startswith("hidden"), plain)
-    same([each for each in site.json("audit")["events"] if each["kind"] == "refusal"], [], "the status was refused")
+    trail = [json.loads(line) for line in site("audit", "--json").output.splitlines()]
+    same({each["kind"] for each in trail}, {"change"}, "the status must not be refused, and the audit trail has")
     site("access", "token", "revoke", "team")
     expect("revoked" in screen(site, status=2, HOLDFAST_TOKEN=limited), "the reason is missing")
 
@@ -74,8 +79,9 @@ def the_status_follows_a_cluster_from_well_to_dead(world):
     leader = site.leader()
     first, second = (node for node in site.nodes if node is not leader)
     first.process.send_signal(signal.SIGSTOP)
-    hurt = wait(site, "the node was missed", lambda found: found["level"] == "warning", HOLDFAST_ENDPOINT=leader.endpoint)
-    same((hurt["summary"], hurt["failuresTolerated"]), ("It works. One more failure would stop writes.", 0), "it says")
+    hurt = wait(site, "the node was missed", lambda found: list(found["condition"]) == ["node-silent"],
+                HOLDFAST_ENDPOINT=leader.endpoint)
+    same(verdict(hurt), ("warning", "It works. One more failure would stop writes.", 0, True), "it says")
     expect(f"missing {first.number}" in hurt["line"]["nodes"] and hurt["condition"]["node-silent"]["command"], hurt)
     first.kill()
     second.kill()
@@ -94,15 +100,15 @@ def the_status_follows_a_cluster_from_well_to_dead(world):
 
 @test
 def the_status_tells_of_tokens_followers_backups_and_both_sites(world):
-    """Tokens that end soon are conditions. Each site tells of the other, and a standby without a primary is critical."""
+    """Tokens that end soon are conditions. Each site tells of the other. A standby without a primary is critical."""
     primary, standby = world.site(), world.site()
     follow(standby, primary)
     new_token(primary, "long", "reader", "--expires", "8d")
     primary("access", "token", "create", "--join")
-    wait(primary, "nothing was wrong", lambda found: not found["conditions"])
+    wait(primary, "nothing was wrong", lambda found: not found["condition"])
     new_token(primary, "job", "reader", "--expires", "1h")
-    same(list(wait(primary, "a short token was info", lambda found: found["level"] == "ok" and "standby-behind" not in found["condition"])["condition"]),
-         ["short-token-ending"], "the conditions are")
+    short = wait(primary, "a short token was named", lambda found: list(found["condition"]) == ["short-token-ending"])
+    same(short["level"], "ok", "with a token for one job, the level is")
     made = primary.json("access", "token", "create", "hidden-name", "--role", "reader", "--expires", "3d")
     text = screen(primary, status=1)
     expect(f"{made['id']} ends in 3 days" in text and "hidden-name" not in text, text)
@@ -115,9 +121,9 @@ def the_status_tells_of_tokens_followers_backups_and_both_sites(world):
     primary.back_up()
     primary("backup", "verify")
     for site, role in ((primary, "primary"), (standby, "standby")):
-        line = wait(site, f"the {role} told of all", lambda found: found["line"]["followers"].startswith("1 of 1 current")
-                    and found["line"]["backups"].endswith("'main'; proven") and found["line"]["site"].startswith("in step"))["line"]
-        expect(f"this is the {role}" in line["site"], line)
+        wanted = {"followers": "1 of 1 current", "backups": "'main'; proven", "site": f"in step | this is the {role}"}
+        wait(site, f"the {role} told of all",
+             lambda found, wanted=wanted: all(words in found["line"][name] for name, words in wanted.items()))
     wait(standby, "the standby was well", lambda found: (found["level"], found["takesWrites"]) == ("ok", False))
     primary.nodes[0].kill()
     alone = wait(standby, "the standby missed its primary", lambda found: found["level"] == "critical")
