@@ -1,5 +1,6 @@
 """Spares take the place of lost voters, and one command pauses what is automatic."""
 
+import json
 import os
 import signal
 import unittest
@@ -39,7 +40,8 @@ def silence(site, node, says):
     return eventually(f"the status said '{says}'", find)
 
 
-def events(site, kind): return [each for each in site.json("events")["events"] if each["kind"] == kind]
+def events(site, kind):
+    return [each for each in map(json.loads, site("events", "--json").output.splitlines()) if each["kind"] == kind]
 
 
 def only_long():
@@ -97,7 +99,7 @@ def a_spare_replaces_one_lost_voter(world):
 def a_pause_is_kept_and_holds_suspensions_back(world):
     """A pause makes no revision, needs the right to change members, outlasts a restart, and is in the audit trail."""
     site = world.site(serve=["--auto-suspend"])
-    reader, operator = new_token(site, "ci"), new_token(site, "night-shift", "admin")
+    reader, operator = new_token(site, "ci"), new_token(site, "night-shift", "administrator")
     revision = site.status()["revision"]
     site("automation", "pause", HOLDFAST_TOKEN=reader, status="failure", says="members")
     site("automation", "pause", "--reason", "x" * 201, status="failure", says="at most 200 bytes")
