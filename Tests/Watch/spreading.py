@@ -3,14 +3,18 @@
 import contextlib
 import hashlib
 import os
+import shutil
 import signal
+import subprocess
 
 from harness import node_door
 from probes import becomes
+from slow_nodes import ROOT, SETTINGS, ask, has_learned
 from throttle import Throttle
 from world import eventually, expect, same, test
 
 MEBIBYTE = 1 << 20
+READS, SERVED = 'request_seconds_count{kind="read"}', "chunks_served_bytes"
 
 
 def counts(site, name):
@@ -37,17 +41,17 @@ def ready_site(world):
 @test
 def reads_spread_over_the_given_nodes_of_one_cluster(world):
     """Short commands reach every node. One address means that node, and a node of another cluster gets no read."""
-    site, reads = ready_site(world), 'request_seconds_count{kind="read"}'
+    site = ready_site(world)
     site.write("key", "here")
 
     def get(**environment): same(site.json("key", "get", "key", **environment)["value"], "here", "the value is")
 
-    eventually("short commands reached every node", lambda: [get() for _ in range(6)] and all(counts(site, reads)))
-    same(growth(site, reads, lambda: [get(HOLDFAST_ENDPOINT=site.nodes[1].endpoint) for _ in range(3)])[::2], [0, 0],
+    eventually("short commands reached every node", lambda: [get() for _ in range(6)] and all(counts(site, READS)))
+    same(growth(site, READS, lambda: [get(HOLDFAST_ENDPOINT=site.nodes[1].endpoint) for _ in range(3)])[::2], [0, 0],
          "with one address, the reads at the others are")
     if not os.environ.get("HOLDFAST_SHORT"):
         bench = ("bench", "get", "--clients", 1, "--connections", 1, "--keys", 10, "--seconds", 1)
-        eventually("one client reached every node", lambda: min(growth(site, reads, lambda: site(*bench))) >= 16)
+        eventually("one client reached every node", lambda: min(growth(site, READS, lambda: site(*bench))) >= 16)
 
     other = world.site(1)
     other.write("key", "elsewhere")
@@ -67,7 +71,7 @@ def reads_spread_over_the_given_nodes_of_one_cluster(world):
 @test
 def a_pull_uses_every_node_and_outlasts_a_stalled_or_damaged_one(world):
     """Each node serves a part. A node that stops sending is overtaken, and wrong bytes are reported to their sender."""
-    site, served = ready_site(world), "chunks_served_bytes"
+    site = ready_site(world)
     content = site.publish("team/m@v1", files=12, size=2 * MEBIBYTE)
     site("cluster", "status", "--wait", "complete")
 
@@ -75,8 +79,8 @@ def a_pull_uses_every_node_and_outlasts_a_stalled_or_damaged_one(world):
         place = ["--endpoint", ",".join(endpoints)] if endpoints else []
         expect(site.pull("team/m@v1", *place) == content, "the pull has other bytes than were pushed")
 
-    eventually("each node served a part", lambda: min(growth(site, served, pull)) >= 4 * MEBIBYTE)
-    same(growth(site, served, lambda: pull(site.nodes[1].endpoint))[::2], [0, 0], "with one address, the others served")
+    eventually("each node served a part", lambda: min(growth(site, SERVED, pull)) >= 4 * MEBIBYTE)
+    same(growth(site, SERVED, lambda: pull(site.nodes[1].endpoint))[::2], [0, 0], "with one address, the others served")
 
     with contextlib.ExitStack() as stack:
         relays = [stack.enter_context(contextlib.closing(Throttle(node.endpoint))) for node in site.nodes]
@@ -95,3 +99,25 @@ def a_pull_uses_every_node_and_outlasts_a_stalled_or_damaged_one(world):
         chunk.chmod(0o600)
         chunk.write_bytes(b"rot!" + data[4:])
     eventually("the damaged node heard of it", lambda: pull() or site.metric(site.nodes[2], "chunks_quarantined"))
+
+
+@test
+def a_suspected_node_gets_no_reads_and_no_pulls(world):
+    """Its disk is slow, but it answers at once. Clients leave it out although it is their first address."""
+    library, rules = world.work / "interposer.so", world.work / "rules"
+    subprocess.run([shutil.which("cc") or "clang", "-shared", "-fPIC", "-o", library,
+                    ROOT / "Tests/FaultTests/Interposer/interposer.c", "-ldl"], check=True)
+    interposed = {"LD_PRELOAD": str(library), "HOLDFAST_INTERPOSER": str(world.work)}
+    site = world.site(3, settings=SETTINGS, environment=interposed)
+    site.write("key")
+    site.publish("team/m@v1", files=5, size=2 * MEBIBYTE)
+    site("cluster", "status", "--wait", "complete")
+    eventually("all nodes had learned", lambda: all(map(has_learned, site.nodes)))
+    first = site.nodes[0]
+    rules.with_suffix(".new").write_text(f"flush /{first.directory.name}/log/ slow\n")
+    rules.with_suffix(".new").rename(rules)
+    eventually("the node was suspected", lambda: ask(site, "cluster.members", first)["isSuspected"])
+    # On a slow machine, a client may go to its first address before it has heard of the others.
+    eventually("a pull left the node out", lambda: growth(site, SERVED, lambda: site.pull("team/m@v1"))[0] == 0)
+    eventually("reads left the node out",
+               lambda: growth(site, READS, lambda: [site("key", "get", "key") for _ in range(8)])[0] == 0)
