@@ -36,7 +36,8 @@ SETS = {
     "signing": ["model-signing==1.1.1", "sigstore==4.6.0", "certifi==2026.10.19.post1", "pyOpenSSL==26.5.1"],
     "hub1": ["huggingface_hub==1.33.0", XET],
     "hub036": ["huggingface_hub==0.36.2", XET],
-    "conda": ["rclone=1.73.3", "skopeo=1.22.0", "crane=0.21.6", "ollama=0.24.0=cpu*", "llama.cpp=9222=cpu*"],
+    "conda": ["rclone=1.73.3", "skopeo=1.22.0", "crane=0.21.6", "ollama=0.24.0=cpu*", "llama.cpp=9222=cpu*",
+              "kubernetes-client=1.34.3"],
 }
 # Each example of Cluster/examples pins its own packages.
 SETS |= {f"example-{file.parent.name}": re.sub("#.*", "", file.read_text()).split()

@@ -11,7 +11,7 @@ from parts import DEBUG, OPTIMISED, Part
 BUILD_SECONDS_MAX = 3600
 # CI must end within an hour. So it runs short forms, and leaves these stages to a run by hand.
 IS_SHORT = os.environ.get("HOLDFAST_SHORT") == "1"
-BY_HAND = ("seeds", "campaign", "rates", "examples")
+BY_HAND = ("seeds", "campaign", "rates", "examples", "tour")
 
 
 class Phase(enum.IntEnum):
@@ -62,7 +62,8 @@ def style():
 
 
 def seeds():
-    return [Part(["Tests/Runner/seeds", kind], environment={"HOLDFAST_BIN": str(OPTIMISED)}) for kind in ("one", "two")]
+    return [Part(["Tests/Runner/seeds", kind], environment={"HOLDFAST_BIN": str(OPTIMISED)})
+            for kind in ("one", "two", "spares")]
 
 
 def campaign():
@@ -105,7 +106,7 @@ LONG = [
     Stage("optimised", "the fast program, and a release of it", Phase.BUILD_OPTIMISED,
           script("Tests/Runner/optimise", seconds_max=BUILD_SECONDS_MAX),
           packages=("binutils", "libsnappy-dev", "liblz4-dev", "libbz2-dev", "libgflags-dev")),
-    Stage("seeds", "200 simulated clusters, 100 pairs of sites", Phase.COMPUTE, seeds, ("optimised",)),
+    Stage("seeds", "300 simulated clusters, 100 pairs of sites", Phase.COMPUTE, seeds, ("optimised",)),
     Stage("campaign", "clients and faults on real processes", Phase.WAIT, campaign, ("build",),
           ("iproute2", "nftables")),
     tests("disasters", "two sites, damage and liars, in one process", Phase.WAIT),
@@ -123,6 +124,10 @@ LONG = [
             packages=("curl", "openssl", "python3-venv")),
     outside("followers", "followed directories, and the Python package", "Tests/Followers/run", phase=Phase.ALONE,
             packages=("python3-venv", "strace")),
+    outside("watch", "status, slow nodes, spares, alerts, console, image", "Tests/Watch/run", phase=Phase.ALONE,
+            packages=("buildah", "chromium-headless-shell", "iproute2", "mmdebstrap", "python3-venv")),
+    outside("tour", "the whole picture, as a newcomer sees it", "Cluster/tour", phase=Phase.ALONE,
+            packages=("curl", "openssl", "python3-venv")),
     Stage("examples", "Flask, Dask and Flower, with real models", Phase.ALONE, examples, ("optimised",),
           ("curl", "python3-venv")),
     outside("attacks", "a hostile client against real nodes", "Tests/Hostile/run",

@@ -4,7 +4,6 @@ import base64
 import fcntl
 import json
 import os
-import pathlib
 import select
 import shutil
 import signal
@@ -23,21 +22,12 @@ OPTIONS = ["--remote-debugging-pipe", "--no-sandbox", "--no-zygote", "--disable-
 KEY_CODES = {"Tab": 9, "Enter": 13}
 
 
-def install():
-    if shutil.which(PROGRAM):
-        return
-    library = pathlib.Path(__file__).resolve().parents[2] / "Cluster/cluster.bash"
-    done = subprocess.run(["bash", "-c", '. "$0" && need_packages "$1"', library, PROGRAM], stdin=subprocess.DEVNULL,
-                          capture_output=True, text=True, env=os.environ | {"LD_PRELOAD": ""})
-    if done.returncode != 0:
-        raise unittest.SkipTest(f"{PROGRAM} cannot be installed: {done.stderr[-300:]}")
-
-
 class Browser:
     """One tab. `requests` has every URL that it asked for, and `faults` its exceptions and breaches of a policy."""
 
     def __init__(self, world):
-        install()
+        if not shutil.which(PROGRAM):
+            raise unittest.SkipTest(f"PATH has no {PROGRAM}; `Tests/run watch` installs it")
         self.requests, self.faults, self.unread, self.number, self.session = [], [], b"", 0, {}
         home = world.path("browser")
         (theirs_in, self.orders), (self.answers, theirs_out) = os.pipe(), os.pipe()

@@ -35,7 +35,7 @@ def need(*programs):
 
 def rendered(folder):
     # Without a network, because some builds of kubectl ask the user's cluster for its version.
-    return call("unshare", "--net", "kubectl", "kustomize", CLUSTER / folder)
+    return call("unshare", "--net", real_clients.find("conda/kubectl"), "kustomize", CLUSTER / folder)
 
 
 def documents(text):
@@ -49,7 +49,7 @@ def of_kind(kind, all_documents): return [each for each in all_documents if each
 @test
 def the_manifests_are_valid_and_fit_together(world):
     """kubernetes-validate passes them, and they have what no schema can ask for."""
-    need("kubectl")
+    need()
     texts = [rendered("kubernetes"), rendered("kubernetes/serving")]
     file = world.work / "all.yaml"
     file.write_text("---\n".join(texts))
@@ -354,7 +354,7 @@ def try_compose(world, image):
 @test
 def the_image_runs_as_the_manifests_say(world):
     """buildah builds and runs the image. With the manifests' own commands, it forms a cluster, and mends it."""
-    need("buildah", "kubectl", "ip", *([] if IS_SHORT else ["mmdebstrap"]))
+    need("buildah", "ip", *([] if IS_SHORT else ["mmdebstrap"]))
     with built_image(world) as image:
         user = image.run("sh", "-ec", f"test -s {AUTHORITIES}; id -un; id -u")
         same(user.split(), ["holdfast", "10001"], "the user is")

@@ -13,6 +13,7 @@ import threading
 import time
 import unittest
 
+from events import events
 from node import until
 from ports import free_ports
 from wire import CALL, call
@@ -147,7 +148,7 @@ def a_slow_disk_a_paused_process_and_a_slow_link_are_found(world):
     eventually("the slow leader had handed over", lambda: site.leader() is not first)
     eventually("an event gave the reason", lambda: any(
         each["kind"] == "hand-over" and each["isAutomatic"] and "disk" in each["reasons"][0]
-        for each in site.json("events")["events"]))
+        for each in events(site)))
     found_slow(site, first, "disk")
     rules.unlink()
 
@@ -188,7 +189,7 @@ def a_busy_machine_raises_nothing(world):
     for process in [*burners, load.process]:
         process.kill()
     expect(not any(each["isSlow"] for each in last_hour(site)), "a node was slow")
-    same([each["text"] for each in site.json("events")["events"] if "slow" in each["text"]], [], "the events are")
+    same([each["text"] for each in events(site) if "slow" in each["text"]], [], "the events are")
 
 
 # It needs all processors for a while.

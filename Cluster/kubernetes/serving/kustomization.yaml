@@ -8,3 +8,7 @@ images:
   - name: holdfast
     newName: holdfast
     newTag: local
+  # Name the project's own image with the tag `server`, or your copy of it.
+  - name: llama.cpp
+    newName: ggml-org/llama.cpp
+    newTag: server

@@ -44,7 +44,7 @@ spec:
             - {name: token, mountPath: /run/holdfast, readOnly: true}
       containers:
         - name: server
-          image: ghcr.io/ggml-org/llama.cpp:server
+          image: llama.cpp
           # The lock keeps the follower from removing the version that is loaded.
           command:
             - sh
