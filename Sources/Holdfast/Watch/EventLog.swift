@@ -102,7 +102,7 @@ final class EventLog: Sendable {
             }
         }
         state.events.sort { ($0.number, $0.node) < ($1.number, $1.node) }
-        state.events.removeFirst(max(state.events.count - Self.eventsMax, 0))
+        state.events = state.events.newest(Self.eventsMax)
     }
 
     // MARK: The file
@@ -178,6 +178,31 @@ final class EventLog: Sendable {
                 logger.warning("\(text)", metadata: ["reason": "\(reason)"])
                 note(kind: "alert-failed", text, reasons: [reason])
             }
+        }
+    }
+}
+
+/// What tells one condition from another.
+struct ConditionKey: Hashable {
+    var id: String
+    var node: UInt64?
+}
+
+extension [ClusterEvent] {
+    /// So many of the newest events, and the beginnings of older conditions that last. Without those, a condition
+    /// would begin a second time, or never end.
+    func newest(_ number: Int) -> [ClusterEvent] {
+        guard count > number else { return self }
+        let open = Set(beginnings.values)
+        return Array(dropLast(number).filter(open.contains).suffix(number)) + suffix(number)
+    }
+
+    /// The events of the conditions that have begun and not ended.
+    var beginnings: [ConditionKey: ClusterEvent] {
+        reduce(into: [:]) { begun, event in
+            guard let condition = event.condition else { return }
+            begun[ConditionKey(id: condition.id, node: condition.node)] =
+                event.kind == ClusterEvent.conditionBegan ? event : nil
         }
     }
 }

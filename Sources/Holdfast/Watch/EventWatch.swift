@@ -9,10 +9,7 @@ internal import ReplicaCore
 /// 1. Only the events say which conditions have begun. So whoever watches next goes on where the last one stopped.
 /// 2. A condition does not end because nobody can tell: its node must answer, and so must a leader that has looked around.
 struct EventWatch {
-    private struct Key: Hashable {
-        var id: String
-        var node: UInt64?
-    }
+    private typealias Key = ConditionKey
 
     /// A condition begins or ends when so many looks in a row agree. An election or a quick restart alerts nobody.
     private static let looksLeast = 5
@@ -73,12 +70,7 @@ struct EventWatch {
     // MARK: Conditions
 
     private mutating func compare(with status: ClusterStatus) {
-        var begun: [Key: Condition] = [:]
-        for event in parts.events.all {
-            guard let condition = event.condition else { continue }
-            begun[Key(id: condition.id, node: condition.node)] =
-                event.kind == ClusterEvent.conditionBegan ? condition : nil
-        }
+        let begun = parts.events.all.beginnings.compactMapValues(\.condition)
         // A suspected node is common, and needs nobody.
         let found = status.conditions.filter { $0.id != "node-suspected" }.map { (Key(id: $0.id, node: $0.node), $0) }
         let before = exchange(&contradictions, with: [:])

@@ -37,11 +37,8 @@ extension NodeParts {
             pause = SlowDetector.Window.quiet.length * vitals.sample
             let text = "Node \(identity.node) is slow, so it hands the leadership to node \(successor)."
             let reasons = [finding.sentence, "Node \(witness) finds it slow too.", "No other node is slow."]
-            do throws(HoldfastError) {
-                try await events.record(kind: "hand-over", text, reasons: reasons, isAutomatic: true)
-            } catch {
-                services.log(.warning, "This node could not record an event.", ["reason": error.message])
-            }
+            // This must not wait for the disk, which may be what is slow.
+            events.note(kind: "hand-over", text, reasons: reasons, isAutomatic: true)
             do throws(HoldfastError) {
                 try await replica.ask { .transfer($0, to: successor) }
                 replica.figures.handOvers.increment()
