@@ -94,9 +94,7 @@ extension Router {
     /// all reads go to one node.
     func keepReader() {
         state.withLock { state in
-            guard state.staleReader == nil, let last = state.reading.last.take(),
-                state.fit.contains(where: { $0 === last })
-            else { return }
+            guard state.staleReader == nil, let last = state.reading.last.take() else { return }
             state.preferred = state.targets.firstIndex { $0 === last } ?? state.preferred
             state.reading.turn.reads = 0
         }
