@@ -77,18 +77,20 @@ def the_manifests_are_valid_and_fit_together(world):
 @test
 def settings_for_containers_refuse_what_cannot_work(world):
     """A node says what is missing, and formats nothing."""
-    own, other = (f"127.0.0.1:{port}" for port in free_ports(2))
+    own, second, third = (f"127.0.0.1:{port}" for port in free_ports(3))
     serve = ["serve", "--data", world.work / "node"]
     world(*serve, "--listen", own, "--advertise", "node1", status=64, says="--listen 0.0.0.0")
     world(*serve, "--listen", own, "--advertise", "0.0.0.0", status=64, says="cannot dial")
     secret = world.work / "secret"
     serve += ["--listen", own, "--secret-file", secret]
     world(*serve, status=64, says="--join with all first members")
-    world(*serve, "--join", f"{own},{other}", status=64, says="no secret")
+    world(*serve, "--join", own, status=64, says="three or more")
+    world(*serve, "--join", f"{own},{second},{third}", status=64, says="no secret")
     secret.write_text("short")
-    world(*serve, "--join", f"{own},{other}", status=64, says="holdfast node secret")
+    world(*serve, "--join", f"{own},{second},{third}", status=64, says="holdfast node secret")
     secret.write_text(secrets.token_hex(32))
-    world(*serve, "--join", f"{own},{world.site().nodes[0].endpoint}", status=1, says="not made from this secret")
+    foreign = world.site().nodes[0].endpoint
+    world(*serve, "--join", f"{own},{second},{foreign}", status=1, says="not made from this secret")
     expect(not (world.work / "node/identity").exists(), "the directory was formatted")
 
 

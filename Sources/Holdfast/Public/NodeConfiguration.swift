@@ -128,8 +128,10 @@ public struct NodeConfiguration: Sendable {
                 throw HoldfastError(.invalidArgument, "With --advertise, listen on all addresses: --listen 0.0.0.0")
             }
         }
-        if secretFile != nil, join.isEmpty || listen == nil {
-            throw HoldfastError(.invalidArgument, "--secret-file needs --listen, and --join with all first members.")
+        // With fewer, one lost disk or two would look like a new cluster, while later members run the real one.
+        if secretFile != nil, Set(join).count < 3 || listen == nil {
+            throw HoldfastError(
+                .invalidArgument, "--secret-file needs --listen, and --join with all first members: three or more.")
         }
     }
 
