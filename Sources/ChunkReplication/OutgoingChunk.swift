@@ -4,13 +4,19 @@ internal import Synchronization
 /// The open file of a chunk that is about to be sent. It can be read even if the chunk is swept meanwhile.
 package final class OutgoingChunk: Sendable {
     private let descriptor: Mutex<CInt?>
-    /// The size in bytes.
+    /// The length of the file.
     package let byteCount: Int
+    /// Whether the file holds the packed form of `ChunkCodec`, and not the chunk's own bytes.
+    package let isPacked: Bool
+    /// The length of the chunk.
+    package let rawBytes: Int
 
-    /// Owns the descriptor from now on.
-    init(descriptor: CInt, byteCount: Int) {
+    /// Owns the descriptor from now on. `unpackedBytes` is nil for a raw file.
+    init(descriptor: CInt, byteCount: Int, unpackedBytes: Int? = nil) {
         self.descriptor = Mutex(descriptor)
         self.byteCount = byteCount
+        isPacked = unpackedBytes != nil
+        rawBytes = unpackedBytes ?? byteCount
     }
 
     deinit {
