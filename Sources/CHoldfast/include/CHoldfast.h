@@ -101,6 +101,16 @@ size_t chf_zstd_size(const void *from, size_t count);
 // Whether the frame's content is exactly `capacity` bytes, which are then at `to`.
 int chf_zstd_expand(void *to, size_t capacity, const void *from, size_t count);
 
+// The codec of chunks; see ChunkCodec. `base` is NULL, or as long as the raw bytes. With `vectors` 0, only plain loops run.
+enum { CHF_PACK_HEAD_BYTES = 9, CHF_PACK_BYTES_MAX = 4 << 20 };
+typedef struct { size_t raw, packed; int is_difference; } chf_pack_head;
+// 1, or 0 if the bytes do not begin with a head.
+int chf_pack_read_head(const void *packed, size_t count, chf_pack_head *head);
+// Packs into `count` bytes at `to`: the packed bytes, or 0 if that would save less than a 32nd.
+size_t chf_pack(void *to, const void *raw, size_t count, const void *base, int vectors);
+// 1, or 0 unless `packed` is a whole packed form of `raw_count` bytes.
+int chf_unpack(void *raw, size_t raw_count, const void *packed, size_t count, const void *base, int vectors);
+
 // 1 if the bytes are equal, else 0. The time does not depend on where they differ.
 int chf_same_secret(const void *left, const void *right, size_t count);
 
