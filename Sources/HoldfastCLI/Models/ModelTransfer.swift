@@ -34,6 +34,8 @@ struct ModelPush: AsyncParsableCommand {
     @Option(
         help: ArgumentHelp("Then delete all but the newest N versions. Versions with an alias stay.", valueName: "n"))
     var keep: Int?
+    @Flag(help: "With --keep: free their bytes at once. Nobody can undelete them.")
+    var now = false
     @OptionGroup
     var selection: SelectionOptions
     @OptionGroup
@@ -44,6 +46,7 @@ struct ModelPush: AsyncParsableCommand {
     func validate() throws {
         if rateLimit == 0 { throw ValidationError("--rate-limit must be 1 or more. Leave it out for no limit.") }
         if let keep, keep < 1 { throw ValidationError("--keep must be 1 or more. Leave it out to keep all versions.") }
+        if now, keep == nil { throw ValidationError("--now frees the versions that --keep deletes. Add --keep N.") }
     }
 
     func run() async throws {
@@ -90,7 +93,7 @@ struct ModelPush: AsyncParsableCommand {
         guard let keep else { return nil }
         return try await global.withStore { store in
             do throws(HoldfastError) {
-                return try await store.deleteVersions(before: model, keeping: keep)
+                return try await store.deleteVersions(before: model, keeping: keep, now: now)
             } catch {
                 throw HoldfastError(
                     error.code, "\(model.reference) is published, but older versions may be left. \(error.message)",

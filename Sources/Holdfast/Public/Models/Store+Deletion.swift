@@ -57,12 +57,21 @@ extension Store {
     public func deleteVersions(
         before newest: ModelVersion, keeping count: Int
     ) async throws(HoldfastError) -> ModelDeletion? {
+        try await deleteVersions(before: newest, keeping: count, now: false)
+    }
+
+    /// The same. With `now`, it frees the bytes of these versions at once: nobody can undelete them, and pulls of them
+    /// may fail. Versions that were deleted before keep their day.
+    @discardableResult
+    public func deleteVersions(
+        before newest: ModelVersion, keeping count: Int, now: Bool
+    ) async throws(HoldfastError) -> ModelDeletion? {
         guard count > 0 else { throw HoldfastError(.invalidArgument, "Keep 1 version or more.") }
         let all = try await models(named: newest.name)
         let latest = all.latest?.version
         let old = all.filter { $0.revision <= newest.revision }.sorted { $0.revision < $1.revision }.dropLast(count)
             .filter { $0.aliases.isEmpty && $0.version != latest }
-        return old.isEmpty ? nil : try await delete(old, of: newest.name, now: false, force: false)
+        return old.isEmpty ? nil : try await delete(old, of: newest.name, now: now, force: false)
     }
 
     /// Brings a deleted version back, or all of them if the reference names none. Deleted aliases do not come back.
