@@ -38,6 +38,8 @@ package struct ChunkFigures: Sendable, Hashable {
     /// Chunks and bytes that nothing named and that were removed.
     package var sweptChunks: UInt64 = 0
     package var sweptBytes: UInt64 = 0
+    /// What packing has saved on the disk, less what unpacking has taken.
+    package var savedBytes: Int64 = 0
     /// Sweeps that ended without removing anything because something could not be read.
     package var failedSweeps: UInt64 = 0
     /// Chunks whose bytes had changed on disk and that were moved to the quarantine.

@@ -24,7 +24,8 @@ extension ChunkKeeper {
     func receipt(of upload: UploadID) async throws(HoldfastError) -> UploadReceipt {
         guard !commands.isQuarantined else { throw ChunkFault.quarantined(commands.node) }
         let number = try await readers.run { () throws(HoldfastError) in try self.number(ofOpen: upload) }
-        let (named, missing, bytes) = try await count(ChunkSurvey.Version(upload: upload, number: number))
+        // Quotas count these bytes, so they must not depend on the node's form.
+        let (named, missing, bytes) = try await count(ChunkSurvey.Version(upload: upload, number: number), isRaw: true)
         return UploadReceipt(
             node: commands.node, incarnation: commands.incarnation, named: named, missing: missing, bytes: bytes)
     }

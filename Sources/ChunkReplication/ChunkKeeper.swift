@@ -38,13 +38,15 @@ package final class ChunkKeeper: Sendable {
     private let budget = ByteBudget(bytes: ChunkLimits.acceptBytesMax)
     private let waiting = Atomic<Int>(0)
     /// See `ChunkOptions`.
-    private let roomRefusal: @Sendable (Int) -> HoldfastError?
+    let roomRefusal: @Sendable (Int) -> HoldfastError?
+    let form: @Sendable () -> ChunkForm?
 
     init(
         store: ChunkStore, commands: any CommandPlane, writers: Int, readers: Int,
-        roomRefusal: @escaping @Sendable (Int) -> HoldfastError?
+        roomRefusal: @escaping @Sendable (Int) -> HoldfastError?, form: @escaping @Sendable () -> ChunkForm?
     ) {
         self.roomRefusal = roomRefusal
+        self.form = form
         self.store = store
         self.commands = commands
         self.writers = WorkThreads(count: writers)
@@ -180,8 +182,40 @@ package final class ChunkKeeper: Sendable {
         return true
     }
 
-    /// Checks, writes and fsyncs; true if the chunk was not here. Blocks. Keeps (2): the mark outlasts the write.
+    /// Checks, packs, writes and fsyncs; true if the chunk was not here. Blocks.
     private func write(_ id: ChunkID, _ bytes: ByteBuffer, isVerified: Bool) throws(HoldfastError) -> Bool {
+        try writing(id) { () throws(HoldfastError) in
+            let begun = NIODeadline.now()
+            let isHere = try Self.asking { () throws(ChunkError) in try store.contains(id) }
+            if !isHere, let refusal = roomRefusal(bytes.readableBytes) {
+                counters.count { $0.refusedFull += 1 }
+                throw refusal
+            }
+            let packed = isHere ? nil : try packedForm(of: bytes)
+            do throws(ChunkError) {
+                let isNew = try bytes.asChunk(id, packed: packed, isVerified: isVerified) { (chunk) throws(ChunkError) in
+                    try store.write([chunk]) > 0
+                }
+                countWriting(since: begun)
+                // The sums serve only readers of raw files.
+                guard let packed else {
+                    BlockSums.note(id, checked: bytes)
+                    return isNew
+                }
+                if isNew { counters.count { $0.savedBytes += Int64(bytes.readableBytes - packed.readableBytes) } }
+                return isNew
+            } catch {
+                counters.count { figures in
+                    if error.cause == .nameMismatch { figures.refusedHash += 1 }
+                    if error.cause == .noSpace { figures.refusedFull += 1 }
+                }
+                throw ChunkFault.store(error)
+            }
+        }
+    }
+
+    /// Keeps (2): the chunk is not swept while `body` runs.
+    func writing<Value>(_ id: ChunkID, _ body: () throws(HoldfastError) -> Value) throws(HoldfastError) -> Value {
         let stripe = stripe(of: id)
         stripe.writing.withLock { $0[id, default: 0] += 1 }
         defer {
@@ -190,29 +224,7 @@ package final class ChunkKeeper: Sendable {
                 writing[id] = left == 0 ? nil : left
             }
         }
-        let begun = NIODeadline.now()
-        do {
-            if let refusal = roomRefusal(bytes.readableBytes), try !store.contains(id) {
-                counters.count { $0.refusedFull += 1 }
-                throw refusal
-            }
-            let isNew = try bytes.withUnsafeReadableBytes { buffer in
-                try store.write(id, buffer, isVerified: isVerified)
-            }
-            countWriting(since: begun)
-            BlockSums.note(id, checked: bytes)
-            return isNew
-        } catch let error as ChunkError {
-            counters.count { figures in
-                if error.cause == .nameMismatch { figures.refusedHash += 1 }
-                if error.cause == .noSpace { figures.refusedFull += 1 }
-            }
-            throw ChunkFault.store(error)
-        } catch let error as HoldfastError {
-            throw error
-        } catch {
-            throw HoldfastError(.unavailable, "The node cannot write chunk \(id): \(error)")
-        }
+        return try body()
     }
 
     // MARK: Looking
@@ -231,7 +243,7 @@ package final class ChunkKeeper: Sendable {
     /// Whether this node has the chunk, durably. Blocks.
     package func holds(_ id: ChunkID) throws(HoldfastError) -> Bool { try bytes(of: id) != nil }
 
-    /// The length of a chunk that this node has durably; nil if it does not have it. Blocks. Keeps (1): if a sweep is
+    /// The length of the file of a chunk that this node has durably; nil if it does not have it. Blocks. Keeps (1): if a sweep is
     /// removing the chunk, that ends first.
     package func bytes(of id: ChunkID) throws(HoldfastError) -> Int? {
         do {
@@ -250,43 +262,49 @@ package final class ChunkKeeper: Sendable {
         }
     }
 
-    /// Opens a chunk for sending.
+    /// Opens a chunk's file for sending, as it is stored. A packed file that is cut goes to the quarantine.
     ///
     /// - Throws: `notFound`; with the detail `freedAt` when no row names the chunk at that revision.
     func open(_ id: ChunkID) async throws(HoldfastError) -> OutgoingChunk {
         try await readers.run { () throws(HoldfastError) in
             do throws(ChunkError) {
                 let file = try self.store.open(id)
-                let count = file.byteCount
-                self.counters.count {
-                    $0.servedChunks += 1
-                    $0.servedBytes += UInt64(count)
+                let (count, isPacked, raw) = (file.byteCount, file.isPacked, try file.rawBytes())
+                if raw > 0 || !isPacked {
+                    self.counters.count {
+                        $0.servedChunks += 1
+                        $0.servedBytes += UInt64(raw)
+                    }
+                    return OutgoingChunk(descriptor: file.release(), byteCount: count, unpackedBytes: isPacked ? raw : nil)
                 }
-                return OutgoingChunk(descriptor: file.release(), byteCount: count)
             } catch {
                 guard error.cause == .missing else { throw ChunkFault.store(error) }
             }
+            _ = try self.verify(id)
             let revision = try self.rows { rows in try AppliedState(loading: rows).revision }
             throw try self.isNamed(id) ? ChunkFault.missing(id) : ChunkFault.deleted(id, at: revision)
         }
     }
 
-    /// Reads a chunk whole; nil if it is not here. The bytes are not checked against the name.
+    /// Reads the raw bytes of a chunk; nil if it is not here. They are not checked against the name. A file that cannot be
+    /// unpacked goes to the quarantine.
     func read(_ id: ChunkID) async throws(HoldfastError) -> ByteBuffer? {
-        try await readers.run { () throws(HoldfastError) in
-            do {
-                guard let count = try self.store.size(id) else { return nil }
-                var buffer = ByteBufferAllocator().buffer(capacity: count)
-                try buffer.writeWithUnsafeMutableBytes(minimumWritableBytes: count) {
-                    try self.store.read(id, into: $0)
-                }
-                return buffer
-            } catch let error as ChunkError {
-                if error.cause == .missing { return nil }
-                throw ChunkFault.store(error)
-            } catch {
-                throw HoldfastError(.unavailable, "The node cannot read chunk \(id): \(error)")
-            }
+        try await readers.run { () throws(HoldfastError) in try self.readHere(id) }
+    }
+
+    /// The same on the calling thread. Blocks.
+    func readHere(_ id: ChunkID) throws(HoldfastError) -> ByteBuffer? {
+        do {
+            guard let count = try store.rawSize(id) else { return nil }
+            var buffer = ByteBufferAllocator().buffer(capacity: count)
+            try buffer.writeWithUnsafeMutableBytes(minimumWritableBytes: count) { try store.read(id, into: $0) }
+            return buffer
+        } catch let error as ChunkError {
+            guard error.cause == .missing || error.cause == .nameMismatch else { throw ChunkFault.store(error) }
+            if error.cause == .nameMismatch { _ = try verify(id) }
+            return nil
+        } catch {
+            throw HoldfastError(.unavailable, "The node cannot read chunk \(id): \(error)")
         }
     }
 

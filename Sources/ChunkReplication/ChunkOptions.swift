@@ -21,6 +21,8 @@ package struct ChunkOptions: Sendable {
     package let isFull: @Sendable () -> Bool
     /// Brings `roomRefusal` and `isFull` up to date. Blocks.
     package var lookAtDisk: @Sendable () -> Void = {}
+    /// The form that the files of chunks are to have. While it is nil, new files are raw, and none is converted. May block.
+    package var form: @Sendable () -> ChunkForm? = { .raw }
     /// Whether the other voters that have room are a quorum. Asks them.
     package var othersHaveRoom: @Sendable () async -> Bool = { false }
     /// Milliseconds of a clock that nobody sets: how long an upload was idle does not depend on the time of day.

@@ -2,6 +2,7 @@ package import HoldfastBase
 internal import ModelFiles
 internal import NIOCore
 package import ReplicaCore
+internal import Storage
 
 /// The result of one look at the disk: which chunks of the published versions are there.
 package struct ChunkSurvey: Sendable {
@@ -126,9 +127,9 @@ extension ChunkKeeper {
     }
 
     /// How many chunks a version or an open upload names, how many of these are not on this node, and the bytes of the
-    /// others.
+    /// others, as `sizes` gives them.
     func count(
-        _ version: ChunkSurvey.Version, onMissing: (ChunkID) -> Void = { _ in }
+        _ version: ChunkSurvey.Version, isRaw: Bool = false, onMissing: (ChunkID) -> Void = { _ in }
     ) async throws(HoldfastError) -> (named: UInt64, missing: UInt64, bytes: UInt64) {
         var (named, missing, bytes, next) = (UInt64(0), UInt64(0), UInt64(0), UInt64(0))
         while true {
@@ -137,7 +138,7 @@ extension ChunkKeeper {
                 try self.chunks(of: version.upload, number: version.number, from: first, limit: ChunkLimits.surveyPage)
             }
             guard let last = page.last else { return (named, missing, bytes) }
-            for (chunk, size) in zip(page, try await sizes(of: page.map(\.id))) {
+            for (chunk, size) in zip(page, try await sizes(of: page.map(\.id), isRaw: isRaw)) {
                 if size == nil { onMissing(chunk.id) }
                 if let size { bytes += UInt64(size) } else { missing += 1 }
             }
@@ -158,7 +159,8 @@ extension ChunkKeeper {
             guard let chunks = try? table.take(bytes) else { return try await isWhole(part) ? misfits : misfits + 1 }
             for start in stride(from: 0, to: chunks.count, by: ChunkLimits.surveyPage) {
                 let page = chunks[start..<min(start + ChunkLimits.surveyPage, chunks.count)]
-                for (chunk, size) in zip(page, try await sizes(of: page.map(\.id))) where size != Int(chunk.bytes) {
+                let sizes = try await sizes(of: page.map(\.id), isRaw: true)
+                for (chunk, size) in zip(page, sizes) where size != Int(chunk.bytes) {
                     // The client that pushed the version may have stated wrong lengths. Then the manifest proves
                     // nothing.
                     if try await isWhole(chunk.id) { return misfits }
@@ -170,11 +172,17 @@ extension ChunkKeeper {
     }
 
     /// The length of each chunk's file; nil for a chunk that is not on this node.
-    package func sizes(of ids: [ChunkID]) async throws(HoldfastError) -> [Int?] {
+    ///
+    /// - Parameter isRaw: gives the length of the raw bytes instead. That reads the head of each packed file.
+    package func sizes(of ids: [ChunkID], isRaw: Bool = false) async throws(HoldfastError) -> [Int?] {
         if Task.isCancelled { throw HoldfastError(.unavailable, "The check of the chunks was cancelled.") }
         return try await readers.run { () throws(HoldfastError) in
             var sizes: [Int?] = []
-            for id in ids { sizes.append(try self.bytes(of: id)) }
+            for id in ids {
+                var size = try self.bytes(of: id)
+                if isRaw, size != nil { size = try Self.asking { () throws(ChunkError) in try self.store.rawSize(id) } }
+                sizes.append(size)
+            }
             return sizes
         }
     }

@@ -31,7 +31,7 @@ package final class NodeChunks: Sendable {
         self.commands = commands
         keeper = ChunkKeeper(
             store: store, commands: commands, writers: options.writerThreads, readers: options.readerThreads,
-            roomRefusal: options.roomRefusal)
+            roomRefusal: options.roomRefusal, form: options.form)
         sweeper = Sweeper(keeper: keeper, commands: commands, options: options, logger: logger)
         fetcher = Fetcher(
             keeper: keeper, sweeper: sweeper, commands: commands, peers: peers, nest: nest,
@@ -263,9 +263,9 @@ package final class NodeChunks: Sendable {
     /// The published versions with a chunk that no member has.
     package var lostVersions: [StoredVersion] { watch.lostVersions }
 
-    /// The bytes of a version's chunks that are on this disk. Looks at every file.
+    /// The raw bytes of a version's chunks that are on this disk. Looks at every file.
     package func storedBytes(of record: ModelRecord) async throws(HoldfastError) -> UInt64 {
-        try await keeper.count(ChunkSurvey.Version(record)).bytes
+        try await keeper.count(ChunkSurvey.Version(record), isRaw: true).bytes
     }
 
     /// What was done since the start.

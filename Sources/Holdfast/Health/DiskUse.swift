@@ -43,5 +43,6 @@ final class DiskUse: Sendable {
     private var growth: Int64 {
         let figures = node.chunks.figures
         return Int64(clamping: figures.acceptedBytes + figures.fetchedBytes) - Int64(clamping: figures.sweptBytes)
+            - figures.savedBytes
     }
 }

@@ -2,6 +2,7 @@ internal import ChunkReplication
 internal import NIOCore
 internal import RaftCore
 internal import ReplicaCore
+internal import Storage
 
 // What a member is made with.
 extension Member {
@@ -29,8 +30,14 @@ extension Engine.Settings {
 }
 
 extension ChunkOptions {
-    init(_ configuration: NodeConfiguration, _ space: SpaceWatch, node: UInt64, _ state: MemberState, _ peers: Peers) {
+    init(_ configuration: NodeConfiguration, _ space: SpaceWatch, in directory: DataDirectory, _ state: MemberState, _ peers: Peers) {
+        let node = directory.identity.node
         self.init(roomRefusal: { space.refusal(ofChunk: $0) }, isFull: { space.report.isFull })
+        form = { [wanted = configuration.chunkForm] in
+            guard wanted == .packed else { return wanted }
+            // An older build would take a packed chunk for missing. The seal keeps it from opening the directory.
+            return min(Int(state.now.featureVersion), directory.formatVersion) >= FeatureVersion.fourth ? wanted : nil
+        }
         lookAtDisk = { space.measureNow() }
         othersHaveRoom = { await OtherDisks(of: state.now.members, besides: node, through: peers).haveRoom }
         uploadIdleMilliseconds = UInt64(max(configuration.uploadIdleMilliseconds, 0))

@@ -213,7 +213,7 @@ final class Member: Sendable {
             identity: identity, state: state, rows: stores.rows, replica: replica, router: router)
         chunks = NodeChunks(
             store: stores.chunks, commands: commands, peers: PeerChunks(peers: peers),
-            options: ChunkOptions(configuration, space, node: identity.node, state, peers), logger: logger)
+            options: ChunkOptions(configuration, space, in: stores.directory, state, peers), logger: logger)
 
         // Damage and repair.
         quarantine = Quarantine(

@@ -63,6 +63,9 @@ public struct NodeConfiguration: Sendable {
     public var certificateNames: [String] = []
     /// RocksDB's block cache.
     public var rowCacheBytes = 32 << 20
+    /// How the node keeps models on its disk. A scrub converts what is there already. Nothing is packed before the
+    /// cluster has feature version 4.
+    public var chunkForm = ChunkForm.raw
     /// Whether the node suspends a token that is refused very often, deletes very much, or pulls all that it may read.
     public var autoSuspend = false
     /// How long a member learns the usual latencies before it can find a node slow. It keeps them across restarts.

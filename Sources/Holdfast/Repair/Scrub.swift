@@ -31,8 +31,8 @@ struct ScrubReport: Codable, Sendable, Hashable {
 ///
 /// The scrub first looks for the files of all published chunks. The node fetches missing ones from its peers meanwhile.
 /// Then the scrub hashes the chunks, at a limited rate, and compares them with their names. It puts a damaged chunk
-/// aside, and the node fetches it again. At last RocksDB reads every block of the rows and compares its checksum. If
-/// the rows are damaged, the node is quarantined and rebuilt from a peer.
+/// aside, and the node fetches it again. It gives a whole chunk the node's `chunkForm`. At last RocksDB reads every
+/// block of the rows and compares its checksum. If the rows are damaged, the node is quarantined and rebuilt from a peer.
 final class Scrub: Sendable {
     private let chunks: NodeChunks
     private let rows: RowStore
@@ -109,7 +109,7 @@ final class Scrub: Sendable {
             ])
     }
 
-    /// Goes on after a chunk that it cannot read or put aside, and returns the first such failure.
+    /// Goes on after a chunk that it cannot read, convert or put aside, and returns the first such failure.
     private func scrubChunks() async throws(HoldfastError) -> HoldfastError? {
         let keeper = chunks.keeper
         var obstacle: HoldfastError?
@@ -130,6 +130,11 @@ final class Scrub: Sendable {
                 } catch {
                     isStuck = error.code == .corrupted
                     obstacle = obstacle ?? error
+                }
+                do throws(HoldfastError) {
+                    if !isStuck { try await keeper.convert(id) }
+                } catch {
+                    obstacle = obstacle ?? HoldfastError(error.code, "Some models keep their old form. " + error.message)
                 }
                 let isBad = isStuck || keeper.counters.figures.quarantinedChunks > before
                 state.withLock { report in

@@ -52,6 +52,8 @@ struct ServeCommand: AsyncParsableCommand {
     var certificateNames: String?
     @Flag(help: "Keep the directory encrypted. It must be empty at first.")
     var encrypt = false
+    @Option(help: ArgumentHelp("How models lie on disk: raw (default), or packed to save space.", valueName: "form"))
+    var chunkForm: String?
     @Flag(help: "Suspend tokens that act as if they were stolen.")
     var autoSuspend = false
     @Option(
@@ -157,6 +159,7 @@ struct ServeCommand: AsyncParsableCommand {
         flags[.autoSuspend] = autoSuspend ? "true" : nil
         flags[.encrypt] = encrypt ? "true" : nil
         flags[.keyFile] = keyFile
+        flags[.chunkForm] = chunkForm
         flags[.alertCommand] = alertCommand
         flags[.listen] = listen
         flags[.advertise] = advertise

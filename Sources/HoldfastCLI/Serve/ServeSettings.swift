@@ -14,7 +14,7 @@ struct ServeSettings {
         case encrypt, keyFile, advertise, secretFile
         case spare, replaceAfterMilliseconds, replaceGapMilliseconds
         case alertCommand, joinToken, certificateMilliseconds, certificateNames
-        case scrubMilliseconds, scrubBytesPerSecond, autoSuspend
+        case scrubMilliseconds, scrubBytesPerSecond, autoSuspend, chunkForm
         case slowLearningMilliseconds, slowSampleMilliseconds
         case featureVersionMax, logLevel
 
@@ -101,6 +101,7 @@ struct ServeSettings {
         try set(.snapshotBytesPerSecond, &configuration.snapshotBytesPerSecond)
         try set(.scrubMilliseconds, &configuration.scrubMilliseconds)
         try set(.scrubBytesPerSecond, &configuration.scrubBytesPerSecond)
+        if let form = values[.chunkForm] { configuration.chunkForm = try ChunkForm(form.text, from: form.origin) }
         if let text = values[.alertCommand]?.text, !text.isEmpty {
             let command = AlertCommand(text: text)
             configuration.onConditionChange = { try await command.send($0, of: $1) }
@@ -165,5 +166,13 @@ struct ServeSettings {
             guard values.updateValue(Value(text: entry.value, origin: "\(entry.place): \(name)"), forKey: name) == nil
             else { throw .usage("\(entry.place): '\(name)' is set twice. Remove one of the two lines.") }
         }
+    }
+}
+
+extension ChunkForm {
+    /// The form that somebody has typed. `origin` says where.
+    init(_ text: String, from origin: String) throws(Failure) {
+        guard let form = ChunkForm(text) else { throw .usage("\(origin) is '\(text)'. It must be raw or packed.") }
+        self = form
     }
 }

@@ -1,19 +1,50 @@
 internal import Glibc
 package import ReplicaCore
 
-/// A chunk opened for reading.
+/// The file of a chunk, opened for reading.
 package struct ChunkFile: ~Copyable {
-    private let file: OpenFile
-    /// The size in bytes.
+    fileprivate let file: OpenFile
+    /// The length of the file.
     package let byteCount: Int
+    /// Whether it holds the packed form.
+    package let isPacked: Bool
 
-    init(_ file: consuming OpenFile, byteCount: Int) {
+    fileprivate init(_ file: consuming OpenFile, isPacked: Bool) throws(FileError) {
+        byteCount = try file.size()
         self.file = file
-        self.byteCount = byteCount
+        self.isPacked = isPacked
     }
 
     /// Gives the descriptor to the caller, who closes it.
     package consuming func release() -> Int32 { file.release() }
+
+    /// The length of the chunk. It is 0 for a packed file that is cut or has no valid head.
+    package func rawBytes() throws(ChunkError) -> Int {
+        do {
+            return try statedBytes()
+        } catch {
+            // A head that the device cannot read is as bad as a wrong one.
+            if error.isDeviceFault { return 0 }
+            throw ChunkError(error, doing: "read a chunk")
+        }
+    }
+
+    private func statedBytes() throws(FileError) -> Int {
+        guard isPacked else { return byteCount }
+        guard byteCount >= ChunkCodec.Head.byteCount else { return 0 }
+        let head = try file.read(count: ChunkCodec.Head.byteCount).withUnsafeBytes { ChunkCodec.Head($0) }
+        guard let head, head.packedBytes == byteCount else { return 0 }
+        return head.rawBytes
+    }
+
+    /// Unpacks the file into a buffer of `rawBytes()`; false if it is malformed.
+    fileprivate func unpack(into raw: UnsafeMutableRawBufferPointer) throws(FileError) -> Bool {
+        guard !raw.isEmpty else { return false }
+        let packed = UnsafeMutableRawBufferPointer.allocate(byteCount: byteCount, alignment: 16)
+        defer { packed.deallocate() }
+        guard try file.read(into: packed, at: 0) == byteCount else { return false }
+        return ChunkCodec.unpack(UnsafeRawBufferPointer(packed), into: raw)
+    }
 }
 
 /// What `verify` found.
@@ -27,82 +58,90 @@ package enum ChunkVerdict: Sendable, Equatable {
 }
 
 extension ChunkStore {
-    /// Reads a chunk into the front of `buffer` and answers its size. The bytes are not checked against the name.
+    /// Reads a chunk's raw bytes into the front of `buffer` and answers their number. They are not checked against the
+    /// name, but a file that cannot be unpacked throws `nameMismatch`.
     package func read(_ id: ChunkID, into buffer: UnsafeMutableRawBufferPointer) throws(ChunkError) -> Int {
-        let file = try openFile(id)
-        let count = try size(of: file)
+        let chunk = try open(id)
+        let count = try chunk.rawBytes()
         guard count <= buffer.count else {
             throw ChunkError(
                 .bufferTooSmall, "Chunk \(id.hex) has \(count) bytes, but only \(buffer.count) were expected.")
         }
+        let raw = UnsafeMutableRawBufferPointer(rebasing: buffer.prefix(count))
         do {
-            return try file.read(into: UnsafeMutableRawBufferPointer(rebasing: buffer.prefix(count)), at: 0)
+            guard chunk.isPacked else { return try chunk.file.read(into: raw, at: 0) }
+            if try chunk.unpack(into: raw) { return count }
         } catch {
             throw ChunkError(error, doing: "read a chunk")
         }
+        throw ChunkError(.nameMismatch, "The file of chunk \(id.hex) is damaged.")
     }
 
-    /// Opens a chunk.
+    /// Opens a chunk's file, as it is stored.
     package func open(_ id: ChunkID) throws(ChunkError) -> ChunkFile {
-        let file = try openFile(id)
-        let count = try size(of: file)
-        return ChunkFile(file, byteCount: count)
+        for isPacked in Self.looks {
+            let path = path(of: id, isPacked: isPacked)
+            do throws(FileError) {
+                guard try FileTree.size(path) != nil else { continue }  // Keeps (6).
+                return try ChunkFile(try OpenFile(path, O_RDONLY), isPacked: isPacked)
+            } catch {
+                if !error.isMissing { throw ChunkError(error, doing: "open a chunk") }
+            }
+        }
+        try requireUnlocked()
+        throw ChunkError.missing(path(of: id))
+    }
+
+    /// The length of a chunk's raw bytes, as `ChunkFile.rawBytes` gives it; nil if the chunk is not here.
+    package func rawSize(_ id: ChunkID) throws(ChunkError) -> Int? {
+        if let size = try size(id, isPacked: false) { return size }
+        do throws(ChunkError) {
+            return try open(id).rawBytes()
+        } catch {
+            if error.cause == .missing { return nil }
+            throw error
+        }
     }
 
     /// Reads a chunk and compares its digest with its name. A wrong one is moved to the quarantine, never deleted.
     package func verify(_ id: ChunkID) throws(ChunkError) -> ChunkVerdict {
+        let isPacked: Bool
         do throws(ChunkError) {
-            if try digest(of: try openFile(id)) == id { return .whole }
+            let chunk = try open(id)
+            if try digest(of: chunk) == id { return .whole }
+            isPacked = chunk.isPacked
         } catch {
             if error.cause == .missing { return .missing }
             throw error
         }
-        return try quarantine(id)
-    }
-
-    private func quarantine(_ id: ChunkID) throws(ChunkError) -> ChunkVerdict {
         do {
-            return try putAside(path(of: id), as: id.hex).map { .corrupted(movedTo: $0) } ?? .missing
+            let name = id.hex + (isPacked ? Self.packedSuffix : "")
+            return try putAside(path(of: id, isPacked: isPacked), as: name).map { .corrupted(movedTo: $0) } ?? .missing
         } catch {
             throw ChunkError(.damagedInPlace, error.sentence(doing: "move a damaged part of a model to the quarantine"))
         }
     }
 
-    private func openFile(_ id: ChunkID) throws(ChunkError) -> OpenFile {
-        let path = path(of: id)
-        do throws(FileError) {
-            if try FileTree.size(path) != nil { return try OpenFile(path, O_RDONLY) }  // Keeps (6).
-        } catch {
-            if !error.isMissing { throw ChunkError(error, doing: "open a chunk") }
-        }
-        try requireUnlocked()
-        throw ChunkError.missing(path)
-    }
-
-    private func size(of file: borrowing OpenFile) throws(ChunkError) -> Int {
-        do throws(FileError) {
-            return try file.size()
-        } catch {
-            throw ChunkError(error, doing: "open a chunk")
-        }
-    }
-
-    /// The digest of a file; nil if the device cannot read it, which is as bad as other bytes.
-    private func digest(of file: borrowing OpenFile) throws(ChunkError) -> Digest? {
-        var hash = SHA256()
-        let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: 1 << 18, alignment: 4096)
+    /// The digest of the raw bytes; nil if the file cannot be unpacked, or the device cannot read it. That is as bad as
+    /// other bytes.
+    private func digest(of chunk: borrowing ChunkFile) throws(ChunkError) -> Digest? {
+        let room = chunk.isPacked ? try chunk.rawBytes() : 1 << 18
+        let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: room, alignment: 4096)
         defer { buffer.deallocate() }
-        var offset = 0
-        while true {
-            do throws(FileError) {
-                let count = try file.read(into: buffer, at: offset)
+        var (hash, offset) = (SHA256(), 0)
+        do throws(FileError) {
+            if chunk.isPacked {
+                return try chunk.unpack(into: buffer) ? SHA256.digest(of: UnsafeRawBufferPointer(buffer)) : nil
+            }
+            while true {
+                let count = try chunk.file.read(into: buffer, at: offset)
                 hash.update(UnsafeRawBufferPointer(rebasing: buffer[..<count]))
                 offset += count
                 if count < buffer.count { return hash.finish() }
-            } catch {
-                if error.isDeviceFault { return nil }
-                throw ChunkError(error, doing: "verify a chunk")
             }
+        } catch {
+            if error.isDeviceFault { return nil }
+            throw ChunkError(error, doing: "verify a chunk")
         }
     }
 }

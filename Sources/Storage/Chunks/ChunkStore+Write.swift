@@ -8,6 +8,8 @@ package struct ChunkBytes {
     package var buffers: [UnsafeRawBufferPointer]
     /// The caller has hashed these bytes and compared the digest with the name.
     package var isVerified: Bool
+    /// What is stored in place of the bytes. The caller has unpacked it, and compared the result with them.
+    package var packed: UnsafeRawBufferPointer?
 
     package init(id: ChunkID, buffers: [UnsafeRawBufferPointer], isVerified: Bool = false) {
         self.id = id
@@ -33,14 +35,7 @@ extension ChunkStore {
     /// - Throws: as for one chunk. No chunk that failed is kept; others of the batch may be, whole.
     @discardableResult
     package func write(_ chunks: [ChunkBytes]) throws(ChunkError) -> Int {
-        for chunk in chunks where !chunk.isVerified {
-            let found = SHA256.digest(of: chunk.buffers)
-            guard found == chunk.id else {
-                throw ChunkError(
-                    .nameMismatch,
-                    "Chunk \(chunk.id.hex) arrived damaged: its hash is \(found.hex). Send it again.")
-            }
-        }
+        try check(chunks)
         do throws(FileError) {
             do throws(FileError) {
                 return try keep(chunks)
@@ -51,6 +46,32 @@ extension ChunkStore {
             }
         } catch {
             throw ChunkError(error, doing: "write chunk \(chunks.first?.id.hex ?? "")")
+        }
+    }
+
+    /// Writes a chunk that is here in the other form, and then removes that other file. The chunk counts as durable all
+    /// the while, because one of its files is. Keeps (7).
+    package func replaceOtherForm(with chunk: ChunkBytes) throws(ChunkError) {
+        try check([chunk])
+        var incoming = Incoming(isConversion: true)
+        do throws(FileError) {
+            try incoming.write(chunk, in: self)
+            try incoming.publish(in: self)
+            _ = try removeFile(of: chunk.id, isPacked: chunk.packed == nil)
+        } catch {
+            incoming.discard()
+            throw ChunkError(error, doing: "change the form of chunk \(chunk.id.hex)")
+        }
+    }
+
+    private func check(_ chunks: [ChunkBytes]) throws(ChunkError) {
+        for chunk in chunks where !chunk.isVerified {
+            let found = SHA256.digest(of: chunk.buffers)
+            guard found == chunk.id else {
+                throw ChunkError(
+                    .nameMismatch,
+                    "Chunk \(chunk.id.hex) arrived damaged: its hash is \(found.hex). Send it again.")
+            }
         }
     }
 
@@ -67,15 +88,16 @@ extension ChunkStore {
     }
 
     /// Gives a written file its name, whatever has that name now. Keeps (6).
-    fileprivate func name(_ temporary: String, _ id: ChunkID) throws(FileError) {
+    fileprivate func name(_ temporary: String, _ id: ChunkID, isPacked: Bool) throws(FileError) {
+        let path = path(of: id, isPacked: isPacked)
         do throws(FileError) {
-            try FileTree.rename(temporary, to: path(of: id))
+            try FileTree.rename(temporary, to: path)
         } catch {
             guard error.isInTheWay else { throw error }
             // One at a time: another thread may just have named the same chunk.
             try hasDurableTree.withLock { (_) throws(FileError) in
-                if FileTree.isDirectory(path(of: id)) { _ = try putAside(path(of: id), as: id.hex) }
-                try FileTree.rename(temporary, to: path(of: id))
+                if FileTree.isDirectory(path) { _ = try putAside(path, as: id.hex) }
+                try FileTree.rename(temporary, to: path)
             }
         }
     }
@@ -85,12 +107,17 @@ extension ChunkStore {
 private struct Incoming: ~Copyable {
     private struct Written {
         let id: ChunkID
+        let isPacked: Bool
         let temporary: String
         let descriptor: Int32
     }
 
     private var open: [Written] = []
     private(set) var count = 0
+    /// Whether the chunks are here already, in their other form.
+    private let isConversion: Bool
+
+    init(isConversion: Bool = false) { self.isConversion = isConversion }
 
     /// Writes the bytes and starts their write-out, so that the syncs of a batch overlap.
     mutating func write(_ chunk: ChunkBytes, in store: ChunkStore) throws(FileError) {
@@ -98,12 +125,12 @@ private struct Incoming: ~Copyable {
         let temporary = store.temporaryPath(for: chunk.id)
         let file = try OpenFile(temporary, O_WRONLY | O_CREAT | O_EXCL, mode: 0o400)
         do throws(FileError) {
-            try Incoming.copy(chunk.buffers, to: file)
+            try Incoming.copy(chunk.packed.map { [$0] } ?? chunk.buffers, to: file)
         } catch {
             _ = unlink(temporary)
             throw error
         }
-        open.append(Written(id: chunk.id, temporary: temporary, descriptor: file.release()))
+        open.append(Written(id: chunk.id, isPacked: chunk.packed != nil, temporary: temporary, descriptor: file.release()))
     }
 
     private static func copy(_ buffers: [UnsafeRawBufferPointer], to file: borrowing OpenFile) throws(FileError) {
@@ -133,8 +160,8 @@ private struct Incoming: ~Copyable {
             guard fdatasync(written.descriptor) == 0 else { throw FileError.now("sync", written.temporary) }
         }
         while let written = open.last {
-            store.unconfirmed.withLock { _ = $0.insert(written.id) }
-            try store.name(written.temporary, written.id)
+            if !isConversion { store.unconfirmed.withLock { _ = $0.insert(written.id) } }
+            try store.name(written.temporary, written.id, isPacked: written.isPacked)
             _ = close(written.descriptor)
             open.removeLast()
         }

@@ -7,6 +7,7 @@ package import ReplicaCore
 /// ```
 /// chunks/incoming/NAME.N   being written; swept when the store opens
 /// chunks/ab/cdef…          a chunk: the first two and the other 62 hex digits of its name
+/// chunks/ab/cdef….p        the same, packed by `ChunkCodec`
 /// quarantine/NAME.N        a chunk whose bytes were found to be wrong, or what lay in its place; never deleted here
 /// ```
 /// Invariants:
@@ -21,6 +22,7 @@ package import ReplicaCore
 /// 5. If somebody removed a directory, whoever misses it makes it again, and its chunks count as missing. No chunk
 ///    counts as durable before the directories are durable.
 /// 6. Only a plain file is a chunk. What else has a chunk's name is put aside when the chunk is written.
+/// 7. A chunk may have both files. When it changes its form, the new file is durable before the old one goes.
 ///
 /// Any thread may call any function, also for the same chunk: the last rename wins, and the bytes are the same.
 package final class ChunkStore: Sendable {
@@ -37,6 +39,13 @@ package final class ChunkStore: Sendable {
     static let incomingName = "incoming"
     /// How much is written before the kernel is told to start writing out.
     static let writeoutBytes = 1 << 20
+    /// A chunk of at most so many bytes takes one block of the disk in either form.
+    package static let alwaysRawBytes = 4_096
+    /// Ends the name of a packed file. A raw chunk may begin with any bytes, so only its name can tell the form.
+    static let packedSuffix = ".p"
+    /// Whether the file is the packed one, for each look for a chunk. The third look finds a chunk that was unpacked
+    /// between the first two. Keeps (7).
+    static let looks = [false, true, false]
 
     /// Makes the directories of an empty store, durably.
     package static func makeTree(at path: String) throws(FileError) {
@@ -86,35 +95,50 @@ package final class ChunkStore: Sendable {
         }
     }
 
-    /// The file of a chunk in the store at `path`, for a reader that need not have the store open. A chunk has its
+    /// The raw file of a chunk in the store at `path`, for a reader that need not have the store open. A chunk has its
     /// name only when all its bytes are written. Nil if there is no such file.
     package static func file(of id: ChunkID, in path: String) -> String? {
-        let file = "\(path)/\(id.hex.prefix(2))/\(id.hex.dropFirst(2))"
+        let file = Self.path(of: id, isPacked: false, in: path)
         return (try? FileTree.size(file)) == nil ? nil : file
+    }
+
+    /// Whether the store at `path` has a raw or a packed file of the chunk.
+    package static func hasFile(of id: ChunkID, in path: String) -> Bool {
+        looks.contains { (try? FileTree.size(Self.path(of: id, isPacked: $0, in: path))) != nil }
     }
 
     /// Whether a chunk is here, durably. Its bytes are not read: see `verify`.
     package func contains(_ id: ChunkID) throws(ChunkError) -> Bool { try durableSize(id) != nil }
 
-    /// The size of a chunk that is stored durably; nil if it is not.
+    /// The length of the file of a chunk that is stored durably; nil if it is not.
     package func durableSize(_ id: ChunkID) throws(ChunkError) -> Int? {
         guard let size = try size(id), !unconfirmed.withLock({ $0.contains(id) }) else { return nil }
         return size
     }
 
     func isHere(_ id: ChunkID) throws(FileError) -> Bool {
-        try FileTree.size(path(of: id)) != nil && !unconfirmed.withLock { $0.contains(id) }
+        for isPacked in Self.looks where try FileTree.size(path(of: id, isPacked: isPacked)) != nil {
+            return !unconfirmed.withLock { $0.contains(id) }
+        }
+        return false
     }
 
-    /// The size of a chunk in bytes; nil if it is not here.
+    /// The length of a chunk's file; nil if the chunk is not here.
     package func size(_ id: ChunkID) throws(ChunkError) -> Int? {
-        do {
-            if let size = try FileTree.size(path(of: id)) { return size }
-        } catch {
-            throw ChunkError(error, doing: "look for a chunk")
+        for isPacked in Self.looks {
+            if let size = try size(id, isPacked: isPacked) { return size }
         }
         try requireUnlocked()
         return nil
+    }
+
+    /// The length of a chunk's file of one form; nil if there is none.
+    package func size(_ id: ChunkID, isPacked: Bool) throws(ChunkError) -> Int? {
+        do {
+            return try FileTree.size(path(of: id, isPacked: isPacked))
+        } catch {
+            throw ChunkError(error, doing: "look for a chunk")
+        }
     }
 
     /// Call this before a chunk counts as missing: without the kernel's key, every file seems to be gone.
@@ -132,12 +156,18 @@ package final class ChunkStore: Sendable {
     @discardableResult
     package func remove(_ id: ChunkID) throws(ChunkError) -> Bool {
         do throws(FileError) {
-            // What is no plain file may hold something of somebody else.
-            guard try FileTree.size(path(of: id)) != nil else { return false }
-            return try FileTree.remove(path(of: id))
+            let (raw, packed) = (try removeFile(of: id, isPacked: false), try removeFile(of: id, isPacked: true))
+            return raw || packed
         } catch {
             throw ChunkError(error, doing: "remove a chunk")
         }
+    }
+
+    func removeFile(of id: ChunkID, isPacked: Bool) throws(FileError) -> Bool {
+        let path = path(of: id, isPacked: isPacked)
+        // What is no plain file may hold something of somebody else.
+        guard try FileTree.size(path) != nil else { return false }
+        return try FileTree.remove(path)
     }
 
     /// Calls `body` with every chunk in the order of names until it returns false. Reads one of the 256 directories at
@@ -150,13 +180,16 @@ package final class ChunkStore: Sendable {
         }
     }
 
-    /// The chunks whose names begin with a byte, in their order.
+    /// The chunks whose names begin with a byte, in their order. Each comes once.
     package func list(beginningWith first: UInt8) throws(ChunkError) -> [ChunkID] {
         let head = Hex.encode([first])
         do throws(FileError) {
-            return try names(in: "\(path)/\(head)").compactMap { name in
-                ChunkID(hex: head + name).flatMap { $0.hex == head + name ? $0 : nil }  // Keeps (4).
+            var ids: [ChunkID] = []
+            for name in try names(in: "\(path)/\(head)") {
+                let hex = head + name.dropLast(name.hasSuffix(Self.packedSuffix) ? Self.packedSuffix.count : 0)
+                if let id = ChunkID(hex: hex), id.hex == hex, id != ids.last { ids.append(id) }  // Keeps (4).
             }
+            return ids
         } catch {
             throw ChunkError(error, doing: "list the chunks")
         }
@@ -221,9 +254,11 @@ package final class ChunkStore: Sendable {
     }
 
     /// Where a chunk lies, or would.
-    func path(of id: ChunkID) -> String {
+    func path(of id: ChunkID, isPacked: Bool = false) -> String { Self.path(of: id, isPacked: isPacked, in: path) }
+
+    static func path(of id: ChunkID, isPacked: Bool, in store: String) -> String {
         let name = id.hex
-        return "\(directory(of: id))/\(name.dropFirst(2))"
+        return "\(store)/\(name.prefix(2))/\(name.dropFirst(2))\(isPacked ? packedSuffix : "")"
     }
 
     func directory(of id: ChunkID) -> String { "\(path)/\(Hex.encode([UInt8(id.word0 >> 56)]))" }

@@ -68,18 +68,27 @@ extension ChunkStore {
     fileprivate func link(below other: String) throws {
         for first in UInt8.min...UInt8.max {
             for id in try list(beginningWith: first) {
-                let name = id.hex
                 do throws(FileError) {
-                    try FileTree.link(path(of: id), to: "\(other)/\(name.prefix(2))/\(name.dropFirst(2))")
+                    try link(id, below: other)
                 } catch {
-                    // Swept meanwhile: then nothing names it.
-                    if error.isMissing { continue }
                     guard [EPERM, ENOSYS, EOPNOTSUPP].contains(error.number) else { throw error }
                     throw DirectoryError(
                         .inputOutput,
                         "A drill needs hard links, and the file system of \(other) makes none (\(error)). Run the drill "
                             + "on a node with another file system.")
                 }
+            }
+        }
+    }
+
+    /// If the chunk has no file, it was swept meanwhile: then nothing names it.
+    private func link(_ id: ChunkID, below other: String) throws(FileError) {
+        for isPacked in Self.looks {
+            let target = Self.path(of: id, isPacked: isPacked, in: other)
+            do throws(FileError) {
+                return try FileTree.link(path(of: id, isPacked: isPacked), to: target)
+            } catch {
+                guard error.isMissing else { throw error }
             }
         }
     }

@@ -1,6 +1,7 @@
 internal import Logging
 internal import NIOCore
 internal import ReplicaCore
+internal import Storage
 internal import Synchronization
 
 extension Store {
@@ -65,7 +66,7 @@ public struct LocalVersionSequence: AsyncSequence, Sendable {
     }
 
     private func run(_ output: Versions.Continuation) async throws {
-        guard (store.chunkSource as? RoutedChunks)?.directory != nil else {
+        guard let chunks = (store.chunkSource as? RoutedChunks)?.directory?.chunks else {
             throw HoldfastError(
                 .invalidArgument, "A client keeps no bytes of models. Use a member, a local store, or a Follower.")
         }
@@ -78,7 +79,7 @@ public struct LocalVersionSequence: AsyncSequence, Sendable {
             work?.cancel()
             work = Task {
                 do throws(HoldfastError) {
-                    guard try await complete(version) else { return }
+                    guard try await complete(version, in: chunks) else { return }
                     wanted.mutex.withLock { if $0 == version { output.yield(version) } }
                 } catch {
                     output.finish(throwing: error)
@@ -88,12 +89,12 @@ public struct LocalVersionSequence: AsyncSequence, Sendable {
     }
 
     /// Returns true when the version is local, and false when the task is cancelled.
-    private func complete(_ version: ModelVersion) async throws(HoldfastError) -> Bool {
+    private func complete(_ version: ModelVersion, in chunks: String) async throws(HoldfastError) -> Bool {
         var pause = RetryPause()
         var reported: HoldfastError.Code?
         while !Task.isCancelled {
             do throws(HoldfastError) {
-                if try await fetchMissingChunks(of: version) { return true }
+                if try await fetchMissingChunks(of: version, into: chunks) { return true }
             } catch {
                 if Task.isCancelled { break }
                 if store.isClosed || [.unauthenticated, .permissionDenied].contains(error.code) { throw error }
@@ -110,13 +111,13 @@ public struct LocalVersionSequence: AsyncSequence, Sendable {
     }
 
     /// Reads what the disk lacks, which makes the node fetch it. Returns whether all chunks are here then.
-    private func fetchMissingChunks(of version: ModelVersion) async throws(HoldfastError) -> Bool {
+    private func fetchMissingChunks(of version: ModelVersion, into chunks: String) async throws(HoldfastError) -> Bool {
         let source = store.chunkSource.source(for: version)
         let (manifest, root, parts) = try await VerifiedChunks(source).manifestAndChunks(of: version)
         var rest = ([root] + parts + manifest.files.flatMap { manifest.chunks(of: $0).map(\.id) })[...]
         var fetched: ChunkID?
         while !Task.isCancelled {
-            rest = await WorkThreads.models.compute { [rest] in rest.drop { source.localFile(of: $0) != nil } }
+            rest = await WorkThreads.models.compute { [rest] in rest.drop { ChunkStore.hasFile(of: $0, in: chunks) } }
             guard let missing = rest.first else { return true }
             // Another member has answered the read. This node fetches the chunk by itself soon.
             if missing == fetched { break }
