@@ -7,9 +7,10 @@ package import ReplicaCore
 /// The object `repository`. It is never encrypted.
 package struct RepositoryHead: Codable, Sendable {
     package static let name = "repository"
-    static let knownFormat = 1
+    /// The two formats differ only in whether objects are packed.
+    static let (rawFormat, packedFormat) = (1, 2)
 
-    var format = knownFormat
+    var format: Int
     var id: Identifier
     var encrypted: Bool
 }

@@ -76,9 +76,10 @@ extension Repository {
                 return try await draft.read(upload.reference.hash)
             },
             doubt: { await draft.source.doubt($0.reference.hash) },
-            write: { [vault] (upload, bytes) throws(HoldfastError) in
-                try await vault.upload(bytes, as: upload.reference.name)
-                progress.add(bytes.readableBytes)
+            write: { [self] (upload, bytes) throws(HoldfastError) in
+                let stored = try await storedForm(of: bytes)
+                try await vault.upload(stored, as: upload.reference.name)
+                progress.add(stored.readableBytes)
             },
             failed: { (upload, error) throws(HoldfastError) in try draft.failed(upload.reference.hash, error) },
             hash: vault.threads.hash

@@ -24,6 +24,8 @@ package final class Repository: Sendable {
         var listedAt = NIODeadline.distantPast
         /// The claims of this process's backups that have failed. They keep the objects for the next one.
         var unfinished: [String] = []
+        /// What the head says.
+        var isPacked: Bool?
     }
 
     package let vault: Vault
@@ -31,7 +33,11 @@ package final class Repository: Sendable {
     let memory = Mutex(Memory())
     private let listing = ByteBudget(bytes: 1)
 
-    package init(_ vault: Vault, id: Identifier) { (self.vault, self.id) = (vault, id) }
+    /// Without `isPacked`, the head is read when its format first matters.
+    package init(_ vault: Vault, id: Identifier, isPacked: Bool? = nil) {
+        (self.vault, self.id) = (vault, id)
+        memory.withLock { $0.isPacked = isPacked }
+    }
 
     /// Makes the next catalog read every manifest from the store again.
     package func forgetManifests() { memory.withLock { $0.manifests = [:] } }
@@ -49,7 +55,7 @@ package final class Repository: Sendable {
             throw HoldfastError(
                 .corrupted, "The file 'repository' in \(place) is damaged, or is not one of Holdfast." + vault.wayBack)
         }
-        guard head.format == RepositoryHead.knownFormat else {
+        guard [RepositoryHead.rawFormat, RepositoryHead.packedFormat].contains(head.format) else {
             throw HoldfastError(.incompatible, "A newer release made \(place). Use that release, or a later one.")
         }
         // Whoever can write to the store must not be able to turn the encryption off.
@@ -68,16 +74,19 @@ package final class Repository: Sendable {
                 "This key does not open \(place). Name the key that was printed when the repository was made: "
                     + "--key FILE")
         }
-        return Repository(vault, id: head.id)
+        return Repository(vault, id: head.id, isPacked: head.format == RepositoryHead.packedFormat)
     }
 
-    /// Makes a repository in a store that has none.
-    package static func create(_ vault: Vault, at place: String) async throws(HoldfastError) -> Repository {
+    /// Makes a repository in a store that has none. A release from before feature version 4 cannot open a packed one.
+    package static func create(_ vault: Vault, at place: String, isPacked: Bool) async throws(HoldfastError)
+        -> Repository
+    {
         guard try await vault.list("backups/").isEmpty else {
             throw HoldfastError(
                 .alreadyExists, "\(place) has backups, but its file 'repository' is missing. Choose another place.")
         }
         let head = RepositoryHead(
+            format: isPacked ? RepositoryHead.packedFormat : RepositoryHead.rawFormat,
             id: Identifier(.random(in: 1 ... .max), .random(in: 0 ... .max)), encrypted: vault.isEncrypted)
         try await vault.putUntilAnswered(
             RepositoryHead.name, vault.sealed(try JSONForm.encode(head), as: RepositoryHead.name))
@@ -234,8 +243,9 @@ extension Repository: BackupReader {
 
     /// The bytes of exactly this copy; nil if it is gone.
     package func read(_ copy: StoredCopy, bytesMax: Int) async throws(HoldfastError) -> ByteBuffer? {
-        guard let bytes = try await vault.download(copy.storedName, bytesMax: bytesMax) else { return nil }
-        if copy.name.hasPrefix("feed/") { return try vault.unsealed(bytes, as: copy.name) }
+        guard let stored = try await vault.download(copy.storedName, bytesMax: bytesMax) else { return nil }
+        if copy.name.hasPrefix("feed/") { return try vault.unsealed(stored, as: copy.name) }
+        guard let bytes = try await plainForm(of: stored) else { throw Vault.damaged(copy.storedName) }
         // Encryption finds changed bytes. Without it, only the name can tell a good copy from a bad one.
         if !vault.isEncrypted, await !copy.name.hasPrefix(vault.name(of: vault.threads.hash(bytes), in: "")) {
             throw Vault.damaged(copy.storedName)

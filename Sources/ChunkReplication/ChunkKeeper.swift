@@ -193,7 +193,8 @@ package final class ChunkKeeper: Sendable {
             }
             let packed = isHere ? nil : try packedForm(of: bytes)
             do throws(ChunkError) {
-                let isNew = try bytes.asChunk(id, packed: packed, isVerified: isVerified) { (chunk) throws(ChunkError) in
+                let isNew = try bytes.asChunk(id, packed: packed, isVerified: isVerified) {
+                    (chunk) throws(ChunkError) in
                     try store.write([chunk]) > 0
                 }
                 countWriting(since: begun)
@@ -275,7 +276,8 @@ package final class ChunkKeeper: Sendable {
                         $0.servedChunks += 1
                         $0.servedBytes += UInt64(raw)
                     }
-                    return OutgoingChunk(descriptor: file.release(), byteCount: count, unpackedBytes: isPacked ? raw : nil)
+                    return OutgoingChunk(
+                        descriptor: file.release(), byteCount: count, unpackedBytes: isPacked ? raw : nil)
                 }
             } catch {
                 guard error.cause == .missing else { throw ChunkFault.store(error) }

@@ -66,7 +66,7 @@ final class MemoryStore: ObjectStore {
 extension Repository {
     /// A repository without encryption, so that a test can read what lies in the store.
     convenience init(on store: any ObjectStore) {
-        self.init(Vault(store, key: nil, threads: .normal), id: Identifier(1, 1))
+        self.init(Vault(store, key: nil, threads: .normal), id: Identifier(1, 1), isPacked: false)
     }
 }
 

@@ -306,6 +306,8 @@ public struct RestoreOptions: Sendable {
     public var allowsMissing = false
     /// Fetches only the models, for a node that will join the restored cluster.
     public var isForJoining = false
+    /// How the models lie in the new directory. A backup from before feature version 4 is restored raw.
+    public var chunkForm = ChunkForm.raw
     /// The highest speed; 0 for no limit.
     public var bytesPerSecond: UInt64 = 0
 

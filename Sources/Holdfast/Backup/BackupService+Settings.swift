@@ -109,8 +109,21 @@ extension BackupService {
                 "style= and renewed credentials need feature version \(FeatureVersion.fourth). Upgrade all nodes first."
             )
         }
+        let mayPack = node.state.featureVersion >= FeatureVersion.fourth
+        if !mayPack, try await found?.isPacked == true {
+            throw HoldfastError(
+                .incompatible,
+                "The repository at \(address) is packed, which needs feature version \(FeatureVersion.fourth). Upgrade "
+                    + "all nodes first, or choose an empty place.")
+        }
+        if !mayPack, found == nil {
+            findings.append("Its backups are never packed, because the cluster has no feature version 4 yet.")
+        }
         let probe = try await vault.probe(beside: other, at: address)
-        let repository = if let found { found } else { try await Repository.create(vault, at: address.description) }
+        let repository =
+            if let found { found } else {
+                try await Repository.create(vault, at: address.description, isPacked: mayPack)
+            }
         return (repository.id, probe.deletes, probe.findings + findings)
     }
 

@@ -333,6 +333,7 @@ extension NodeConfiguration {
         }
         if case .member(let directory) = kind { settings["data"] = directory }
         settings["listen"] = listen
+        settings["chunkForm"] = chunkForm.description
         return settings
     }
 }

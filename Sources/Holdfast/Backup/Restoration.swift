@@ -61,7 +61,9 @@ struct Restoration: Sendable {
             revision: found.head.state.revision, hash: found.head.state.feedHash.hex, lastWriteMilliseconds: found.time,
             shortfall: plan.shortfall, isProtected: plan.claim != nil)
         result.warning = plan.warning(at: result.revision)
-        try await fetch(found.versions, contents, into: directory, isDrill: isDrill, &result)
+        // An older build can open a directory from before feature version 4, but never meets that of a drill.
+        let packs = options.chunkForm == .packed && (isDrill || found.head.featureVersion >= FeatureVersion.fourth)
+        try await fetch(found.versions, contents, into: directory, isDrill: isDrill, packs: packs, &result)
         let lacking = result.damagedVersions + result.unsavedVersions
         guard lacking.isEmpty || options.allowsMissing else {
             let first = found.published.filter { lacking.contains($0.label) }.map(\.revision).min() ?? 0
@@ -192,7 +194,7 @@ struct Restoration: Sendable {
 
     private func fetch(
         _ versions: [BackupContents.Version], _ contents: BackupContents, into directory: RestoreDirectory,
-        isDrill: Bool, _ result: inout RestoreResult
+        isDrill: Bool, packs: Bool, _ result: inout RestoreResult
     ) async throws(HoldfastError) {
         let sources = try await sources(of: versions, contents)
         var wanted: [(version: BackupContents.Version, chunks: [ObjectReference])] = []
@@ -231,7 +233,12 @@ struct Restoration: Sendable {
         ) { [threads, kept] (chunk, bytes) throws(HoldfastError) in
             guard kept?.contains(chunk.reference.hash) ?? true else { return }
             try await threads.run {
-                _ = try bytes.withUnsafeReadableBytes { try chunks.write(chunk.reference.hash, $0, isVerified: true) }
+                let packed =
+                    packs && bytes.readableBytes > ChunkStore.alwaysRawBytes ? try bytes.packedForStorage() : nil
+                _ = try bytes.asChunk(chunk.reference.hash, packed: packed, isVerified: true) {
+                    (chunk) throws(ChunkError) in
+                    try chunks.write([chunk])
+                }
             }
         }
         let missing = lost.withLock { $0 }

@@ -255,6 +255,8 @@ struct Verification: Sendable {
         do throws(HoldfastError) {
             var options = RestoreOptions(endpoint: NodeIdentity.noAddress)
             options.allowsMissing = true
+            // Then the models take the room that the backup states.
+            if try await repository.isPacked { options.chunkForm = .packed }
             let result = try await Restoration(
                 plan: plan, reader: repository, threads: threads, rate: rate, progress: progress,
                 checked: { hash in whole.withLock { _ = $0.insert(hash) } }

@@ -30,7 +30,10 @@ extension Engine.Settings {
 }
 
 extension ChunkOptions {
-    init(_ configuration: NodeConfiguration, _ space: SpaceWatch, in directory: DataDirectory, _ state: MemberState, _ peers: Peers) {
+    init(
+        _ configuration: NodeConfiguration, _ space: SpaceWatch, in directory: DataDirectory, _ state: MemberState,
+        _ peers: Peers
+    ) {
         let node = directory.identity.node
         self.init(roomRefusal: { space.refusal(ofChunk: $0) }, isFull: { space.report.isFull })
         form = { [wanted = configuration.chunkForm] in

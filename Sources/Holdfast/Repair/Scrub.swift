@@ -134,7 +134,8 @@ final class Scrub: Sendable {
                 do throws(HoldfastError) {
                     if !isStuck { try await keeper.convert(id) }
                 } catch {
-                    obstacle = obstacle ?? HoldfastError(error.code, "Some models keep their old form. " + error.message)
+                    obstacle =
+                        obstacle ?? HoldfastError(error.code, "Some models keep their old form. " + error.message)
                 }
                 let isBad = isStuck || keeper.counters.figures.quarantinedChunks > before
                 state.withLock { report in

@@ -38,6 +38,9 @@ struct BackupRestore: AsyncParsableCommand {
     @Flag(help: "Fetch only the models, for a node that will join the restored one.")
     var forJoining = false
 
+    @Option(help: ArgumentHelp("How models lie on disk: raw, or packed to save space.", valueName: "form"))
+    var chunkForm = "raw"
+
     @Option(
         help: ArgumentHelp("Fetch at most so much each second, such as 50MB.", valueName: "size"),
         transform: BackupCommand.rate)
@@ -55,11 +58,15 @@ struct BackupRestore: AsyncParsableCommand {
         var options = RestoreOptions(endpoint: try Endpoint.check(listen, portZero: false))
         (options.cluster, options.allowsMissing, options.isForJoining) = (cluster, allowMissing, forJoining)
         options.bytesPerSecond = limitRate ?? 0
+        options.chunkForm = try ChunkForm(chunkForm, from: "--chunk-form")
         try await place.each(global, isSingle: true) { backups, _ in
             let result = try await BackupCommand.showing("backup restore", json: global.json) {
                 try await backups.restore(point, into: data, options, progress: $0)
             }
             if global.json { StandardOutput.json(result) } else { Report.print(lines(of: result)) }
+            if options.chunkForm == .packed {
+                StandardError.line("Give the node --chunk-form packed too. Otherwise it unpacks the models again.")
+            }
             if !result.isProtected {
                 StandardError.line(
                     "The repository took no write, so nothing kept others from deleting what was being read.")

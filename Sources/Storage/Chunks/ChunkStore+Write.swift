@@ -130,7 +130,8 @@ private struct Incoming: ~Copyable {
             _ = unlink(temporary)
             throw error
         }
-        open.append(Written(id: chunk.id, isPacked: chunk.packed != nil, temporary: temporary, descriptor: file.release()))
+        open.append(
+            Written(id: chunk.id, isPacked: chunk.packed != nil, temporary: temporary, descriptor: file.release()))
     }
 
     private static func copy(_ buffers: [UnsafeRawBufferPointer], to file: borrowing OpenFile) throws(FileError) {

@@ -53,7 +53,7 @@ public struct Backups: Sendable {
                 throw HoldfastError(.alreadyExists, "\(address) holds a repository already. Choose another place.")
             }
             let findings = try await vault.probe(beside: other, at: address).findings
-            _ = try await Repository.create(vault, at: address.description)
+            _ = try await Repository.create(vault, at: address.description, isPacked: true)
             return findings
         }
     }
