@@ -1,11 +1,23 @@
 """Repositories as a test sees them: from the side of the disk or the server, without Holdfast."""
 
+import io
 import itertools
+import json
 import os
+import pathlib
 import shutil
+import struct
 import subprocess
 
 from node import Broken
+
+
+def unpack(data):
+    """Calls the function of this name in the script of BackupFormat.md."""
+    page = (pathlib.Path(__file__).resolve().parents[2] / "Docs/Reference/BackupFormat.md").read_text()
+    names = {"io": io, "struct": struct, "subprocess": subprocess}
+    exec(page[page.index("def run("):page.index("def backups(")], names)
+    return names["unpack"](data)
 
 
 def content_of(name):
@@ -26,8 +38,12 @@ class Place:
         return sorted(name for name in self.all_names() if name.startswith(folder) and ".draft~" not in name)
 
     def plain(self, name):
-        """An object as the program `age` opens it."""
-        return subprocess.run(["age", "-d", "-i", self.key], input=self.read(name), capture_output=True, check=True).stdout
+        """An object as the program `age` opens it, and unpacked."""
+        data = subprocess.run(["age", "-d", "-i", self.key], input=self.read(name), capture_output=True, check=True).stdout
+        return unpack(data) if name.startswith("objects/") and self.format == 2 else data
+
+    @property
+    def format(self): return json.loads(self.read("repository").splitlines()[0])["format"]
 
     def holding(self, data):
         """The objects with exactly these bytes. Encryption adds less than 400 bytes to a small one."""
