@@ -39,7 +39,7 @@ package final class ChunkKeeper: Sendable {
     private let waiting = Atomic<Int>(0)
     /// See `ChunkOptions`.
     let roomRefusal: @Sendable (Int) -> HoldfastError?
-    let form: @Sendable () -> ChunkForm?
+    package let form: @Sendable () -> ChunkForm?
 
     init(
         store: ChunkStore, commands: any CommandPlane, writers: Int, readers: Int,

@@ -21,7 +21,7 @@ package struct ChunkOptions: Sendable {
     package let isFull: @Sendable () -> Bool
     /// Brings `roomRefusal` and `isFull` up to date. Blocks.
     package var lookAtDisk: @Sendable () -> Void = {}
-    /// The form that the files of chunks are to have. While it is nil, new files are raw, and none is converted. May block.
+    /// The form that the files of chunks are to have. While it is nil, new files are raw, and none is converted.
     package var form: @Sendable () -> ChunkForm? = { .raw }
     /// Whether the other voters that have room are a quorum. Asks them.
     package var othersHaveRoom: @Sendable () async -> Bool = { false }

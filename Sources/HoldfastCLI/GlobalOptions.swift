@@ -128,6 +128,7 @@ extension GlobalOptions {
         let settings = try ServeSettings(flags: [:], environment: ProcessInfo.processInfo.environment)
         try settings.set(.historyMilliseconds, &configuration.historyMilliseconds)
         try settings.set(.auditMilliseconds, &configuration.auditMilliseconds)
+        configuration.chunkForm = try settings.chunkForm()
         return configuration
     }
 

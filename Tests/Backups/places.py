@@ -39,7 +39,8 @@ class Place:
 
     def plain(self, name):
         """An object as the program `age` opens it, and unpacked."""
-        data = subprocess.run(["age", "-d", "-i", self.key], input=self.read(name), capture_output=True, check=True).stdout
+        age = ["age", "-d", "-i", self.key]
+        data = subprocess.run(age, input=self.read(name), capture_output=True, check=True).stdout
         return unpack(data) if name.startswith("objects/") and self.format == 2 else data
 
     @property

@@ -39,7 +39,8 @@ extension ChunkOptions {
         form = { [wanted = configuration.chunkForm] in
             guard wanted == .packed else { return wanted }
             // An older build would take a packed chunk for missing. The seal keeps it from opening the directory.
-            return min(Int(state.now.featureVersion), directory.formatVersion) >= FeatureVersion.fourth ? wanted : nil
+            let isActive = state.now.featureVersion >= FeatureVersion.fourth
+            return isActive && directory.formatVersion >= FeatureVersion.fourth ? wanted : nil
         }
         lookAtDisk = { space.measureNow() }
         othersHaveRoom = { await OtherDisks(of: state.now.members, besides: node, through: peers).haveRoom }

@@ -57,6 +57,7 @@ extension NodeParts {
         node.freeBytes = freeBytes
         node.usedBytes = diskUse.bytes
         node.roomBytes = space.roomBytes
+        if chunks.keeper.form() == .packed { node.packsChunks = true }
         node.voteWithheld = now.hasNoVote || now.standing == .started || now.isMoving
         node.protocolVersion = TransportLimits.protocolVersionMax
         node.featureVersion = seal.known

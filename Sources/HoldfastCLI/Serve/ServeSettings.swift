@@ -101,7 +101,7 @@ struct ServeSettings {
         try set(.snapshotBytesPerSecond, &configuration.snapshotBytesPerSecond)
         try set(.scrubMilliseconds, &configuration.scrubMilliseconds)
         try set(.scrubBytesPerSecond, &configuration.scrubBytesPerSecond)
-        if let form = values[.chunkForm] { configuration.chunkForm = try ChunkForm(form.text, from: form.origin) }
+        configuration.chunkForm = try chunkForm()
         if let text = values[.alertCommand]?.text, !text.isEmpty {
             let command = AlertCommand(text: text)
             configuration.onConditionChange = { try await command.send($0, of: $1) }
@@ -114,6 +114,12 @@ struct ServeSettings {
     func diskKey() throws(Failure) -> DiskKey? {
         let file = values[.keyFile]?.text
         return try truth(.encrypt) ?? (file != nil) ? DiskKey(file: file) : nil
+    }
+
+    /// How models lie on the disk.
+    func chunkForm() throws(Failure) -> ChunkForm {
+        guard let value = values[.chunkForm] else { return .raw }
+        return try ChunkForm(value.text, from: value.origin)
     }
 
     /// The log level, or nil where nothing says.

@@ -51,6 +51,8 @@ public struct ClusterStatus: Codable, Sendable, Hashable {
         public var usedBytes: UInt64?
         /// Bytes of models that it can still take; nil if it did not answer.
         public var roomBytes: UInt64?
+        /// True if it packs new models, so that `roomBytes` holds more than their size.
+        public var packsChunks: Bool?
         /// Whether its vote does not count yet: it has just started and not heard the others, or they repair its log.
         public var voteWithheld = false
         /// The days until its certificate ends, rounded; nil if it did not answer. A node renews it by itself.
