@@ -46,12 +46,17 @@ class Store:
 
     def push(self, name: str, source: Path | Mapping[str, Any], *, labels: Mapping[str, object] | None = None,
              message: str | None = None, include: Sequence[str] = (), exclude: Sequence[str] = (),
+             base: Reference | None = None, keep: int | None = None, now: bool = False,
              progress: bool | None = None) -> Version:
         """Publishes a directory, a file, or a dict of arrays as NAME@VERSION, or as the next version of NAME.
 
         A dict may have NumPy's arrays and PyTorch's tensors. It becomes model.safetensors, by way of a temporary file.
         Only bytes that the store lacks are sent. If nothing has changed, the result is the version that exists.
         `include` and `exclude` are patterns for the files of a directory, such as "*.bin".
+
+        A standby gets the new version as its difference to the newest one of NAME, or to `base`, such as the model
+        that a fine-tune began with. With `keep`, all but the newest so many versions are then deleted, except those
+        with an alias. Their bytes are freed after a day, or at once with `now`.
         """
         if isinstance(source, Mapping):
             with tempfile.TemporaryDirectory(prefix="holdfast-") as folder:
@@ -61,11 +66,13 @@ class Store:
                     kind = ResourceExhausted if error.errno in (errno.ENOSPC, errno.EDQUOT, errno.EFBIG) else Error
                     raise kind(f"The arrays cannot be written to '{folder}': {error.strerror}. Set TMPDIR to another "
                                "directory.") from error
-                return self.push(name, folder, labels=labels, message=message, progress=progress)
+                return self.push(name, folder, labels=labels, message=message, base=base, keep=keep, now=now,
+                                 progress=progress)
         texts = {key: str(value) for key, value in (labels or {}).items()}
         if any("=" in key for key in texts):
             raise InvalidArgument("The key of a label cannot have '='.")
         options = option("message", message) + option("label", *(f"{key}={text}" for key, text in texts.items()))
+        options += option("base", base and _text(base)) + option("keep", keep) + ["--now"] * now
         for word, patterns in (("include", include), ("exclude", exclude)):
             options += option(word, *([patterns] if isinstance(patterns, str) else patterns))
         with Bar(f"push {name}", progress) as bar:
