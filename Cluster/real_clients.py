@@ -90,8 +90,8 @@ def install(name: str, place: pathlib.Path) -> None:
         call(place / "bin/pip", "install", "--quiet", "--only-binary", ":all:", *SETS[name])
         return
     call(sys.executable, "-m", "venv", "--clear", "--without-pip", place)
-    if name == "hub2":
-        # The Run:ai streamer needs PyTorch, and PyPI's own build would bring gigabytes of CUDA.
+    if name in ("hub2", "example-steps"):
+        # The Run:ai streamer and the training need PyTorch, and PyPI's own build would bring gigabytes of CUDA.
         try:
             from_pypi(place, TORCH)
         except Missing:

@@ -58,6 +58,10 @@ class Cluster:
         self.work = work
         self.program = os.environ["HOLDFAST_PROGRAM"]
         self.endpoints = dict(enumerate(free_addresses(3), 1))
+        # Where the members dial each node, and how the administrator reaches them.
+        self.members = dict(self.endpoints)
+        self.variables = {"HOLDFAST_ENDPOINT": ",".join(self.endpoints.values()),
+                          "HOLDFAST_TOKEN_FILE": str(self.directory(1) / "admin.token")}
         self.nodes: dict[int, subprocess.Popen[bytes]] = {}
         self.processes: list[subprocess.Popen[bytes]] = []
 
@@ -66,7 +70,8 @@ class Cluster:
 
     def call(self, *words: str | Path) -> str:
         """Runs a verb of the program as the administrator, and returns its output."""
-        done = subprocess.run([self.program, *words], stdin=subprocess.DEVNULL, capture_output=True, text=True)
+        done = subprocess.run([self.program, *words], stdin=subprocess.DEVNULL, capture_output=True, text=True,
+                              env=os.environ | self.variables)
         check(done.returncode == 0, f"`holdfast {words[0]} {words[1]}` ended with {done.returncode}: {done.stderr}")
         return done.stdout.strip()
 
@@ -90,6 +95,8 @@ class Cluster:
 
     def start(self, node: int, *options: str) -> None:
         """Starts a node, and does not wait for it."""
+        if self.members[node] != self.endpoints[node]:
+            options += ("--listen", self.endpoints[node])
         self.nodes[node] = self.spawn(f"node-{node}", self.program, "serve", "--data", self.directory(node), *options)
 
     def kill(self, node: int) -> None:
@@ -110,8 +117,8 @@ class Cluster:
 
 
 @contextlib.contextmanager
-def three_nodes(name: str, *options: str) -> Iterator[Cluster]:
-    """Starts a new cluster with these options of `serve`.
+def three_nodes(name: str, *options: str, relay: Callable[[str], str] | None = None) -> Iterator[Cluster]:
+    """Starts a new cluster with these options of `serve`. `relay` gives each node the address that others dial.
 
     In this process and its children, `holdfast.connect()` then finds it.
     """
@@ -124,15 +131,15 @@ def three_nodes(name: str, *options: str) -> Iterator[Cluster]:
     os.environ["XDG_CONFIG_HOME"] = str(cluster.work / "config")
     try:
         secret = cluster.work / "secret"
-        members = ",".join(f"{node}={endpoint}" for node, endpoint in cluster.endpoints.items())
+        if relay:
+            cluster.members = {node: relay(endpoint) for node, endpoint in cluster.endpoints.items()}
+        members = ",".join(f"{node}={endpoint}" for node, endpoint in cluster.members.items())
         cluster.call("node", "secret", secret)
         for node in cluster.endpoints:
             cluster.call("node", "format", "--data", cluster.directory(node), "--id", str(node), "--cluster", name,
                          "--members", members, "--secret-file", secret)
             cluster.start(node, *options)
-        os.environ["HOLDFAST_ENDPOINT"] = ",".join(cluster.endpoints.values())
-        os.environ["HOLDFAST_TOKEN_FILE"] = str(cluster.directory(1) / "admin.token")
-        os.environ["HOLDFAST_TIMEOUT"] = str(PATIENCE_SECONDS)
+        os.environ.update(cluster.variables, HOLDFAST_TIMEOUT=str(PATIENCE_SECONDS))
         cluster.wait("ready")
         say(f"Three nodes run at {', '.join(cluster.endpoints.values())}.")
         yield cluster
