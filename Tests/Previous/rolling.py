@@ -1,0 +1,129 @@
+"""Clients, members, standbys and repositories of two releases move BF16 weights during a rolling upgrade."""
+
+import contextlib
+import os
+
+from sites import follow
+from weights import Weights, await_standby
+from world import Caller, World, eventually, expect, files_in, same, test
+
+PACKED = {"HOLDFAST_CHUNK_FORM": "packed"}
+
+
+class Client(Caller):
+    """The program of `release` at a site."""
+
+    def __init__(self, release, site): self.release, self.site, self.path = release, site, release.path
+
+    def begin(self, *arguments):
+        endpoints = ",".join(node.endpoint for node in self.site.nodes)
+        return self.release.begin(*arguments, HOLDFAST_TOKEN=self.site.token, HOLDFAST_ENDPOINT=endpoints)
+
+
+class Upgrade:
+    """Two sites and a repository, which the old release has made. Each release is a `World`."""
+
+    def __init__(self, old, new):
+        self.old, self.new, self.weights = old, new, Weights(new)
+        self.primary, self.standby = old.site(3), old.site()
+        follow(self.standby, self.primary)
+        self.standby.token = self.primary.token
+        self.pulled, self.pulled_by_old, self.followed = new.path("pulled"), new.path("pulled"), new.path("followed")
+        self.source, self.repositories = None, {}
+        self.add_repository("old", old)
+
+    def add_repository(self, name, release):
+        url = f"file://{self.new.path('repository')}"
+        key = Client(release, self.primary).json("backup", "init", url, "--name", name, "--paused")["key"]
+        self.repositories[name] = ["--repository", url, "--key", self.new.key_file(key)]
+
+    def restart(self, site, node, release):
+        node.kill()
+        node.start(release.program, environment=PACKED if release is self.new else None)
+        site("cluster", "status", "--wait", "ready")
+
+    def exchange(self):
+        """Each release pushes steps, and each takes over the directory that the other has filled."""
+        old, new = self.old, self.new
+        for pusher, reader in ((old, new), (new, new), (new, old)):
+            self.source = self.weights.step().save()
+            Client(pusher, self.primary)("model", "push", "m", self.source, "--keep", 3)
+            await_standby(self.primary, self.standby)
+            Client(reader, self.primary)("model", "pull", "m", self.pulled)
+            Client(old, self.standby)("model", "pull", "m", self.pulled_by_old, "--stale")
+            Client(new, self.standby)("model", "follow", "m@latest", self.followed, "--once", "--stale")
+            for directory in (self.pulled, self.pulled_by_old, self.followed / "current"):
+                expect(files_in(directory) == files_in(self.source), f"{directory} has other bytes than were pushed")
+
+    def restores(self, name, *releases):
+        self.primary("backup", "run", "--repository", name)
+        for release in releases:
+            directory = release.path("restored")
+            release("backup", "restore", "--data", directory, *self.repositories[name])
+            expect(release.pull("m", "--local", directory) == files_in(self.source), "a restore gave other bytes")
+
+    def packed_files(self): return [file for node in self.primary.nodes for file in node.directory.glob("chunks/*/*.p")]
+
+    def upgrade_standby(self):
+        self.restart(self.standby, self.standby.nodes[0], self.new)
+        self.exchange()
+
+    def upgrade_primary(self):
+        site, (first, *others) = self.primary, self.primary.nodes
+        self.restart(site, first, self.new)
+        for leader in (others[0], first):
+            site("cluster", "transfer-leader", leader.number)
+            self.exchange()
+        self.add_repository("mixed", self.new)
+        self.restores("mixed", self.old)
+        same(self.packed_files(), [], "beside old members, the packed files are")
+        self.restart(site, first, self.old)
+        self.exchange()
+        for node in site.nodes:
+            self.restart(site, node, self.new)
+        self.exchange()
+
+    def finish(self):
+        def is_packed():
+            self.primary("cluster", "scrub")
+            return self.packed_files()
+        eventually("the primary had packed its chunks", is_packed)
+        self.exchange()
+        self.restores("old", self.old, self.new)
+        self.add_repository("new", self.new)
+        self.restores("new", self.new)
+        before = Client(self.new, self.standby).json("site", "status")["wireBytes"]
+        Client(self.new, self.primary)("model", "push", "m", self.weights.step().save())
+        await_standby(self.primary, self.standby)
+        crossed = Client(self.new, self.standby).json("site", "status")["wireBytes"] - before
+        expect(0 < crossed < self.weights.size / 100, f"after the upgrade, a step took {crossed} bytes")
+
+
+@contextlib.contextmanager
+def upgrading(world):
+    old = World(os.environ["HOLDFAST_PREVIOUS"], world.work / "old", keeps_data=True)
+    try:
+        upgrade = Upgrade(old, world)
+        upgrade.exchange()
+        upgrade.restores("old", old, world)
+        yield upgrade
+        upgrade.finish()
+    finally:
+        ended = old.close()
+    same(ended, [], "the nodes that ended by themselves are")
+
+
+@test
+def weights_cross_while_the_standby_is_upgraded_first(world):
+    """The new standby follows an old primary, and then a mixed one."""
+    with upgrading(world) as upgrade:
+        upgrade.upgrade_standby()
+        upgrade.upgrade_primary()
+
+
+@test
+def weights_cross_while_the_primary_is_upgraded_first(world):
+    """The old standby follows a mixed primary, and then a new one."""
+    with upgrading(world) as upgrade:
+        upgrade.upgrade_primary()
+        upgrade.upgrade_standby()
