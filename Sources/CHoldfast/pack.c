@@ -97,17 +97,19 @@ static void put_judged_plane(writer *w, const uint8_t *plane, size_t count, bool
     put_plane(w, plane, count, same < 1.1 ? as_is : huffman, repeats || same > 150);
 }
 
-// How a block is packed. `repeats` says that runs of its bytes occur again, and `how` serves `method_bytes`.
+// How a block is packed. `repeats` says that runs of its bytes occur again, and `how` codes a block that is not split.
 typedef struct { pack_method method; size_t width; coding how; bool repeats; } plan;
+
+static bool is_split(plan p) { return p.method != method_values || p.width > 1; }
 
 static void put_segment(writer *w, plan p, const uint8_t *raw, const uint8_t *base, size_t length, pack_list list) {
     put_number(w, 1, p.method), put_number(w, 1, p.width), put_number(w, 4, length);
-    if (p.method == method_bytes) return put_plane(w, raw, length, p.how, false);
+    if (!is_split(p)) return put_plane(w, raw, length, p.how, false);
     size_t count = p.method == method_sparse ? list.changes : length / p.width;
     if (p.method == method_sparse) {
         put_number(w, 4, list.gaps), put_number(w, 4, list.changes);
         put_judged_plane(w, w->space->gaps, list.gaps, false);
-    } else chf_pack_split((pack_values){p.width, count, base, w->vectors}, raw, w->space);
+    } else chf_pack_split((pack_values){p.width, count, base, p.method == method_rotated, w->vectors}, raw, w->space);
     for (size_t k = 0; k < p.width; k++) put_judged_plane(w, w->space->planes[k], count, p.repeats);
 }
 
@@ -117,18 +119,20 @@ static plan plan_block(const writer *w, const uint8_t *raw, const uint8_t *base,
     if (base) {
         size_t seen = 0, changed = 0, step = (length / 256 | 4) / width * width;
         for (size_t i = 0; i + width <= length; i += step) seen++, changed += memcmp(raw + i, base + i, width) != 0;
-        return (plan){2 * changed < seen ? method_sparse : method_dense, width};
+        return (plan){4 * changed < 3 * seen ? method_sparse : method_dense, width};
     }
     // Below a sameness of 1.6 lie random and most quantised data. They would lose a 16th of their size at best.
-    plan bytes = {method_bytes, 1, level_1};
+    plan bytes = {method_values, 1, level_1};
     if (width == 1 && (sameness(&s) >= 1.6 || length <= probe_bytes)) return bytes;
     size_t count = length < probe_bytes ? length / width * width : probe_bytes;
     const uint8_t *probe = raw + (length - count) / 8 * 4;
     uint8_t *spare = w->space->gaps;
-    bool repeats = compress(w->space, repeats_only, spare, plane_max, probe, count) < count - count / 16;
-    if (width == 1) return repeats ? bytes : (plan){method_bytes, 1, as_is};
-    plan values = {method_values, width, .repeats = repeats};
-    if (!repeats) return values;
+    size_t unrepeated = compress(w->space, repeats_only, spare, plane_max, probe, count);
+    if (width == 1) return unrepeated < count - count / 16 ? bytes : (plan){method_values, 1, as_is};
+    // F32 that was made from 16 bits has a plane of zeros. The rotation would put the signs there, and take more time.
+    bool rotates = s.counts[0][0] < s.total / 4;
+    plan values = {rotates ? method_rotated : method_values, width, .repeats = unrepeated < count - count / 4};
+    if (!values.repeats) return values;
     writer trial = {spare, spare + plane_max, false, w->vectors, w->space};
     put_segment(&trial, values, probe, NULL, count, (pack_list){0});
     return compress(w->space, level_1, spare, plane_max, probe, count) <= (size_t)(trial.at - spare) ? bytes : values;
@@ -147,14 +151,14 @@ static size_t put_chunk(writer w, const uint8_t *raw, const uint8_t *base, size_
         // A block adds at most one gap for each byte, and the values before it one for each `gap_more`.
         bool has_room = list.gaps + block_bytes + count / gap_more < plane_max;
         bool joins = length && next.method == open.method && next.width == open.width && next.how == open.how &&
-                     (open.method == method_bytes || (open.method == method_sparse && has_room));
+                     (!is_split(open) || (open.method == method_sparse && has_room));
         if (end > start && !joins) {
             put_segment(&w, open, raw + start, base ? base + start : NULL, end - start, list);
             start = end, list = (pack_list){0};
         }
         open = next, length -= length % open.width;
-        if (open.method == method_sparse)
-            chf_pack_list((pack_values){open.width, length / open.width, base + end, w.vectors}, raw + end, &list, w.space);
+        pack_values values = {open.width, length / open.width, base ? base + end : NULL, false, w.vectors};
+        if (open.method == method_sparse) chf_pack_list(values, raw + end, &list, w.space);
         end += length;
     }
     size_t written = w.is_full ? 0 : w.at - head;

@@ -8,9 +8,9 @@
 _Static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "The codec reads values as the processor does.");
 
 enum { form_alone = 2, form_difference = 3 };
-// What the planes of a segment hold: its bytes, its rotated values, all differences, or the differences that are not 0.
-typedef enum { method_bytes, method_values, method_dense, method_sparse } pack_method;
-// A plane has at most `plane_max` bytes, except with `method_bytes`. The gap `gap_more` is followed by another gap.
+// What the planes of a segment hold: its values, as they are or rotated; all differences; or those that are not 0.
+typedef enum { method_values, method_rotated, method_dense, method_sparse } pack_method;
+// A plane has at most `plane_max` bytes, unless it is the segment itself. The gap `gap_more` is followed by another gap.
 enum { plane_max = 512 << 10, gap_more = 255 };
 
 // The memory of one call. Only the pages that are used cost anything.
@@ -26,7 +26,7 @@ void chf_pack_return_space(pack_space *space);
 typedef struct {
     size_t width, count;
     const uint8_t *base;
-    bool vectors;
+    bool rotates, vectors;
 } pack_values;
 // How far the list of a sparse segment has come. `unchanged` values have passed since the last change.
 typedef struct { size_t gaps, changes, unchanged; } pack_list;

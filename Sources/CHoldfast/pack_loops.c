@@ -27,8 +27,8 @@ INLINE uint32_t add(uint32_t difference, uint32_t base, size_t width) {
 static void split_plainly(pack_values v, size_t from, size_t to, const uint8_t *raw, pack_space *space) {
     for (size_t i = from; i < to; i++) {
         uint32_t value = load(raw + i * v.width, v.width);
-        value = v.base ? subtract(value, load(v.base + i * v.width, v.width), v.width)
-                       : value << 1 | raw[(i ? i : v.count) * v.width - 1] >> 7;
+        if (v.base) value = subtract(value, load(v.base + i * v.width, v.width), v.width);
+        if (v.rotates) value = value << 1 | raw[(i ? i : v.count) * v.width - 1] >> 7;
         for (size_t k = 0; k < v.width; k++) space->planes[k][i] = value >> 8 * k;
     }
 }
@@ -54,11 +54,12 @@ typedef bool lanes1 __attribute__((ext_vector_type(lanes)));
     static size_t split_##T(pack_values v, const uint8_t *raw, pack_space *space) { \
         size_t i = 1; \
         for (; i + lanes <= v.count; i += lanes) { \
+            __builtin_prefetch(raw + i * W + 2048); \
             T x = *(const T *)(raw + i * W); \
             if (v.base) { \
                 T base = *(const T *)(v.base + i * W); \
                 x = ORDERED(x, top) - ORDERED(base, top), x = ZIGZAG(x, top); \
-            } else x = x << 1 | *(const T *)(raw + i * W - W) >> top; \
+            } else if (v.rotates) x = x << 1 | *(const T *)(raw + i * W - W) >> top; \
             *(lanes8 *)(space->planes[0] + i) = AS(lanes8, x); \
             if (W > 1) *(lanes8 *)(space->planes[1] + i) = AS(lanes8, x >> 8 % (8 * W)); \
             if (W > 2) *(lanes8 *)(space->planes[2] + i) = AS(lanes8, x >> 16 % (8 * W)); \
@@ -74,8 +75,9 @@ typedef bool lanes1 __attribute__((ext_vector_type(lanes)));
             if (W > 2) x |= PLANE(T, 2, i) << 16 % (8 * W) | PLANE(T, 3, i) << 24 % (8 * W); \
             if (v.base) { \
                 T base = *(const T *)(v.base + i * W); \
-                x = ORDERED(base, top) + UNZIGZAG(x), *(T *)(raw + i * W) = UNORDERED(x, top); \
-            } else *(T *)(raw + i * W) = x >> 1 | PLANE(T, 0, i + 1) << top; \
+                x = ORDERED(base, top) + UNZIGZAG(x), x = UNORDERED(x, top); \
+            } else if (v.rotates) x = x >> 1 | PLANE(T, 0, i + 1) << top; \
+            *(T *)(raw + i * W) = x; \
         } \
         return i; \
     } \
@@ -103,8 +105,8 @@ void chf_pack_join(pack_values v, const uint8_t *const *planes, uint8_t *raw) {
     for (size_t i = v.vectors ? FOR_WIDTH(join)(v, planes, raw) : 0; i < v.count; i++) {
         uint32_t value = 0;
         for (size_t k = 0; k < v.width; k++) value |= (uint32_t)planes[k][i] << 8 * k;
-        value = v.base ? add(value, load(v.base + i * v.width, v.width), v.width)
-                       : value >> 1 | (uint32_t)planes[0][i + 1 < v.count ? i + 1 : 0] << (8 * v.width - 1);
+        if (v.base) value = add(value, load(v.base + i * v.width, v.width), v.width);
+        if (v.rotates) value = value >> 1 | (uint32_t)planes[0][i + 1 < v.count ? i + 1 : 0] << (8 * v.width - 1);
         for (size_t k = 0; k < v.width; k++) raw[i * v.width + k] = value >> 8 * k;
     }
 }

@@ -28,14 +28,14 @@ static const uint8_t *read_plane(reader *r, size_t count, uint8_t *to, pack_spac
 static size_t read_segment(reader *r, const uint8_t *base, uint8_t *raw, size_t room, bool vectors, pack_space *space) {
     size_t method, width, length;
     if (!read_number(r, 1, &method) || !read_number(r, 1, &width) || !read_number(r, 4, &length)) return 0;
-    if (method > (base ? method_sparse : method_values) || (width != 1 && width != 2 && width != 4)) return 0;
+    if (method > (base ? method_sparse : method_rotated) || (width != 1 && width != 2 && width != 4)) return 0;
     if (length > room || length % width) return 0;
-    if (method == method_bytes) {
-        const uint8_t *plane = width == 1 ? read_plane(r, length, raw, space) : NULL;
+    if (method == method_values && width == 1) {
+        const uint8_t *plane = read_plane(r, length, raw, space);
         if (plane && plane != raw) memcpy(raw, plane, length);
         return plane ? length : 0;
     }
-    pack_values values = {width, length / width, method == method_values ? NULL : base, vectors};
+    pack_values values = {width, length / width, method >= method_dense ? base : NULL, method == method_rotated, vectors};
     pack_list list = {.changes = values.count};
     const uint8_t *gaps = NULL, *planes[4];
     if (method == method_sparse) {

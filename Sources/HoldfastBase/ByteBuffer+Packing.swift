@@ -5,7 +5,9 @@ internal import Storage
 extension ByteBuffer {
     /// The packed form, which may be the difference to `base`. Nil if packing does not pay.
     package func packed(against base: ByteBuffer? = nil) -> ByteBuffer? {
-        converted(against: base, room: readableBytes) { ChunkCodec.pack($0, base: $1, into: $2) }
+        let packed = converted(against: base, room: readableBytes) { ChunkCodec.pack($0, base: $1, into: $2) }
+        // A small difference that is kept must not hold the memory of a whole chunk.
+        return packed.map { $0.readableBytes > readableBytes / 2 ? $0 : ByteBuffer(bytes: $0.readableBytesView) }
     }
 
     /// The chunk of this packed form. Nil if it is malformed, or lacks its base. The caller checks the chunk's name.
