@@ -179,7 +179,7 @@ if Context.environment["HOLDFAST_FUZZ"] == "1" {
     package.targets.append(
         .executableTarget(
             name: "Fuzz", dependencies: (counted + ["TestRows"]).map { .byName(name: $0) } + nio, path: "Tests/Fuzz",
-            exclude: ["Corpus"],
+            exclude: ["Corpus", "codec.c"],
             swiftSettings: [.unsafeFlags(["-sanitize=fuzzer", "-parse-as-library"])],
             linkerSettings: [.unsafeFlags(["-sanitize=fuzzer", "-use-ld=lld"])]))
 }
