@@ -72,7 +72,9 @@ import Testing
 
     @Test(arguments: [1, 2, 4]) func `zeros of both signs, infinities and NaNs keep their bits`(width: Int) {
         // 0, the least number, infinity as F16 and as BF16 or F32, and three NaNs; each with both signs.
-        let positive: [UInt32] = [0, 1 << (32 - 8 * width), 0x7C00_0000, 0x7F80_0000, 0x7FC0_0000, 0x7F81_0001, .max >> 1]
+        let positive: [UInt32] = [
+            0, 1 << (32 - 8 * width), 0x7C00_0000, 0x7F80_0000, 0x7FC0_0000, 0x7F81_0001, .max >> 1,
+        ]
         let values = (positive + positive.map { $0 | 1 << 31 }).map { bits in
             withUnsafeBytes(of: bits.littleEndian) { Array($0.suffix(width)) }
         }
