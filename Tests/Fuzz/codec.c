@@ -24,12 +24,12 @@ static void decode(const uint8_t *input, size_t count) {
     // A wrong length of the whole would stop nearly every input.
     if (count >= CHF_PACK_HEAD_BYTES) memcpy(packed + 5, &(uint32_t){count}, 4);
     if (chf_pack_read_head(packed, count, &head)) {
-        uint8_t *base = copy(noise, head.raw), *one = malloc(head.raw), *other = malloc(head.raw);
+        uint8_t *base = noise + sizeof noise - head.raw, *one = malloc(head.raw), *other = malloc(head.raw);
         int is_whole = chf_unpack(one, head.raw, packed, count, base, 1);
         assert(is_whole == chf_unpack(other, head.raw, packed, count, base, 0));
         assert(!is_whole || memcmp(one, other, head.raw) == 0);
         assert(!head.is_difference || !chf_unpack(one, head.raw, packed, count, NULL, 1));
-        free(base), free(one), free(other);
+        free(one), free(other);
     }
     free(packed);
 }
