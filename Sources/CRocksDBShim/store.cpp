@@ -2,10 +2,10 @@
 
 #include <rocksdb/convenience.h>
 #include <rocksdb/filter_policy.h>
+#include <rocksdb/memtablerep.h>
 #include <rocksdb/table.h>
 #include <rocksdb/utilities/checkpoint.h>
 #include <rocksdb/version.h>
-#include <rocksdb/write_batch.h>
 
 #include <algorithm>
 #include <chrono>
@@ -77,6 +77,8 @@ static rocksdb::Options make_options(const hfr_options &given, hfr_store &store)
     options.max_background_jobs = given.background_jobs_max;
     options.max_open_files = given.open_files_max;
     options.allow_concurrent_memtable_write = false;  // One thread applies; the simpler insert is the cheaper one.
+    options.memtable_factory.reset(make_buffer_factory());
+    options.memtable_insert_with_hint_prefix_extractor = store.hints;
     options.level_compaction_dynamic_level_bytes = true;
     options.target_file_size_base = 32 << 20;
     // Not zstd: with a million keys, it took a third of the nodes' processor time.
@@ -180,13 +182,6 @@ hfr_store *hfr_open(const char *path, const hfr_options *given, hfr_status *stat
 void hfr_close(hfr_store *store) {
     (void)store->database->Close();
     delete store;
-}
-
-bool hfr_write(hfr_store *store, const void *bytes, size_t count, hfr_status *status) {
-    rocksdb::WriteOptions options;
-    options.disableWAL = true;
-    rocksdb::WriteBatch batch(std::string(static_cast<const char *>(bytes), count));
-    return report(store->database->Write(options, &batch), status);
 }
 
 bool hfr_flush(hfr_store *store, hfr_status *status) {

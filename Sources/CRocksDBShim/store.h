@@ -43,6 +43,20 @@ size_t row_prefix(const char *bytes, size_t count);
 
 const rocksdb::SliceTransform *make_row_prefix_transform();
 
+// Has RocksDB remember where the last row of each kind went into its buffer. The first byte of a key is its kind.
+struct InsertHints final : rocksdb::SliceTransform {
+    // Batches that delete a range and are being written. They must get no hints: RocksDB 7.8 would share one hint
+    // between its list of rows and its list of ranges, and lose rows (facebook/rocksdb pull request 12558).
+    std::atomic<int> range_deletions{0};
+
+    const char *Name() const override { return "holdfast.InsertHints"; }
+    bool InDomain(const rocksdb::Slice &key) const override { return !key.empty() && range_deletions == 0; }
+    rocksdb::Slice Transform(const rocksdb::Slice &key) const override { return rocksdb::Slice(key.data(), 1); }
+};
+
+// Makes the buffers that take writes: RocksDB's skip lists, with a quicker comparison of keys.
+rocksdb::MemTableRepFactory *make_buffer_factory();
+
 // The operating system as RocksDB sees it: a checkpoint also works without hard links.
 rocksdb::Env *environment();
 
@@ -55,5 +69,6 @@ struct hfr_store {
     std::unique_ptr<rocksdb::DB> database;
     std::shared_ptr<rocksdb::Cache> cache;
     std::shared_ptr<holdfast_rocks::BackgroundState> background;
+    std::shared_ptr<holdfast_rocks::InsertHints> hints = std::make_shared<holdfast_rocks::InsertHints>();
     bool has_prefixes;
 };
