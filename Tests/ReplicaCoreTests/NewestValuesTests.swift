@@ -53,7 +53,7 @@ import Testing
         #expect(newest.answer("a".asBytes) == nil)
     }
 
-    @Test func `the values take no more memory than they may`() throws {
+    @Test func `the values take no more memory than they may, and most stay when it is full`() throws {
         var replica = try TestReplica()
         var newest = NewestValues(bytesMax: 10_000)
         let keys = (0..<100).map { "key-\($0)" }
@@ -61,6 +61,6 @@ import Testing
             _ = try replica.put(key, String(repeating: "x", count: 1_000))
             try read(key, of: replica, into: &newest)
         }
-        #expect((1..<10).contains(keys.count { newest.answer($0.asBytes) != nil }))
+        #expect((6...7).contains(keys.count { newest.answer($0.asBytes) != nil }))
     }
 }

@@ -52,7 +52,7 @@ package struct NewestValues: Sendable {
     package mutating func resume(at revision: UInt64, after changes: [KeyChange]?) {
         self.revision = revision
         isPaused = false
-        guard let changes else { return removeAll() }
+        guard let changes else { return (values, bytes) = ([:], 0) }
         guard !values.isEmpty else { return }
         for change in changes where change.space == .user {
             guard let old = remove(change.kv.key), !change.isDeletion, Self.fits(change.kv) else { continue }
@@ -62,9 +62,13 @@ package struct NewestValues: Sendable {
         }
     }
 
-    /// Keeps (3). When there is no room, all values go: a key that is read often is back after one read.
+    /// Keeps (3). When there is no room, an eighth of the values goes: a key that is read often is back after one read.
     private mutating func keep(_ value: KeyValue) {
-        if bytes + Self.cost(of: value) > bytesMax { removeAll() }
+        while bytes + Self.cost(of: value) > bytesMax, !values.isEmpty {
+            // Every eighth one, and not the first eighth: the rest of the hash table would become ever more crowded.
+            let dropped = values.keys.enumerated().compactMap { $0.offset % 8 == 0 ? $0.element : nil }
+            for key in dropped { remove(key.bytes) }
+        }
         values[HashedBytes(value.key)] = value
         bytes += Self.cost(of: value)
     }
@@ -75,8 +79,6 @@ package struct NewestValues: Sendable {
         bytes -= Self.cost(of: old)
         return old
     }
-
-    private mutating func removeAll() { (values, bytes) = ([:], 0) }
 
     private static func fits(_ value: KeyValue) -> Bool { value.value.count <= Limits.newestValueBytesMax }
 
