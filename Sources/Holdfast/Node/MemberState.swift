@@ -151,6 +151,9 @@ final class MemberState: Sendable {
     /// Tokens and roles. This copies less than `now`.
     var access: AccessTable { values.withLock { $0.accessTable } }
 
+    /// The configuration applied last. This copies less than `now`.
+    var members: Members { values.withLock { $0.replicated.members } }
+
     /// What a sender may do now.
     func rights(of sender: Sender) -> Rights { access.rights(of: sender.who, at: WallClock.milliseconds) }
 

@@ -8,7 +8,7 @@ extension Applier {
     /// Why a sender is refused at a time, if so.
     func refusal(of needed: Access, for who: Sender.Who, at time: UInt64) -> Refusal? {
         // Only tokens are in the news, and a standby's own commands must stay cheap.
-        guard case .token = who else { return access.refusal(of: needed, for: who, at: time) }
+        guard case .token = who, site.role == .standby else { return access.refusal(of: needed, for: who, at: time) }
         return access.withNews(of: site, at: state.revision).refusal(of: needed, for: who, at: time)
     }
 

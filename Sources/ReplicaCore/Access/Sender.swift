@@ -33,6 +33,8 @@ package struct Sender: Sendable, Hashable {
             : String(decoding: address.utf8.filter(Self.isPrintable).prefix(Self.addressBytesMax), as: UTF8.self)
     }
 
+    private init(_ who: Who, checkedAddress: String) { (self.who, address) = (who, checkedAddress) }
+
     /// Nil for a sender without a token. Members and owners share what belongs to one of them, such as a client
     /// session: a follower passes on the writes of its owner.
     package var token: TokenID? { if case .token(let id) = who { id } else { nil } }
@@ -114,8 +116,10 @@ extension Sender: Coded {
     }
 
     package static func decode(from reader: inout ByteReader) throws(DecodeError) -> Sender {
-        let (who, address) = (try Who.decode(from: &reader), try reader.text())
-        guard isAddress(address) else { throw .invalid(what: "address of a sender") }
-        return Sender(who, address: address)
+        let (who, bytes) = (try Who.decode(from: &reader), try reader.string())
+        guard bytes.count <= addressBytesMax, bytes.allSatisfy(isPrintable) else {
+            throw .invalid(what: "address of a sender")
+        }
+        return Sender(who, checkedAddress: bytes.withUnsafeBufferPointer { String(decoding: $0, as: UTF8.self) })
     }
 }

@@ -50,10 +50,12 @@ package struct Digest: Hashable, Comparable, Sendable, CustomStringConvertible {
 
     /// Appends the 32 bytes.
     package func append(to bytes: inout [UInt8]) {
-        bytes.appendBigEndian(word0)
-        bytes.appendBigEndian(word1)
-        bytes.appendBigEndian(word2)
-        bytes.appendBigEndian(word3)
+        withUnsafeBytes { bytes.append(contentsOf: $0) }
+    }
+
+    /// Calls `body` with the 32 bytes.
+    func withUnsafeBytes(_ body: (UnsafeRawBufferPointer) -> Void) {
+        Swift.withUnsafeBytes(of: (word0.bigEndian, word1.bigEndian, word2.bigEndian, word3.bigEndian), body)
     }
 
     /// 64 lower-case hex digits.

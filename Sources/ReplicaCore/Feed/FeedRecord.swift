@@ -107,11 +107,12 @@ struct EffectLog {
         let start = row.count
         appendBody(to: &row)
         let result = (hash: row.withUnsafeBytes(digest), entryBytes: values.bytes.count + row.count - start + 4)
-        row.removeAll(keepingCapacity: true)
-        row.append(FeedRecord.format)
-        result.hash.append(to: &row)
-        ofValues.append(to: &row)
-        appendBody(to: &row)
+        // The format and the new hash take the place of the hash before and the revision. The rest is the same.
+        row.removeFirst(8 - 1)
+        row.withUnsafeMutableBytes { row in
+            row[0] = FeedRecord.format
+            result.hash.withUnsafeBytes { UnsafeMutableRawBufferPointer(rebasing: row[1...]).copyMemory(from: $0) }
+        }
         return result
     }
 

@@ -125,9 +125,6 @@ package struct WriteBatch: Sendable, Equatable {
 
     private mutating func setCount(_ count: UInt32) {
         self.count = count
-        bytes[8] = UInt8(truncatingIfNeeded: count)
-        bytes[9] = UInt8(truncatingIfNeeded: count >> 8)
-        bytes[10] = UInt8(truncatingIfNeeded: count >> 16)
-        bytes[11] = UInt8(truncatingIfNeeded: count >> 24)
+        bytes.withUnsafeMutableBytes { $0.storeBytes(of: count.littleEndian, toByteOffset: 8, as: UInt32.self) }
     }
 }
