@@ -79,6 +79,12 @@ package enum Limits {
     package static let newestValuesBytesMax = 24 << 20
     /// `NewestValues` keeps only short values, because the control loop copies the value for each get.
     package static let newestValueBytesMax = 4 << 10
+    /// A follower keeps committed entries back for at most so many nanoseconds: some hundred puts under full load.
+    package static let heldTimeMax: Int64 = 20_000_000
+    /// It keeps back at most so many bytes of them. They take some milliseconds to apply.
+    package static let heldBytesMax = 256 << 10
+    /// For so many nanoseconds after a read, it keeps nothing back: more reads are likely.
+    package static let heldReadGap: Int64 = 1_000_000_000
     /// A group lists at most this many changed keys. If there are more, it says that any key may have changed.
     package static let listedChangesMax = 16_384
     /// Only this many bytes of a key decide which watches wake. So a write needs at most 129 look-ups.

@@ -73,6 +73,7 @@ extension Replica {
 
     /// Takes a read; a stale one goes to the read thread at once.
     func read(_ job: ReadJob, consistency: ReadConsistency) {
+        noteReader()
         switch consistency {
         // Whoever asks for a revision compares it in the job.
         case .stale, .atLeast:

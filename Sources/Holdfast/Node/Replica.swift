@@ -4,7 +4,8 @@ internal import RaftCore
 internal import ReplicaCore
 internal import Storage
 
-/// Carries out what a member's engine says, and tells the engine what happens: the shell around `Engine`, on the control loop. It decides nothing.
+/// Carries out what a member's engine says, and tells the engine what happens: the shell around `Engine`, on the control loop. It decides nothing,
+/// except how soon a follower hands entries to its apply thread (`HeldEntries`). To the engine, that thread is only slower.
 ///
 /// Everything that arrives together is one turn: frames of all sockets that were readable, ticks, word from other threads. The end of the turn is asked
 /// for once, behind them.
@@ -38,6 +39,11 @@ final class Replica: @unchecked Sendable {
     var readingCommands = ReadingCommands()
     /// Commands that were taken since the last turn, for the metric.
     var taken = 0
+
+    /// Committed entries that wait for more, at a follower where nobody reads.
+    private var held = HeldEntries()
+    /// Until then more reads are expected, so no entries are held.
+    private var readersEnd = NIODeadline.distantPast
 
     /// Why nothing is answered from the rows here; nil as a rule.
     private var quarantine: HoldfastError?
@@ -132,6 +138,7 @@ final class Replica: @unchecked Sendable {
         }
         outputs.removeAll(keepingCapacity: true)
         isCarryingOut = false
+        if !held.isEmpty, !isIdleFollower { applyHeld() }
         if engine.isTurnDue { turn() }
     }
 
@@ -172,7 +179,7 @@ final class Replica: @unchecked Sendable {
         switch output {
         case .send(let message): if !peers.send(message) { take(.undelivered(message.to)) }
         case .write(let operation): log.submit(operation)
-        case .apply(let entries): applyLane.submit(entries)
+        case .apply(let entries): apply(entries)
         case .answer(let ticket, let answer): self.answer(waiting.take(ticket), answer)
         case .serve(let tickets): serve(tickets)
         case .readLog(let node, let first, let last, let bytesMax):
@@ -189,7 +196,9 @@ final class Replica: @unchecked Sendable {
         case .fetch(let message): fetchSnapshot(message)
         case .cancelFetch: incoming.task?.cancel()
         case .dropFetched: dropFetched()
-        case .install: installSnapshot()
+        case .install:
+            applyHeld()
+            installSnapshot()
         case .installEnded: installEnded()
         case .refuseSnapshot(let index, let isBad, let leader):
             peers.sendSnapshotRefusal(SnapshotRefusal(index: index, isBad: isBad), to: leader)
@@ -261,6 +270,31 @@ final class Replica: @unchecked Sendable {
                 "node": "\(message.from)", "kind": "\(message.kind)", "term": "\(message.term)",
                 "index": "\(message.index)", "reason": "\(why)",
             ])
+    }
+
+    // MARK: Entries that wait
+
+    /// Whether this node only follows, and nobody waits for its engine.
+    private var isIdleFollower: Bool { raft.role == .follower && waiting.count == 0 && engine.refusal == nil }
+
+    /// Somebody reads or begins to watch here: from now on, entries are applied at once.
+    func noteReader() {
+        readersEnd = .now() + .nanoseconds(Limits.heldReadGap)
+        applyHeld()
+    }
+
+    private func apply(_ entries: [Entry]) {
+        guard isIdleFollower, readersEnd < .now(), inbox.member?.watches.isEmpty == true else {
+            applyHeld()
+            return applyLane.submit(entries)
+        }
+        let isFirst = held.isEmpty
+        guard held.append(entries) else { return applyHeld() }
+        if isFirst { loop.assumeIsolated().scheduleTask(in: .nanoseconds(Limits.heldTimeMax)) { self.applyHeld() } }
+    }
+
+    private func applyHeld() {
+        if !held.isEmpty { applyLane.submit(held.removeAll()) }
     }
 
     // MARK: The state of this node

@@ -86,6 +86,9 @@ final class WatchHub: @unchecked Sendable {
         self.revision = revision
     }
 
+    /// Whether nobody watches at this node.
+    var isEmpty: Bool { watches.isEmpty }
+
     /// Starts a watch; throws `overloaded` where there are too many. Answers the number by which to stop it.
     ///
     /// - Parameter isHeld: it reads nothing before `release`.

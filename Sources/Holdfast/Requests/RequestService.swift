@@ -183,7 +183,7 @@ final class RequestService: @unchecked Sendable {
         }
         // Only the leader decides: another node's caller goes to the leader.
         if envelope.command.needsRoom, replica.raft.role == .leader,
-            let refusal = space.refusal(of: envelope.command, bytes: bytes.count, members: state.now.members)
+            let refusal = space.refusal(of: envelope.command, bytes: bytes.count, members: state.members)
         {
             throw refusal
         }
@@ -326,6 +326,7 @@ final class RequestService: @unchecked Sendable {
         if let refusal = state.now.fenceOfRevisions { throw refusal }
         let isFar = Leaps.isFar(request.from, above: watches.revision)
         let number = try watches.begin(request, sink: sink, isHeld: isFar)
+        replica.noteReader()
         guard isFar else { return number }
         let known = Reply.local { [watches, loop = replica.loop] result in
             // Without a leader nobody can tell. Then the watch waits for that revision.

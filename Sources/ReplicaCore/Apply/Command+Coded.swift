@@ -32,6 +32,9 @@ extension Command: Coded {
         static let automation: UInt8 = 72
     }
 
+    /// Whether a command that begins with this byte writes users' keys.
+    static func writesKeys(tag: UInt8) -> Bool { tag == Tag.put || tag == Tag.delete || tag == Tag.transaction }
+
     package func encode(into writer: inout ByteWriter) {
         switch self {
         case .put(let key, let value, let lease):

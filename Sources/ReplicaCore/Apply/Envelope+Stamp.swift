@@ -10,6 +10,11 @@ extension Envelope {
         }
     }
 
+    /// Whether an encoded envelope holds a put, a delete or a transaction. This reads one byte.
+    static func writesKeys(_ encoded: Bytes) -> Bool {
+        encoded.count > timeOffset + 8 && Command.writesKeys(tag: encoded[encoded.startIndex + timeOffset + 8])
+    }
+
     /// Appends the sender to an encoded envelope that names none.
     package static func stamp(_ sender: Sender, onto encoded: inout [UInt8]) {
         guard sender != .cluster else { return }
