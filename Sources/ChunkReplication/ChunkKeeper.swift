@@ -30,6 +30,7 @@ package final class ChunkKeeper: Sendable {
     package let commands: any CommandPlane
     package let counters = ChunkCounters()
     let pins = ReaderPins()
+    let packings = Packings()
     /// Hash, write and fsync.
     let writers: WorkThreads
     /// Rows, stat, open, read, unlink.
@@ -255,7 +256,7 @@ package final class ChunkKeeper: Sendable {
     }
 
     /// Whether an open upload, or a version that is live or above the feed floor, names the chunk here. Blocks.
-    func isNamed(_ id: ChunkID) throws(HoldfastError) -> Bool {
+    package func isNamed(_ id: ChunkID) throws(HoldfastError) -> Bool {
         try rows { rows in
             // The floor is read before the names: an older floor only keeps more.
             let state = try AppliedState(loading: rows)
@@ -290,7 +291,7 @@ package final class ChunkKeeper: Sendable {
 
     /// Reads the raw bytes of a chunk; nil if it is not here. They are not checked against the name. A file that cannot be
     /// unpacked goes to the quarantine.
-    func read(_ id: ChunkID) async throws(HoldfastError) -> ByteBuffer? {
+    package func read(_ id: ChunkID) async throws(HoldfastError) -> ByteBuffer? {
         try await readers.run { () throws(HoldfastError) in try self.readHere(id) }
     }
 
@@ -319,6 +320,7 @@ package final class ChunkKeeper: Sendable {
             // Rows that are not to be relied on may not know what names the chunk.
             guard !commands.isQuarantined else { return nil }
             guard writing[id] == nil, !pins.contains(id), try !isNamed(id) else { return nil }
+            packings.forget(id)
             do throws(ChunkError) {
                 let count = try store.size(id) ?? 0
                 return try store.remove(id) ? count : nil
@@ -341,6 +343,7 @@ package final class ChunkKeeper: Sendable {
         case .whole: return true
         case .missing: return false
         case .corrupted:
+            packings.forget(id)
             counters.count { $0.quarantinedChunks += 1 }
             return false
         }

@@ -3,7 +3,7 @@ package import HoldfastBase
 package import NIOCore
 internal import ReplicaCore
 
-/// A chunk as it crosses the link: a byte that says how, then the chunk raw, or as one zstd frame where that is shorter.
+/// A chunk as it crosses the link to or from a site of release 0.1.0: a byte that says how, then the chunk raw, or as one zstd frame where that is shorter.
 ///
 /// ```
 /// link chunk = u8 0, bytes | u8 1, zstd frame (RFC 8878) that states its content's length

@@ -16,6 +16,9 @@ package struct ChunkCopy<Item: Sendable>: Sendable {
     var id: @Sendable (Item) -> ChunkID
     /// Whether the chunk is at its place already. It is not read then.
     package var isThere: @Sendable (Item) async throws(HoldfastError) -> Bool
+    /// A cheaper way to the bytes, which comes before `read`; nil if there is none. `misled` hears if they are wrong.
+    package var shortcut: @Sendable (Item) async throws(HoldfastError) -> ByteBuffer? = { _ in nil }
+    package var misled: @Sendable (Item) async throws(HoldfastError) -> Void = { _ in }
     var read: @Sendable (Item) async throws(HoldfastError) -> ByteBuffer
     /// Hears that `read` gave wrong bytes, before the second and last try. If it throws, there is no second try.
     package var doubt: @Sendable (Item) async throws(HoldfastError) -> Void
@@ -66,6 +69,10 @@ package struct ChunkCopy<Item: Sendable>: Sendable {
 
     private func move(_ item: Item) async throws(HoldfastError) {
         if try await isThere(item) { return }
+        if let bytes = try await shortcut(item) {
+            if try await hash(bytes) == id(item) { return try await write(item, bytes) }  // Keeps (1).
+            try await misled(item)
+        }
         for _ in 0..<2 {
             if Task.isCancelled { throw HoldfastError(wrapping: CancellationError()) }
             let bytes = try await read(item)

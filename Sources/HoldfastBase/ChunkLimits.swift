@@ -13,6 +13,10 @@ package enum ChunkLimits {
     package static let fetchBytesMax = 8 * chunkBytesMax
     /// Bytes being fetched from one peer: 4 chunks hide a round trip and one fsync.
     package static let fetchBytesPerPeerMax = 4 * chunkBytesMax
+    /// The packed forms and differences that a node keeps: a training step of a model of 4 GB, or 8 whole chunks. Each
+    /// counts with at least so many bytes, so there are at most 2,048.
+    package static let packingsBytesMax = 8 * chunkBytesMax
+    package static let packingBytesMin = 16 << 10
     /// Chunks of a list that are looked for at once.
     package static let ensureWindow = 1_024
     /// Chunk IDs in one question about who has them: 4,096 × 32 bytes is 128 KiB.

@@ -7,6 +7,8 @@ package import ReplicaCore
 package protocol ChunkSource: Sendable {
     /// The raw bytes of a chunk. Throws `notFound` where no node asked has it.
     func readChunk(_ id: ChunkID) async throws(HoldfastError) -> ByteBuffer
+    /// The same in the form in which it has crossed the network. That may be the difference to `base`.
+    func transfer(_ id: ChunkID, base: ChunkID?) async throws(HoldfastError) -> WireChunk
     /// The path of the chunk's raw file where it lies in this process' own directory, so that it can be mapped.
     func localFile(of id: ChunkID) -> String?
     /// Says that the bytes just read do not match the name, and waits until whoever sent them has looked at its copy: a bad one
@@ -43,6 +45,8 @@ package protocol UploadPlane: Sendable {
     func abort(_ upload: UploadID) async throws(HoldfastError)
     /// Names chunks by ordinal, at most `Limits.uploadAddChunksMax` a call; repeating a call is no error.
     func add(_ upload: UploadID, firstOrdinal: Int, ids: [ChunkID]) async throws(HoldfastError)
+    /// The same with the chunks of an earlier version that they resemble.
+    func add(_ upload: UploadID, firstOrdinal: Int, ids: [ChunkID], bases: ChunkBases?) async throws(HoldfastError)
     /// Which of the upload's chunks from `firstOrdinal` on the node that takes the bytes has durably.
     func have(_ upload: UploadID, firstOrdinal: Int, count: Int) async throws(HoldfastError) -> [Bool]
     /// Sends one chunk; returns when that node has it fsynced. Several may be in flight.
@@ -53,6 +57,15 @@ package protocol UploadPlane: Sendable {
     func publish(
         _ upload: UploadID, name: String, version: String?, root: ChunkID, totals: UploadTotals
     ) async throws(HoldfastError) -> ModelVersion
+}
+
+extension UploadPlane {
+    /// A plane without another site needs no bases.
+    package func add(_ upload: UploadID, firstOrdinal: Int, ids: [ChunkID], bases: ChunkBases?)
+        async throws(HoldfastError)
+    {
+        try await add(upload, firstOrdinal: firstOrdinal, ids: ids)
+    }
 }
 
 /// The result of opening an upload.

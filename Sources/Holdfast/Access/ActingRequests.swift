@@ -96,7 +96,7 @@ enum ActingRequests {
     private static func readsModels(_ kind: FrameKind, _ body: ByteBuffer, _ table: RequestTable) -> Bool {
         var body = body
         switch kind {
-        case .getChunk: return true
+        case .getChunk, .getPacked: return true
         case .chunkMessage:
             guard case .suspect? = try? ChunkRequest(decoding: Array(buffer: body)) else { return false }
             return true

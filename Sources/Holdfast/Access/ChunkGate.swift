@@ -27,7 +27,7 @@ struct ChunkGate: Sendable {
     func allow(
         _ get: ChunkGet, running: Set<UInt64>, deadline: NIODeadline
     ) async throws(HoldfastError) -> StoredVersion? {
-        if sender.isMember { return nil }
+        if sender.isMember || sender.who == .otherSite { return nil }
         let rights = rights
         var model = try await version(of: get)
         if rights.seesEveryChunk, !readsOnlyVersions {
@@ -88,8 +88,7 @@ struct ChunkGate: Sendable {
     }
 
     /// Logs the protected versions whose chunks the sender takes without naming them, as a backup or a copy does.
-    private func logProtected(_ ids: [ChunkID], action: String, except name: String? = nil) async throws(HoldfastError)
-    {
+    func logProtected(_ ids: [ChunkID], action: String, except name: String? = nil) async throws(HoldfastError) {
         let policies = parts.state.access.policies
         guard policies.all.contains(where: \.isProtected) else { return }
         let labels = try await read { rights, point, rows in
@@ -218,7 +217,7 @@ struct ChunkGate: Sendable {
     }
 
     /// Those of the chunks that the sender may know.
-    private func known(_ ids: [ChunkID]) async throws(HoldfastError) -> Set<ChunkID> {
+    func known(_ ids: [ChunkID]) async throws(HoldfastError) -> Set<ChunkID> {
         try await read { rights, point, rows in
             var known: Set<ChunkID> = []
             for id in Set(ids) where try rights.knows(id, at: point, rows: rows) { known.insert(id) }

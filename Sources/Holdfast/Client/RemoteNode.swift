@@ -314,7 +314,7 @@ extension FrameKind {
     var purpose: Purpose {
         switch self {
         case .consensus, .logFloor, .snapshotRefused: .consensus
-        case .putChunk, .getChunk, .siteChunk, .snapshotPart, .backupObject, .actingBulk: .bulk
+        case .putChunk, .getChunk, .putPacked, .getPacked, .siteChunk, .snapshotPart, .backupObject, .actingBulk: .bulk
         default: .request
         }
     }

@@ -13,6 +13,8 @@ struct RoutedUploads: UploadPlane {
     private let ifLatest: String?
     /// All requests of a push belong to this history. The push ends if the client has to go on with another one.
     private let history: ClientHistory
+    /// What `send` has sent.
+    let wire = WireCount()
 
     /// The uploads of the cluster that the store uses now.
     init(store: Store, notes: VersionNotes = VersionNotes(), ifLatest: ModelAlias.Condition? = nil) {
@@ -71,6 +73,16 @@ struct RoutedUploads: UploadPlane {
         _ = try await repeated(.uploadAdd(upload, first: UInt64(firstOrdinal), ids: ids))
     }
 
+    func add(_ upload: UploadID, firstOrdinal: Int, ids: [ChunkID], bases: ChunkBases?) async throws(HoldfastError) {
+        do throws(HoldfastError) {
+            _ = try await repeated(.uploadAdd(upload, first: UInt64(firstOrdinal), ids: ids, bases: bases))
+        } catch {
+            // A site of an older release may have taken over.
+            guard bases != nil, error.code == .incompatible || error.code == .invalidArgument else { throw error }
+            try await add(upload, firstOrdinal: firstOrdinal, ids: ids)
+        }
+    }
+
     /// Sends a command that changes nothing if it arrives twice. If nobody knows what became of it, it is sent again.
     private func repeated(_ command: Command) async throws(HoldfastError) -> Outcome {
         let deadline = store.deadline
@@ -111,14 +123,32 @@ struct RoutedUploads: UploadPlane {
     }
 
     func send(_ upload: UploadID, ordinal: Int, id: ChunkID, bytes: ByteBuffer) async throws(HoldfastError) {
+        let put = ChunkPut(upload: upload, ordinal: UInt64(ordinal), id: id)
+        let packs = router.state.withLock { state in
+            state.lines.up.began(now: .now())
+            return state.lines.takePacked && state.lines.up.isSlow
+        }
+        defer { router.state.withLock { $0.lines.up.ended(rawBytes: bytes.readableBytes, now: .now()) } }
+        if packs, router.learns, let packed = await WorkThreads.models.compute({ bytes.packed() }) {
+            do throws(HoldfastError) {
+                return try await send(.putPacked, put, packed)
+            } catch {
+                guard router.state.withLock({ $0.lines.isOfOlderNode(error) }) else { throw error }
+            }
+        }
+        try await send(.putChunk, put, bytes)
+    }
+
+    private func send(_ kind: FrameKind, _ put: ChunkPut, _ bytes: ByteBuffer) async throws(HoldfastError) {
         var body = ByteBuffer()
         body.reserveCapacity(Int(ChunkPut.headBytes) + bytes.readableBytes)
-        RequestHead.encode(deadline: .now() + patience, into: &body)
-        ChunkPut(upload: upload, ordinal: UInt64(ordinal), id: id).encode(into: &body)
+        if kind == .putChunk { RequestHead.encode(deadline: .now() + patience, into: &body) }
+        put.encode(into: &body)
         body.writeImmutableBuffer(bytes)
+        wire.add(bytes.readableBytes)
         do throws(HoldfastError) {
             _ = try await router.send(
-                .putChunk, body, to: .uploads, deadline: store.deadline, attempt: patience, in: history)
+                kind, body, to: .uploads, deadline: store.deadline, attempt: patience, in: history)
         } catch {
             throw noted(error)
         }
@@ -157,50 +187,6 @@ struct RoutedUploads: UploadPlane {
                 router.logger.warning("A refused upload stays open until it expires.", metadata: ["error": "\(error)"])
             }
             throw noted(failure)
-        }
-    }
-}
-
-/// Chunks read over the router, or from this process' own disk where there is one.
-struct RoutedChunks: ChunkSource {
-    let router: Router
-    let timeout: TimeAmount
-    /// The data directory, if it is on this machine. Another process may have it open.
-    let directory: DataLayout?
-    /// The version whose chunks are read.
-    var model: ModelReference?
-    /// Whether the version is worth a connection to each node.
-    var isLarge = false
-
-    func source(for model: ModelVersion) -> any ChunkSource {
-        RoutedChunks(
-            router: router, timeout: timeout, directory: directory, model: model.reference,
-            isLarge: model.bytes > 2 * ModelLimits.chunkBytesMax)
-    }
-
-    func readChunk(_ id: ChunkID) async throws(HoldfastError) -> ByteBuffer {
-        let get = ChunkGet(id: id, model: model)
-        if let bytes = await router.spreadChunk(get, isOfLargeModel: isLarge, deadline: .now() + timeout) {
-            return bytes
-        }
-        if Task.isCancelled { throw HoldfastError(wrapping: CancellationError()) }
-        return try await router.send(
-            .getChunk, get.encoded, to: .any, deadline: .now() + timeout, attempt: Router.chunkPatience)
-    }
-
-    func localFile(of id: ChunkID) -> String? { directory.flatMap { ChunkStore.file(of: id, in: $0.chunks) } }
-
-    /// Goes to the node that the read went to, unless that one failed meanwhile.
-    func doubt(_ id: ChunkID) async {
-        let message = ByteBuffer(bytes: ChunkRequest.suspect(id).encoded())
-        do throws(HoldfastError) {
-            if try await router.doubtSender(of: id, deadline: .now() + timeout) { return }
-            _ = try await router.send(
-                .chunkMessage, message, to: .any, deadline: .now() + timeout, attempt: .seconds(30))
-        } catch {
-            router.logger.warning(
-                "This client could not tell a node about a damaged chunk.",
-                metadata: ["chunk": "\(id)", "error": "\(error)"])
         }
     }
 }

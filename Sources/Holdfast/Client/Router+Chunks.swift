@@ -19,7 +19,9 @@ extension Router {
     private static let lookPatience = TimeAmount.milliseconds(250)
 
     /// A first try to get a chunk; nil if it must be asked for in the usual way.
-    func spreadChunk(_ get: ChunkGet, isOfLargeModel: Bool, deadline: NIODeadline) async -> ByteBuffer? {
+    func spreadChunk(_ id: ChunkID, _ kind: FrameKind, _ body: ByteBuffer, isOfLargeModel: Bool, deadline: NIODeadline)
+        async -> ByteBuffer?
+    {
         guard seat == nil, await spreadsChunks(isOfLargeModel, deadline: deadline) else { return nil }
         requests.begun.add(1, ordering: .relaxed)
         defer { requests.ended.add(1, ordering: .relaxed) }
@@ -37,7 +39,7 @@ extension Router {
         queue.yield(.tick)
         for await event in events {
             if case .arrived(let bytes, let name) = event {
-                state.withLock { $0.spread.took(get.id, from: name) }
+                state.withLock { $0.spread.took(id, from: name) }
                 return bytes
             }
             if case .failed = event { running -= 1 }
@@ -46,7 +48,7 @@ extension Router {
             if let next {
                 asked.append(next.name)
                 running += 1
-                Task { queue.yield(await self.fetch(get, from: next, deadline: deadline)) }
+                Task { queue.yield(await self.fetch(kind, body, from: next, deadline: deadline)) }
             }
             if running == 0 { break }
         }
@@ -112,8 +114,10 @@ extension Router {
         }
     }
 
-    private func fetch(_ get: ChunkGet, from target: any RequestTarget, deadline: NIODeadline) async -> ChunkEvent {
-        let (kind, body) = credential?.wrap(.getChunk, get.encoded) ?? (.getChunk, get.encoded)
+    private func fetch(_ kind: FrameKind, _ body: ByteBuffer, from target: any RequestTarget, deadline: NIODeadline)
+        async -> ChunkEvent
+    {
+        let (kind, body) = credential?.wrap(kind, body) ?? (kind, body)
         do throws(CallFailure) {
             let bytes = try await target.call(kind, body, deadline: min(deadline, .now() + Self.chunkPatience))
             state.withLock { $0.spread.ended(at: target.name, bytes: bytes.readableBytes, now: .now()) }

@@ -48,6 +48,7 @@ final class Router: Sendable {
         /// The last node that was asked for keys or models without the need to be the primary.
         var staleReader: String?
         var spread = Spread()
+        var lines = Lines()
         var reading = Reading()
         /// When each target last showed that it hears of all changes.
         var current: [String: NIODeadline] = [:]

@@ -36,6 +36,8 @@ public struct FollowerEvent: Sendable, Hashable {
     public var path: String?
     /// The bytes that were fetched for this version since an event last said so.
     public var fetchedBytes: UInt64?
+    /// What has really crossed the network for them. A changed chunk crosses as its difference to the version in force.
+    public var wireBytes: UInt64?
     /// How far a fetch is.
     public var progress: TransferProgress?
     /// The sentences for people.

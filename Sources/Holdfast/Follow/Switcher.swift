@@ -67,7 +67,7 @@ actor Switcher {
     private var served: ServedVersion?
     private var doubted: ServedVersion?
     /// The roots that are on disk and checked, and the bytes that were fetched for each and not reported yet.
-    private var whole: [String: UInt64] = [:]
+    private var whole: [String: (fetchedBytes: UInt64, wireBytes: UInt64)] = [:]
     private var fetch: (root: String, task: Task<Void, Never>)?
     /// The root for which the disk had no room.
     private var cramped: String?
@@ -96,7 +96,7 @@ actor Switcher {
         position = directory.position ?? FollowerPosition(revision: 0, accepted: directory.current?.identity)
         if let damage = directory.damage { notice(damage) }
         guard let current = directory.current else { return }
-        whole[current.root] = 0
+        whole[current.root] = (0, 0)
         if options.onSwitch == nil { (position.accepted, position.isCommandOwed) = (current.identity, false) }
         if position.accepted == current.identity { served = current } else { doubted = current }
     }
@@ -218,7 +218,7 @@ actor Switcher {
         let status = status
         if status.preparedRoot != told?.preparedRoot, status.preparedRoot != nil, let next = goal?.next {
             var event = FollowerEvent(kind: .prepared, name: model, version: next.version, root: next.root)
-            event.fetchedBytes = whole.updateValue(0, forKey: next.root)
+            (event.fetchedBytes, event.wireBytes) = whole.updateValue((0, 0), forKey: next.root) ?? (0, 0)
             report(event)
         }
         if status != told { news.continuation.yield() }
@@ -228,10 +228,11 @@ actor Switcher {
 
     private func announce(_ version: ServedVersion) {
         directory.markReady()
+        let (fetchedBytes, wireBytes) = whole.updateValue((0, 0), forKey: version.root) ?? (0, 0)
         report(
             FollowerEvent(
                 kind: isReady ? .switched : .ready, name: model, version: version.version, root: version.root,
-                path: version.path, fetchedBytes: whole.updateValue(0, forKey: version.root) ?? 0))
+                path: version.path, fetchedBytes: fetchedBytes, wireBytes: wireBytes))
         isReady = true
     }
 
@@ -341,7 +342,7 @@ actor Switcher {
                     "Warning: '\(file.path)' (\(file.content)) may run code when it is loaded. "
                         + "See all such files with: holdfast model show \(version.reference)")
             }
-            (whole[version.root], cramped) = (done.fetchedBytes, nil)
+            (whole[version.root], cramped) = ((done.fetchedBytes, done.wireBytes), nil)
             // The wanted version has not succeeded before it is in force.
             if version.identity != goal?.wanted?.identity { setbacks[version.identity] = nil }
         } catch {

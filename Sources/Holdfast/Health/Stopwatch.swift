@@ -27,7 +27,7 @@ struct RequestTimes: Sendable {
         switch kind {
         case .command?: write
         case .range?: read
-        case .putChunk?, .getChunk?, .actingBulk?: chunk
+        case .putChunk?, .getChunk?, .putPacked?, .getPacked?, .actingBulk?: chunk
         default: other
         }
     }

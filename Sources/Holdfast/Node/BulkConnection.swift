@@ -27,7 +27,7 @@ final class BulkConnection: ConnectionHandler, @unchecked Sendable {
     /// What one request came to.
     private enum BulkAnswer: Sendable {
         /// Read from its file only as fast as the other end takes it.
-        case file(OutgoingChunk)
+        case file(OutgoingChunk, opening: ByteBuffer = ByteBuffer())
         case payload(ByteBuffer)
         case failure(HoldfastError)
     }
@@ -96,9 +96,9 @@ final class BulkConnection: ConnectionHandler, @unchecked Sendable {
             connection.send(FrameKind.success.rawValue, id: id, payload: payload)
         case .failure(let error):
             connection.send(FrameKind.failure.rawValue, id: id) { ErrorCodec.encode(error, into: &$0) }
-        case .file(let chunk):
+        case .file(let chunk, let opening):
             connection.sendFile(
-                FrameKind.success.rawValue, id: id, descriptor: chunk.takeDescriptor(), offset: 0,
+                FrameKind.success.rawValue, id: id, opening: opening, descriptor: chunk.takeDescriptor(), offset: 0,
                 count: chunk.byteCount)
         }
     }
@@ -124,21 +124,37 @@ final class BulkConnection: ConnectionHandler, @unchecked Sendable {
             let opened = try await ActingRequests.openBulk(&body, from: gate.sender, at: service)
             (kind, gate) = (opened.0, opened.1)
         }
-        guard kind == .getChunk else {
-            return .payload(try await Self.answer(kind, body, deadline: deadline, gate, pulls))
+        switch kind {
+        case .getChunk:
+            let get = try ChunkGet.decode(body)
+            let model = try await pulls.allow(get, at: gate, deadline: deadline)
+            guard let file = try await gate.file(of: get.id), !file.isPacked else {
+                return .payload(try await gate.bytes(of: get.id, in: model, deadline: deadline))
+            }
+            try gate.serve(file.rawBytes, of: model)
+            return .file(file)
+        case .getPacked: return try await answer(try PackedGet.decode(body), gate, deadline: deadline)
+        default: return .payload(try await Self.answer(kind, body, deadline: deadline, gate, pulls))
         }
-        let get = try ChunkGet.decode(body)
-        let model = try await pulls.allow(get, at: gate, deadline: deadline)
-        do throws(HoldfastError) {
-            let chunk = try await gate.parts.chunks.chunk(get.id)
-            try gate.serve(chunk.byteCount, of: model)
-            return .file(chunk)
-        } catch {
-            // A member is told that it is not here, or deleted: if each fetched for the other, two that both lack a
-            // chunk would wait for each other. For a client the chunk is fetched.
-            if gate.sender.isMember || error.code != .notFound { throw error }
+    }
+
+    private func answer(_ get: PackedGet, _ gate: ChunkGate, deadline: NIODeadline) async throws(HoldfastError)
+        -> BulkAnswer
+    {
+        let model = try await pulls.allow(get.chunk, at: gate, deadline: deadline)
+        let file = try await gate.file(of: get.chunk.id)
+        if get.base != nil || (get.packs && file?.isPacked != true),
+            let packed = try await gate.packed(get, in: model, deadline: deadline)
+        {
+            return .payload(packed)
         }
-        return .payload(try await gate.bytes(of: get.id, in: model, deadline: deadline))
+        guard let file else {
+            var answer = WireChunk.rawMark
+            answer.writeImmutableBuffer(try await gate.bytes(of: get.chunk.id, in: model, deadline: deadline))
+            return .payload(answer)
+        }
+        try gate.serve(file.rawBytes, of: model)
+        return .file(file, opening: file.isPacked ? ByteBuffer() : WireChunk.rawMark)
     }
 
     private static func chunkID(in body: ByteBuffer) -> ChunkID? {
@@ -152,9 +168,10 @@ final class BulkConnection: ConnectionHandler, @unchecked Sendable {
     ) async throws(HoldfastError) -> ByteBuffer {
         let (chunks, snapshots) = (gate.parts.chunks, gate.parts.snapshots)
         switch kind {
-        case .putChunk:
+        case .putChunk, .putPacked:
             var body = payload
             let put = try ChunkPut.decode(&body)
+            if kind == .putPacked { body = await WireChunk(answer: body).raw() }
             try await gate.accept(put, body, deadline: deadline)
             return ByteBuffer()
         case .getChunk:

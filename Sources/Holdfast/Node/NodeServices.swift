@@ -101,12 +101,14 @@ struct NodeServices: SiteServices {
         let epoch = state.site.epoch
         try await refusing { () throws(HoldfastError) in
             let router = try connections.router(to: peer)
-            try await chunks.gather(ids, isEarly: isEarly, at: self) { id throws(HoldfastError) in
+            try await chunks.gather(ids, isEarly: isEarly, at: self) { ids throws(HoldfastError) in
+                try await connections.bases(of: ids, at: router)
+            } from: { id, base throws(HoldfastError) in
                 guard leads, state.site.epoch == epoch else {
                     throw HoldfastError(
                         .unavailable, "This site no longer follows the site that published the version.")
                 }
-                return try await connections.chunk(id, from: router)
+                return try await connections.chunk(id, base: base, from: router)
             }
         }
     }

@@ -22,7 +22,13 @@ struct PeerChunks: PeerPlane {
     }
 
     func fetch(_ id: ChunkID, from node: NodeID, deadline: NIODeadline) async throws(HoldfastError) -> ByteBuffer {
-        try await call(node, .getChunk, ByteBuffer(bytes: id.bytes), deadline: deadline)
+        let get = PackedGet(chunk: ChunkGet(id: id), packs: false)
+        do throws(HoldfastError) {
+            return await WireChunk(answer: try await call(node, .getPacked, get.encoded, deadline: deadline)).raw()
+        } catch {
+            guard error.code == .incompatible else { throw error }
+            return try await call(node, .getChunk, get.chunk.encoded, deadline: deadline)
+        }
     }
 
     private func call(

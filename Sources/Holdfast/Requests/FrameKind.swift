@@ -44,7 +44,7 @@ package enum FrameKind: UInt8, Sendable, CaseIterable {
     // What one site asks of any node of the other: see `LinkRequests`.
     case sitePoll = 72
     case siteChunks = 73
-    /// A chunk for the other site, compressed where that saves anything: see `LinkChunk`.
+    /// A chunk for a site that knows no `getPacked`, compressed where that saves anything: see `LinkChunk`.
     case siteChunk = 80
     case siteSeed = 88
     case siteRows = 89
@@ -53,6 +53,9 @@ package enum FrameKind: UInt8, Sendable, CaseIterable {
     case chunkMessage = 56
     case putChunk = 57
     case getChunk = 58
+    /// The same with bytes that are packed, or may be: see `ChunkCodec` and `PackedGet`.
+    case putPacked = 61
+    case getPacked = 62
 }
 
 /// The wire form of an error: code, message, details.

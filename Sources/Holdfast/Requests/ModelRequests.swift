@@ -61,6 +61,8 @@ enum ModelRequests {
             },
             Handler(.putChunk, "chunk.put", for: .somewhere(.push), at: .bulk),
             Handler(.getChunk, "chunk.get", for: .somewhere(.pull), at: .bulk),
+            Handler(.putPacked, "chunk.putPacked", for: .somewhere(.push), at: .bulk),
+            Handler(.getPacked, "chunk.getPacked", for: .either([.somewhere(.pull), .otherSite]), at: .bulk),
         ]
     }
 

@@ -187,6 +187,12 @@ final class RequestService: @unchecked Sendable {
         {
             throw refusal
         }
+        if case .uploadAdd(_, _, _, _?) = envelope.command, replica.raft.role == .leader,
+            state.now.featureVersion < FeatureVersion.fourth
+        {
+            // An older member could not read it in the log.
+            throw HoldfastError(.incompatible, "Chunks can name bases only when every node runs this release.")
+        }
         if case .site(.fence(let epoch, _)) = envelope.command {
             replica.heardEpoch = max(replica.heardEpoch, epoch)
         }

@@ -41,6 +41,10 @@ private final class FollowerChunks: ChunkSource {
     }
 
     func readChunk(_ id: ChunkID) async throws(HoldfastError) -> ByteBuffer {
+        try await transfer(id, base: nil).raw()
+    }
+
+    func transfer(_ id: ChunkID, base: ChunkID?) async throws(HoldfastError) -> WireChunk {
         let looks = state.withLock { state in
             state.reads += 1
             state.hangUp.take()?.cancel()
@@ -53,7 +57,7 @@ private final class FollowerChunks: ChunkSource {
         }
         while true {
             do throws(HoldfastError) {
-                return try await source.readChunk(id)
+                return try await source.transfer(id, base: base)
             } catch {
                 let pause = TimeAmount.milliseconds(.random(in: 250...1_500))
                 guard error.code == .overloaded, await Router.sleeps(pause) else { throw error }

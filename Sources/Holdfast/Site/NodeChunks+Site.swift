@@ -5,38 +5,57 @@ internal import Synchronization
 
 // Chunks that come from another site.
 extension NodeChunks {
-    /// Brings these chunks here: what another member has from there, and only the rest from elsewhere, once, as `LinkChunk`s. No row needs to
+    /// Brings these chunks here: what another member has from there, and only the rest from elsewhere, once. No row needs to
     /// name them: a pin keeps them. Each is tried until the disk is full; throws why one of them cannot be had.
+    ///
+    /// - Parameter findBases: says which chunks they resemble. With a base that is here, only the difference crosses.
     func gather(
         _ ids: [ChunkID], isEarly: Bool, at node: NodeServices,
-        from elsewhere: @escaping @Sendable (ChunkID) async throws(HoldfastError) -> ByteBuffer
+        bases findBases: ([ChunkID]) async throws(HoldfastError) -> [ChunkID: ChunkID],
+        from elsewhere: @escaping @Sendable (ChunkID, _ base: ChunkID?) async throws(HoldfastError) -> (WireChunk, Int)
     ) async throws(HoldfastError) {
-        let missing = try await lacking(ids)
+        var missing = try await lacking(ids)
         guard !missing.isEmpty else { return }
         _ = try await fetcher.ensure(missing, from: [])
-        var copy = keeper.fetching { [keeper] (id) throws(HoldfastError) in
+        missing = try await lacking(missing)
+        let bases = try await findBases(missing)
+        _ = try await fetcher.ensure(Array(Set(bases.values)), from: [])
+        if isEarly, try await !lacking(Array(bases.values)).isEmpty {
+            throw HoldfastError(.unavailable, "The version that these chunks resemble has not arrived yet.")
+        }
+        @Sendable func fetch(_ id: ChunkID, base: (id: ChunkID, bytes: ByteBuffer)?) async throws(HoldfastError)
+            -> ByteBuffer
+        {
             let pacer = node.pacer
             try await node.answering { () throws(Refusal) in
                 try await pacer.turn(of: ChunkLimits.chunkBytesMax, at: node)
             }
-            let answer = await Result.of { () async throws(HoldfastError) in try await elsewhere(id) }
-            pacer.giveBack(ChunkLimits.chunkBytesMax - ((try? answer.get().readableBytes) ?? 0))
-            let sent = try answer.get()
-            let bytes = try await keeper.readers.run { () throws(HoldfastError) in try LinkChunk.decode(sent) }
+            let answer = await Result.of { () async throws(HoldfastError) in try await elsewhere(id, base?.id) }
+            pacer.giveBack(ChunkLimits.chunkBytesMax - ((try? answer.get().1) ?? 0))
+            let (sent, wireBytes) = try answer.get()
+            let bytes = await sent.raw(against: base?.bytes)
             keeper.counters.count { figures in
                 figures.siteChunks += 1
                 if isEarly { figures.siteEarlyChunks += 1 }
                 figures.siteBytes += UInt64(bytes.readableBytes)
-                figures.siteWireBytes += UInt64(sent.readableBytes)
+                figures.siteWireBytes += UInt64(wireBytes)
             }
             return bytes
+        }
+        var copy = keeper.fetching { (id) throws(HoldfastError) in try await fetch(id, base: nil) }
+        copy.shortcut = { [keeper] (id) throws(HoldfastError) in
+            guard let base = bases[id], let bytes = try await keeper.read(base) else { return nil }
+            return try await fetch(id, base: (base, bytes))
+        }
+        copy.misled = { [self] (id) throws(HoldfastError) in
+            if let base = bases[id] { _ = try await inspect(base) }
         }
         let failure = Mutex<HoldfastError?>(nil)
         copy.failed = { (_, error) throws(HoldfastError) in
             if error.code == .resourceExhausted { throw error }
             failure.withLock { $0 = error }
         }
-        try await copy.copy(lacking(missing))
+        try await copy.copy(missing)
         if let error = failure.withLock({ $0 }) { throw error }
     }
 

@@ -58,7 +58,7 @@ extension NodeServices {
     func trouble(at peer: SitePeer) async throws(ReplicaCore.Refusal) -> StandbyTrouble {
         let said = try await ask(peer, LinkRequests.trouble, Nothing())
         func short(_ text: String) -> String { String(decoding: text.utf8.prefix(1_024), as: UTF8.self) }
-        return StandbyTrouble(fault: short(said.fault), obstacle: short(said.obstacle))
+        return StandbyTrouble(fault: short(said.fault), obstacle: short(said.obstacle), traffic: said.traffic)
     }
 
     private func ask<Input, Answer>(

@@ -1,4 +1,5 @@
 internal import Certificates
+internal import ChunkReplication
 internal import Logging
 internal import NIOCore
 internal import ReplicaCore
@@ -94,14 +95,47 @@ final class SiteConnections: Sendable {
             targets.map { make($0, history) }, learns: false, logger: logger, history: history, makeTarget: make)
     }
 
-    /// Fetches one chunk from the other site, as a `LinkChunk`.
-    func chunk(_ id: ChunkID, from router: Router) async throws(HoldfastError) -> ByteBuffer {
+    /// The chunks of the other site that these resemble, as their pushes have said.
+    func bases(of ids: [ChunkID], at router: Router) async throws(HoldfastError) -> [ChunkID: ChunkID] {
+        var bases: [ChunkID: ChunkID] = [:]
+        for first in stride(from: 0, to: ids.count, by: PairQuestion.chunksMax) {
+            guard router.state.withLock({ $0.lines.takePacked }) else { break }
+            let asked = Array(ids[first...].prefix(PairQuestion.chunksMax))
+            do throws(HoldfastError) {
+                let deadline = NIODeadline.now() + patience.withLock { $0.attempt }
+                let list = try await router.call(BaseRequests.pairs, PairQuestion(chunks: asked), deadline: deadline)
+                for pair in list.pairs where asked.contains(pair.chunk) { bases[pair.chunk] = pair.base }
+            } catch {
+                guard router.state.withLock({ $0.lines.isOfOlderNode(error) }) else { throw error }
+            }
+        }
+        return bases
+    }
+
+    /// Fetches one chunk from the other site, and says how many bytes have crossed for it.
+    func chunk(_ id: ChunkID, base: ChunkID?, from router: Router) async throws(HoldfastError) -> (WireChunk, Int) {
+        if router.state.withLock({ $0.lines.takePacked }) {
+            do throws(HoldfastError) {
+                let get = PackedGet(chunk: ChunkGet(id: id), packs: true, base: base)
+                let sent = try await send(.getPacked, get.encoded, over: router)
+                return (WireChunk(answer: sent), sent.readableBytes)
+            } catch {
+                guard router.state.withLock({ $0.lines.isOfOlderNode(error) }) else { throw error }
+            }
+        }
+        let sent = try await send(.siteChunk, ByteBuffer(bytes: id.bytes), over: router)
+        let raw = try await WorkThreads.models.run { () throws(HoldfastError) in try LinkChunk.decode(sent) }
+        return (WireChunk(raw: raw), sent.readableBytes)
+    }
+
+    private func send(_ kind: FrameKind, _ body: ByteBuffer, over router: Router) async throws(HoldfastError)
+        -> ByteBuffer
+    {
         let (begun, attempt) = (NIODeadline.now(), patience.withLock { $0.attempt })
         var bytes = 0
         defer { patience.withLock { $0.ended(after: .now() - begun, bytes: bytes) } }
         // There is time to ask a second node.
-        let sent = try await router.send(
-            .siteChunk, ByteBuffer(bytes: id.bytes), to: .any, deadline: begun + attempt * 2, attempt: attempt)
+        let sent = try await router.send(kind, body, to: .any, deadline: begun + attempt * 2, attempt: attempt)
         bytes = sent.readableBytes
         return sent
     }

@@ -65,6 +65,9 @@ extension SiteService {
         status.epochSeen = record.seen
         status.isReplaced = known.isReplaced
         status.linkFault = fault
+        let figures = node.chunks.figures
+        status.traffic =
+            role == .standby ? .init(chunkBytes: figures.siteBytes, wireBytes: figures.siteWireBytes) : standby.traffic
         status.obstacle = role == .primary ? trouble.obstacle : leader.obstacle
         status.lastDrill = record.lastDrill.map(SiteDrillResult.init)
         status.pace = LinkPace(record.pace)

@@ -7,12 +7,15 @@ struct StandbyTrouble: Codable, Sendable, Equatable {
     var fault = ""
     /// Why it does not take what they bring.
     var obstacle = ""
+    /// It is no trouble, but comes with the same answer.
+    var traffic: SiteStatus.Traffic?
 }
 
 extension StandbyTrouble {
     /// What a standby with this status tells its primary.
     init(_ status: SiteStatus) {
         guard status.role == .standby else { return }
+        traffic = status.traffic
         obstacle = status.link == .diverged ? "It needs a rejoin, because it has other revisions." : status.obstacle
         guard status.link == .unreachable else { return }
         fault =
@@ -28,6 +31,7 @@ final class StandbyWatch: Sendable {
     private let leader: SiteLeader<NodeServices>
     /// The last answer, and how many answers in a row have named some trouble.
     private let heard = Mutex((trouble: StandbyTrouble(), count: 0))
+    private let lastTraffic = Mutex<SiteStatus.Traffic?>(nil)
 
     /// Trouble counts from this many answers on. After a restart of either site, the standby needs a few seconds.
     private static let countLeast = 5
@@ -40,10 +44,15 @@ final class StandbyWatch: Sendable {
     /// The trouble that has lasted.
     var trouble: StandbyTrouble { heard.withLock { $0.count >= Self.countLeast ? $0.trouble : StandbyTrouble() } }
 
+    /// What the standby has last said about its traffic.
+    var traffic: SiteStatus.Traffic? { lastTraffic.withLock { $0 } }
+
     /// Asks once a second, until the task is cancelled.
     func run() async {
         while await node.sleeps(.seconds(1)) {
-            guard let trouble = await ask() else { continue }
+            guard var trouble = await ask() else { continue }
+            let traffic = trouble.traffic.take()
+            lastTraffic.withLock { $0 = traffic }
             heard.withLock { $0 = (trouble, trouble == StandbyTrouble() ? 0 : $0.count + 1) }
         }
     }

@@ -138,6 +138,8 @@ public struct PushResult: Sendable, Hashable {
     public var warnings: [PushWarning] = []
     /// If `isUnchanged`, the bytes of that version that the node had lost and now has again.
     public var mendedBytes: UInt64 = 0
+    /// The bytes of chunks that have really crossed to the cluster. On a slow line, they are packed.
+    public var wireBytes: UInt64 = 0
 
     /// Whether no version was made, because `model` had this content already.
     public var isUnchanged: Bool { (model.upload ?? upload) != upload }
@@ -160,6 +162,8 @@ public struct PullResult: Sendable, Hashable {
     public var written: [String]
     /// The paths of earlier pulls that this pull removed.
     public var removed: [String]
+    /// The bytes of chunks that have really crossed from the cluster: raw, packed, or as differences.
+    public var wireBytes: UInt64 = 0
 
     /// A result as a test builds it.
     public init(model: ModelVersion, files: [ModelFile], written: [String] = [], removed: [String] = []) {

@@ -29,6 +29,8 @@ public struct PushWarning: Encodable, Sendable, Hashable {
         public static let noTensorTable = Kind(rawValue: "no-tensor-table")
         /// Whoever names no version still gets another one.
         public static let notLatest = Kind(rawValue: "not-latest")
+        /// The base cannot be used, so the other site gets no differences.
+        public static let noBase = Kind(rawValue: "no-base")
         /// The push could not make one of its checks.
         public static let notChecked = Kind(rawValue: "not-checked")
     }

@@ -10,6 +10,7 @@ struct PublishedDocument: Encodable {
     var revision: Revision
     var bytes: UInt64
     var newBytes: UInt64
+    var wireBytes: UInt64
     var unchanged: Bool
     var upload: String
     /// What `--keep` has deleted.
@@ -22,6 +23,7 @@ struct PublishedDocument: Encodable {
         revision = result.model.revision
         bytes = result.model.bytes
         newBytes = result.newBytes
+        wireBytes = result.wireBytes
         unchanged = result.isUnchanged
         upload = result.upload
     }
@@ -49,14 +51,16 @@ struct PulledDocument: Encodable {
     var name: String
     var version: String
     var files: [FileDocument]
-    /// Only a pull has these three.
+    /// Only a pull has these four.
     var directory: String?
     var removed: [String]?
     var fetchedBytes: UInt64?
+    var wireBytes: UInt64?
     var signers: [String]?
 
     init(_ result: PullResult, directory: String? = nil, fetchedBytes: UInt64? = nil) {
         self.fetchedBytes = fetchedBytes
+        wireBytes = fetchedBytes == nil ? nil : result.wireBytes
         self.directory = directory
         signers = result.model.signers
         removed = directory == nil ? nil : result.removed
@@ -176,5 +180,12 @@ struct UploadDocument: Encodable {
         version = status.version
         chunks = status.chunks
         touchedMilliseconds = status.touchedMilliseconds
+    }
+}
+
+extension Units {
+    /// The end of a line about a transfer, if clearly fewer bytes have crossed than it has moved.
+    static func saving(wireBytes: UInt64, of bytes: UInt64) -> String {
+        wireBytes < bytes - bytes / 32 ? ", \(Units.bytes(wireBytes)) on the wire" : ""
     }
 }

@@ -127,7 +127,7 @@ private final class FollowerPrinter: Sendable {
         var event: String
         var name: String
         var version, root, path, message, code: String?
-        var fetchedBytes, doneBytes, totalBytes: UInt64?
+        var fetchedBytes, wireBytes, doneBytes, totalBytes: UInt64?
     }
 
     private let json: Bool
@@ -141,7 +141,7 @@ private final class FollowerPrinter: Sendable {
                 Line(
                     event: event.kind.rawValue, name: event.name, version: event.version, root: event.root,
                     path: event.path, message: event.message, code: event.code?.rawValue,
-                    fetchedBytes: event.fetchedBytes, doneBytes: event.progress?.doneBytes,
+                    fetchedBytes: event.fetchedBytes, wireBytes: event.wireBytes, doneBytes: event.progress?.doneBytes,
                     totalBytes: event.progress?.totalBytes))
         }
         let label = ModelReference(name: event.name, version: event.version)
@@ -150,7 +150,8 @@ private final class FollowerPrinter: Sendable {
             bar = bar ?? Progress("fetch \(event.name)", style: Progress.style(json: false))
             bar?.update(progress)
         }
-        let fetched = "\(Units.bytes(event.fetchedBytes ?? 0)) fetched"
+        let bytes = event.fetchedBytes ?? 0
+        let fetched = "\(Units.bytes(bytes)) fetched" + Units.saving(wireBytes: event.wireBytes ?? bytes, of: bytes)
         let message = event.message ?? ""
         switch event.kind {
         case .ready: StandardOutput.line("ready with \(label) in \(event.path ?? ""): \(fetched)")

@@ -65,7 +65,8 @@ struct ModelPull: AsyncParsableCommand {
         let isReusing = fetched < result.files.reduce(0) { $0 + (written.contains($1.path) ? $1.bytes : 0) }
         StandardOutput.line(
             "pulled \(result.model.reference) into \(directory): \(size)" + (kept > 0 ? ", \(kept) already there" : "")
-                + (isReusing ? ", \(Units.bytes(fetched)) fetched" : ""))
+                + (isReusing ? ", \(Units.bytes(fetched)) fetched" : "")
+                + Units.saving(wireBytes: result.wireBytes, of: fetched))
         FileTable.warn(of: result.files, in: result.model)
     }
 

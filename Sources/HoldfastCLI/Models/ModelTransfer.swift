@@ -25,6 +25,11 @@ struct ModelPush: AsyncParsableCommand {
     var model: ModelArgument
     @Argument(help: "A directory or one file.", completion: .directory, transform: TypedPath.argument)
     var path: String
+    @Option(
+        help: ArgumentHelp(
+            "The model that this one was made from. Another site then fetches only the differences.",
+            valueName: "name[@version]"))
+    var base: String?
     @Option(help: ArgumentHelp("Resume this interrupted push.", valueName: "id"))
     var upload: String?
     @Option(
@@ -57,6 +62,7 @@ struct ModelPush: AsyncParsableCommand {
             message: notes.message ?? "",
             labels: try notes.labels())
         (options.include, options.exclude) = (selection.include, selection.exclude)
+        options.base = try base.map(ModelReference.init(parsing:))
         let progress = Progress("push \(name)", style: Progress.style(json: global.json, hasLines: true))
         defer { progress.finish() }
         let begun = BegunUpload(typed: Shell.typed, isResumed: upload != nil)
@@ -86,7 +92,8 @@ struct ModelPush: AsyncParsableCommand {
         let model = result.model
         PushReport(result: result, deletion: deletion).print(
             "published \(model.reference): \(Units.files(model.files, bytes: model.bytes)), "
-                + "\(Units.bytes(result.newBytes)) new", json: global.json, notes: notes)
+                + "\(Units.bytes(result.newBytes)) new"
+                + Units.saving(wireBytes: result.wireBytes, of: result.newBytes), json: global.json, notes: notes)
     }
 
     private func deleteVersions(before model: ModelVersion) async throws -> ModelDeletion? {

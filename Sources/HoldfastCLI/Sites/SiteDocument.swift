@@ -27,7 +27,7 @@ struct SiteDocument: Encodable {
         case role, epoch, lineage, link, revision, peerRevision, missingEntries, missingBytes, missingVersions
         case recoveryPointSeconds
         case retentionHeadroomBytes, fencing, lastDrill, peer, frozen, replaced, obstacle, paused, bytesPerSecond,
-            windows, seeding, copying, broughtBack, linkFault
+            windows, seeding, copying, broughtBack, linkFault, chunkBytes, wireBytes
     }
 
     func encode(to encoder: any Encoder) throws {
@@ -55,6 +55,8 @@ struct SiteDocument: Encodable {
         try object.encode(status.pace.windows.map(Window.init), forKey: .windows)
         try object.encode(status.seeding.map(Seeding.init), forKey: .seeding)
         try object.encode(status.copying, forKey: .copying)
+        try object.encode(status.traffic?.chunkBytes, forKey: .chunkBytes)
+        try object.encode(status.traffic?.wireBytes, forKey: .wireBytes)
         try object.encodeIfPresent(status.linkFault, forKey: .linkFault)
         try object.encodeIfPresent(broughtBack, forKey: .broughtBack)
     }
@@ -96,6 +98,7 @@ extension SiteDocument {
                     "\($0.model): \(Units.bytes($0.fetchedBytes)) of at most \(Units.bytes($0.bytes))"
                 }
             ),
+            ("crossed", crossed),
             ("STUCK", status.obstacle.isEmpty ? nil : status.obstacle),
             ("INCOMPLETE", missing.isEmpty ? nil : "this site may lack parts of \(missing)"),
             ("recovery point", status.role == .standby ? recoveryPoint : nil),
@@ -130,6 +133,11 @@ extension SiteDocument {
         guard changes > 0 else { return "no changes" }
         let size = status.missingBytes.map { "about \(Units.bytes($0)) without models" } ?? "size unknown"
         return "\(Report.count(changes, "change")), \(size)"
+    }
+
+    private var crossed: String? {
+        guard let traffic = status.traffic, traffic.chunkBytes > 0 else { return nil }
+        return "\(Units.bytes(traffic.wireBytes)) for \(Units.bytes(traffic.chunkBytes)) of models"
     }
 
     private var recoveryPoint: String {

@@ -95,7 +95,7 @@ package final class FollowedDirectory: Sendable {
     @discardableResult
     package func prepare(
         _ version: ModelVersion, from source: any ChunkSource, progress: (@Sendable (TransferProgress) -> Void)? = nil
-    ) async throws(HoldfastError) -> (fetchedBytes: UInt64, files: [ModelFile]) {
+    ) async throws(HoldfastError) -> (fetchedBytes: UInt64, wireBytes: UInt64, files: [ModelFile]) {
         guard Digest(hex: version.root) != nil else {
             throw HoldfastError(.corrupted, "The node gave a damaged description of \(version.reference).")
         }
@@ -107,7 +107,7 @@ package final class FollowedDirectory: Sendable {
         }
         defer { memory.withLock { _ = $0.preparing.remove(id) } }
         do throws(HoldfastError) {
-            let result = try await shelf.build(version, as: id, from: source, progress: progress)
+            let result = try await shelf.build(version, as: id, like: current?.id, from: source, progress: progress)
             memory.withLock { if $0.damaged == id { $0.damaged = nil } }
             return result
         } catch {

@@ -33,10 +33,12 @@ final class VersionShelf: Sendable {
     func forget(_ id: String) { checked.withLock { $0[id] = nil } }
 
     /// Builds or mends the folder of a version. It asks `source` only for what no kept version has.
+    ///
+    /// - Parameter base: the kept version that this one most likely resembles.
     func build(
-        _ version: ModelVersion, as id: String, from source: any ChunkSource,
+        _ version: ModelVersion, as id: String, like base: String?, from source: any ChunkSource,
         progress: (@Sendable (TransferProgress) -> Void)?
-    ) async throws(HoldfastError) -> (fetchedBytes: UInt64, files: [ModelFile]) {
+    ) async throws(HoldfastError) -> (fetchedBytes: UInt64, wireBytes: UInt64, files: [ModelFile]) {
         let chunks = VerifiedChunks(source.source(for: version))
         let manifest = try await manifest(of: version, as: id, from: chunks)
         let (folder, isNew) = try await WorkThreads.models.run {
@@ -45,13 +47,14 @@ final class VersionShelf: Sendable {
             return (try self.work(id).directory("files", creating: true), true)
         }
         let lacking = try await lacking(id, (manifest, folder))
-        guard isNew || !lacking.isEmpty else { return (0, try version.described(manifest)) }
+        guard isNew || !lacking.isEmpty else { return (0, chunks.wire.bytes, try version.described(manifest)) }
         let fetched = Atomic<UInt64>(0)
         let meter = TransferMeter(totalBytes: manifest.totalBytes) {
             fetched.store($0.doneBytes - $0.presentBytes, ordering: .relaxed)
             progress?($0)
         }
-        try await fill(folder, of: id, with: lacking, by: Puller(chunks: chunks, manifest: manifest, meter: meter))
+        try await fill(
+            folder, of: id, with: lacking, like: base, by: Puller(chunks: chunks, manifest: manifest, meter: meter))
         try await WorkThreads.models.run { [home] () throws(HoldfastError) in
             try folder.syncFolders(of: manifest.files.map(\.path))
             let standing = try Self.look(at: manifest.files.map { ($0, folder, $0.path) })
@@ -64,7 +67,7 @@ final class VersionShelf: Sendable {
             self.checked.withLock { $0[id] = standing }
             try home.own.directory("work").removeTree(id)
         }
-        return (fetched.load(ordering: .relaxed), try version.described(manifest))
+        return (fetched.load(ordering: .relaxed), chunks.wire.bytes, try version.described(manifest))
     }
 
     // MARK: Building
@@ -75,7 +78,7 @@ final class VersionShelf: Sendable {
 
     /// Links whole files where it can, then copies chunks, and fetches the rest.
     private func fill(
-        _ folder: DirectoryHandle, of id: String, with files: [Manifest.File], by puller: Puller
+        _ folder: DirectoryHandle, of id: String, with files: [Manifest.File], like base: String?, by puller: Puller
     ) async throws(HoldfastError) {
         let (work, twins, local) = try await WorkThreads.models.run {
             [home] () throws(HoldfastError) -> (DirectoryHandle, [Copy], LocalChunks) in
@@ -83,9 +86,10 @@ final class VersionShelf: Sendable {
             var equal: [Digest: (folder: DirectoryHandle, path: String)] = [:]
             for other in try home.own.directory("manifests").names() {
                 guard let kept = try self.kept(other) else { continue }
-                local.add(kept.manifest, in: kept.folder)
+                local.add(kept.manifest, in: kept.folder, isBase: other == base)
                 for file in kept.manifest.files where other != id { equal[file.sha256] = (kept.folder, file.path) }
             }
+            local.pair(with: puller.manifest)
             let twins = files.compactMap { file in equal[file.sha256].map { Copy(file, $0.folder, $0.path) } }
             return (try self.work(id), twins, local)
         }

@@ -5,7 +5,8 @@ internal import ReplicaCore
 internal import Storage
 internal import Synchronization
 
-/// Where chunks lie in files that a directory has already, so that they need not be fetched.
+/// Where chunks lie in files that a directory has already, so that they need not be fetched, and which of
+/// them resemble those that must.
 ///
 /// A place is only a hint: anybody may change or remove those files. So every read is checked against the chunk's name.
 struct LocalChunks: Sendable {
@@ -17,14 +18,20 @@ struct LocalChunks: Sendable {
 
         /// The bytes, or nil unless they can be read and are those of `chunk`. Blocks on the disk.
         func read(_ chunk: Manifest.Chunk) -> ByteBuffer? {
+            read(count: chunk.bytes).flatMap { SHA256.digest(of: $0) == chunk.id ? $0 : nil }
+        }
+
+        /// Whatever lies there, or nil unless so many bytes can be read. Blocks on the disk.
+        fileprivate func read(count: UInt32) -> ByteBuffer? {
             var bytes = ByteBuffer()
             guard let (directory, name) = try? folder.parent(of: path),
-                (try? directory.file(name, flags: O_RDONLY).read(count: Int(chunk.bytes), at: offset, into: &bytes))
-                    != nil
+                (try? directory.file(name, flags: O_RDONLY).read(count: Int(count), at: offset, into: &bytes)) != nil
             else { return nil }
-            return bytes.readableBytes == chunk.bytes && SHA256.digest(of: bytes) == chunk.id ? bytes : nil
+            return bytes.readableBytes == count ? bytes : nil
         }
     }
+
+    private typealias Base = (id: ChunkID, place: Place)
 
     /// A file of zeros has one chunk at every place. A few are enough to get past a damaged one.
     private static let placesMax = 4
@@ -32,6 +39,8 @@ struct LocalChunks: Sendable {
     /// It has a key for each chunk that is wanted, and for no other.
     private var places: [ChunkID: [Place]] = [:]
     private var lengths: Set<UInt32> = []
+    private var pairs = ChunkPairs<Base>()
+    private var bases: [ChunkID: Base] = [:]
 
     /// Knows no place yet for the chunks of `files`.
     init(for files: [Manifest.File], of manifest: Manifest) {
@@ -42,39 +51,67 @@ struct LocalChunks: Sendable {
     }
 
     /// Adds a folder that should hold the files of `manifest`. It reads nothing.
-    mutating func add(_ manifest: Manifest, in folder: DirectoryHandle) {
-        for file in manifest.files {
-            for (chunk, offset) in manifest.placedChunks(of: file) {
-                add(chunk.id, at: Place(folder: folder, path: file.path, offset: offset))
+    ///
+    /// - Parameter isBase: whether the wanted files may resemble these.
+    mutating func add(_ manifest: Manifest, in folder: DirectoryHandle, isBase: Bool) {
+        for (index, file) in manifest.files.enumerated() {
+            let found = manifest.placedChunks(of: file).map {
+                Base($0.chunk.id, Place(folder: folder, path: file.path, offset: $0.offset))
             }
+            for (id, place) in found { add(id, at: place) }
+            if isBase { pairs.add(FileLayout(path: file.path, copying: index, of: manifest), bases: found) }
         }
     }
 
     /// Adds a file without a manifest. It is cut as a push would cut it, so tensors are found wherever they have moved.
     mutating func scan(_ path: String, in folder: DirectoryHandle) async throws(HoldfastError) {
-        let opened = try await WorkThreads.models.run { () -> (OpenModelFile, [UInt32])? in
+        let opened = try await WorkThreads.models.run { () -> (OpenModelFile, FileLayout)? in
             guard let (directory, name) = try? folder.parent(of: path),
                 let file = try? directory.file(name, flags: O_RDONLY), let status = try? file.status()
             else { return nil }
             let bytes = UInt64(status.st_size)
             let layout = try? FileLayout(path: path, bytes: bytes, from: file.read(count:at:))
-            return (file, layout?.chunks ?? ChunkCuts.plain(bytes: bytes))
+            let cuts = ChunkCuts.plain(bytes: bytes)
+            return (
+                file, layout ?? FileLayout(path: path, bytes: bytes, kind: .plain, tensors: [], notes: [], chunks: cuts)
+            )
         }
-        guard let (file, cuts) = opened else { return }
+        guard let (file, layout) = opened else { return }
         var end: UInt64 = 0
-        let parts = cuts.map { (length) -> (offset: UInt64, length: UInt32) in
+        let parts = layout.chunks.map { (length) -> (offset: UInt64, length: UInt32) in
             defer { end += UInt64(length) }
             return (end, length)
         }
-        let found = Mutex<[(id: ChunkID, offset: UInt64)]>([])
+        let found = Mutex<[UInt64: ChunkID]>([:])
         try await forEach(parts.filter { lengths.contains($0.length) }, window: System.coreCount) {
             (part) throws(HoldfastError) in
             let id = try await WorkThreads.models.run {
                 try? file.read(count: Int(part.length), at: part.offset).withUnsafeBytes { SHA256.digest(of: $0) }
             }
-            if let id { found.withLock { $0.append((id, part.offset)) } }
+            found.withLock { $0[part.offset] = id }
         }
-        for (id, offset) in found.withLock({ $0 }) { add(id, at: Place(folder: folder, path: path, offset: offset)) }
+        let ids = found.withLock { $0 }
+        let known = parts.map { part in
+            ids[part.offset].map { Base($0, Place(folder: folder, path: path, offset: part.offset)) }
+        }
+        for case let (id, place)? in known { add(id, at: place) }
+        pairs.add(layout, bases: known)
+    }
+
+    /// Finds a base for each wanted chunk. Call it after all earlier files are added.
+    mutating func pair(with manifest: Manifest) {
+        for (index, file) in manifest.files.enumerated() {
+            let found = pairs.bases(of: FileLayout(path: file.path, copying: index, of: manifest))
+            for case (let chunk, let base?) in zip(manifest.chunks(of: file), found) where base.id != chunk.id {
+                if places[chunk.id] != nil { bases[chunk.id] = base }
+            }
+        }
+        pairs = ChunkPairs()
+    }
+
+    /// The chunk that this one may resemble. Its bytes are not checked: what is made from them is. Blocks on the disk.
+    func base(of chunk: Manifest.Chunk) -> (id: ChunkID, bytes: ByteBuffer)? {
+        bases[chunk.id].flatMap { base in base.place.read(count: chunk.bytes).map { (base.id, $0) } }
     }
 
     /// The bytes of a chunk, or nil if it must be fetched. Blocks on the disk.

@@ -48,12 +48,15 @@ package struct Puller: Sendable {
                 meter: TransferMeter(totalBytes: bytes, phase: .comparing, progress: progress))
             var local = await WorkThreads.models.compute { LocalChunks(for: plan.wanted, of: manifest) }
             for path in plan.outgoing where !plan.wanted.isEmpty { try await local.scan(path, in: root) }
+            local.pair(with: manifest)
             let meter = TransferMeter(totalBytes: bytes, progress: progress)
             meter.add(plan.wanted.reduce(bytes) { $0 - $1.bytes }, wasPresent: true)
             try await Puller(chunks: chunks, manifest: manifest, meter: meter)
                 .update(root, by: plan, reusing: local, isWhole: paths.isEmpty).confirm(files)
-            return PullResult(
+            var result = PullResult(
                 model: model, files: described, written: plan.wanted.map(\.path), removed: plan.removed)
+            result.wireBytes = chunks.wire.bytes
+            return result
         } catch {
             throw ChunkFault.reading(model, HoldfastError(wrapping: error))
         }
@@ -69,7 +72,9 @@ package struct Puller: Sendable {
             let manifest = try await chunks.manifest(of: model)
             let meter = TransferMeter(totalBytes: manifest.totalBytes, progress: progress)
             try await Puller(chunks: chunks, manifest: manifest, meter: meter).readAll()
-            return PullResult(model: model, files: try model.described(manifest))
+            var result = PullResult(model: model, files: try model.described(manifest))
+            result.wireBytes = chunks.wire.bytes
+            return result
         } catch {
             throw ChunkFault.reading(model, HoldfastError(wrapping: error))
         }
@@ -138,6 +143,12 @@ package struct Puller: Sendable {
             }
             if isThere { meter.add(UInt64(chunk.bytes), wasPresent: true) }
             return isThere
+        }
+        copy.shortcut = { (wanted) throws(HoldfastError) in
+            guard let base = try await WorkThreads.models.run({ local.base(of: wanted.place.chunk) }) else {
+                return nil
+            }
+            return try await chunks.fetch(wanted.id, base: base)
         }
         var open: Open?
         try await copy.copy(

@@ -63,10 +63,10 @@ final class PushUpload<Plane: UploadPlane>: Sendable {
     }
 
     /// Adds chunks to the upload, from an ordinal on.
-    func add(firstOrdinal: Int, ids: [ChunkID]) async throws(HoldfastError) {
+    func add(firstOrdinal: Int, ids: [ChunkID], bases: ChunkBases?) async throws(HoldfastError) {
         try await step { () throws(HoldfastError) in
             if isPublished { return }  // Keeps (3).
-            try await plane.add(id, firstOrdinal: firstOrdinal, ids: ids)
+            try await plane.add(id, firstOrdinal: firstOrdinal, ids: ids, bases: bases)
         }
         state.withLock { $0.lastUse = .now }
     }

@@ -14,6 +14,7 @@ extension Pusher {
         var bytes: Int
         var isLast: Bool
         var content: Content
+        var base: ChunkID?
     }
 
     private enum Content: Sendable {
@@ -27,6 +28,7 @@ extension Pusher {
         var chunk: Manifest.Chunk
         /// Nil for a chunk of another version.
         var buffer: ChunkBuffer?
+        var base: ChunkID?
     }
 
     private struct Unsent: Sendable {
@@ -87,6 +89,7 @@ extension Pusher {
                 buffers.give(buffer)
             }
             var offset: UInt64 = 0
+            let bases = base?.pairs.bases(of: layout)
             for (chunk, length) in layout.chunks.enumerated() {
                 let content: Content
                 if let stored = layout.stored {
@@ -97,7 +100,10 @@ extension Pusher {
                     content = .read(buffer)
                 }
                 let isLast = chunk == layout.chunks.count - 1
-                queue.push(Piece(file: index, offset: offset, bytes: Int(length), isLast: isLast, content: content))
+                queue.push(
+                    Piece(
+                        file: index, offset: offset, bytes: Int(length), isLast: isLast, content: content,
+                        base: bases?[chunk]))
                 offset += UInt64(length)
             }
         }
@@ -126,7 +132,8 @@ extension Pusher {
                 if piece.isLast { digests[piece.file] = whole.finish() }
             }
             let place = PushLedger.Place.file(index: piece.file, offset: piece.offset, bytes: piece.bytes)
-            next.push(Hashed(place: place, chunk: Manifest.Chunk(id: id, bytes: UInt32(piece.bytes)), buffer: held))
+            let chunk = Manifest.Chunk(id: id, bytes: UInt32(piece.bytes))
+            next.push(Hashed(place: place, chunk: chunk, buffer: held, base: piece.base))
         }
         next.finish()
         return .digests(digests)
@@ -166,7 +173,10 @@ extension Pusher {
         _ batch: [(ordinal: Int, hashed: Hashed)], into next: ChunkQueue<Unsent>
     ) async throws(HoldfastError) {
         guard let first = batch.first else { return }
-        let present = try await announce(batch.map(\.hashed.chunk.id), firstOrdinal: first.ordinal)
+        let bases = base.map {
+            ChunkBases(name: $0.model.name, version: $0.model.version, ids: batch.map { $0.hashed.base ?? .zero })
+        }
+        let present = try await announce(batch.map(\.hashed.chunk.id), firstOrdinal: first.ordinal, bases: bases)
         for ((ordinal, hashed), isPresent) in zip(batch, present) {
             if isPresent { ledger.known(ordinal) }
             guard let buffer = hashed.buffer else { continue }
@@ -179,8 +189,8 @@ extension Pusher {
     }
 
     /// Adds IDs to the upload, then asks which of them are at the node: keeps (1).
-    func announce(_ ids: [ChunkID], firstOrdinal: Int) async throws(HoldfastError) -> [Bool] {
-        try await upload.add(firstOrdinal: firstOrdinal, ids: ids)
+    func announce(_ ids: [ChunkID], firstOrdinal: Int, bases: ChunkBases? = nil) async throws(HoldfastError) -> [Bool] {
+        try await upload.add(firstOrdinal: firstOrdinal, ids: ids, bases: bases)
         return try await upload.have(firstOrdinal: firstOrdinal, count: ids.count)
     }
 

@@ -19,6 +19,11 @@ package struct Pusher<Plane: UploadPlane>: Sendable {
     let buffers: ChunkBuffers
     let ledger: PushLedger
     let rate: SendRate?
+    /// The version that the chunks are paired with, for the other site.
+    private(set) var base: (model: ModelVersion, pairs: ChunkPairs<ChunkID>)?
+
+    /// Gives that version and its manifest, once the upload is open; nil for none.
+    package typealias BaseFinder = () async -> (ModelVersion, Manifest)?
 
     /// Pushes `path`. `began` is told the upload's ID before anything is sent; `progress` is told of bytes known at the node.
     /// `admit` may refuse the files before the upload begins.
@@ -28,7 +33,7 @@ package struct Pusher<Plane: UploadPlane>: Sendable {
     package static func push(
         _ path: String, as name: String, version: String? = nil, upload: String? = nil,
         selection: FileSelection = FileSelection(), rateLimitBytesPerSecond: UInt64? = nil, plane: Plane,
-        buffers: ChunkBuffers? = nil,
+        buffers: ChunkBuffers? = nil, base: BaseFinder = { nil },
         progress: (@Sendable (TransferProgress) -> Void)? = nil, began: (@Sendable (_ upload: String) -> Void)? = nil,
         admit: (PushPlan) async throws(HoldfastError) -> Void = { (_) in }
     ) async throws(HoldfastError) -> PushResult {
@@ -40,11 +45,11 @@ package struct Pusher<Plane: UploadPlane>: Sendable {
         try await admit(plan)
         // Not before: a path that cannot be pushed leaves no upload that could be resumed.
         began?(upload.hex)
-        let pusher = Pusher(
+        var pusher = Pusher(
             plan, upload, name, version, plane, buffers ?? ChunkBuffers(bytes: ModelLimits.pushBytesMax),
             rateLimitBytesPerSecond, progress)
         do throws(HoldfastError) {
-            return try await pusher.run()
+            return try await pusher.run(base)
         } catch {
             var failure = explained(error)
             failure.details["upload"] = upload.hex
@@ -55,14 +60,15 @@ package struct Pusher<Plane: UploadPlane>: Sendable {
     /// Pushes streams. If that fails, `giveUp` gets the upload, unless the cluster has refused to begin it.
     package static func push(
         _ plan: StreamPlan, as name: String, version: String? = nil, rateLimitBytesPerSecond: UInt64? = nil,
-        plane: Plane, progress: (@Sendable (TransferProgress) -> Void)? = nil, giveUp: (UploadID) async -> Void
+        plane: Plane, base: BaseFinder = { nil }, progress: (@Sendable (TransferProgress) -> Void)? = nil,
+        giveUp: (UploadID) async -> Void
     ) async throws(HoldfastError) -> PushResult {
         try check(name, version, rateLimitBytesPerSecond)
-        let pusher = Pusher(
+        var pusher = Pusher(
             plan, try uploadID(nil), name, version, plane, ChunkBuffers(bytes: ModelLimits.streamPushBytesMax),
             rateLimitBytesPerSecond, progress)
         do throws(HoldfastError) {
-            return try await pusher.run()
+            return try await pusher.run(base)
         } catch {
             if pusher.upload.lives > 0 || error.code == .unavailable { await giveUp(pusher.upload.id) }
             throw explained(error)
@@ -114,8 +120,9 @@ package struct Pusher<Plane: UploadPlane>: Sendable {
         return UploadID(high, low)
     }
 
-    private func run() async throws(HoldfastError) -> PushResult {
+    private mutating func run(_ findBase: BaseFinder) async throws(HoldfastError) -> PushResult {
         try await upload.begin()
+        base = await findBase().map { ($0, ChunkPairs(of: $1)) }
         let manifest = try await transferFiles()
         let encoded = manifest.encoded()
         guard encoded.count <= ModelLimits.manifestBytesMax else {

@@ -7,6 +7,8 @@ internal import Synchronization
 package struct VerifiedChunks: Sendable {
     /// Where the chunks come from.
     package let source: any ChunkSource
+    /// What these reads have taken from the source.
+    let wire = WireCount()
 
     package init(_ source: any ChunkSource) { self.source = source }
 
@@ -18,7 +20,7 @@ package struct VerifiedChunks: Sendable {
         to write: @escaping @Sendable (Place, ByteBuffer) async throws(HoldfastError) -> Void
     ) -> ChunkCopy<Wanted<Place>> {
         ChunkCopy(
-            id: { $0.id }, read: { (wanted) throws(HoldfastError) in try await source.readChunk(wanted.id) },
+            id: { $0.id }, read: { (wanted) throws(HoldfastError) in try await fetch(wanted.id) },
             doubt: { await source.doubt($0.id) },
             write: { (wanted, chunk) throws(HoldfastError) in
                 // A manifest may give a wrong length for the right bytes.
@@ -28,6 +30,13 @@ package struct VerifiedChunks: Sendable {
             failed: { (wanted, error) throws(HoldfastError) in
                 throw error.code == .corrupted && error.details["chunk"] != nil ? Self.damaged(wanted) : error
             })
+    }
+
+    /// The bytes of a chunk, not checked. They may cross as the difference to `base`.
+    func fetch(_ id: ChunkID, base: (id: ChunkID, bytes: ByteBuffer)? = nil) async throws(HoldfastError) -> ByteBuffer {
+        let sent = try await source.transfer(id, base: base?.id)
+        wire.add(sent.wireBytes)
+        return await sent.raw(against: base?.bytes)
     }
 
     private static func damaged<Place>(_ wanted: Wanted<Place>) -> HoldfastError {

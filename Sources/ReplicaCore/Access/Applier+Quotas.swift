@@ -43,7 +43,7 @@ extension Applier {
             return .refused(.foreignUpload(id))
         }
         group.overlay.settle()
-        let (key, sent) = (RowKey.chunk(chunk, number: upload.number), ChunkRow(upload: id, wasSent: true).bytes)
+        let key = RowKey.chunk(chunk, number: upload.number)
         // The node does not store a chunk with a wrong ordinal. If it counted as sent, the token could ask whether
         // somebody else has stored it.
         let listed = try ModelReader.chunks(of: id, number: upload.number, from: ordinal, limit: 1, rows: group.overlay)
@@ -53,6 +53,7 @@ extension Applier {
                     .notFound,
                     "Upload \(id) does not list this chunk as number \(ordinal). Add the chunk before you send it."))
         }
+        let sent = ChunkRow(upload: id, wasSent: true, base: row.withUnsafeBytes { ChunkRow($0)?.base }).bytes
         guard row != sent else { return .done(revision: state.revision) }
         upload.storedBytes = upload.storedBytes.plus(bytes)
         if let refusal = try refusal(ofGrowing: upload, &group) { return .refused(refusal) }

@@ -124,17 +124,26 @@ struct ChunkRow {
     var upload: UploadID
     /// Whether the owner of the upload has sent the chunk's bytes.
     var wasSent = false
+    /// See `ChunkBases`.
+    var base: ChunkID?
 
-    var bytes: [UInt8] { upload.bytes + (wasSent ? [1] : []) }
+    var bytes: [UInt8] {
+        if let base { return upload.bytes + [wasSent ? 3 : 2] + base.bytes }
+        return upload.bytes + (wasSent ? [1] : [])
+    }
 }
 
 extension ChunkRow {
     init?(_ value: UnsafeRawBufferPointer) {
-        let wasSent = value.count == 17 && value.last == 1
-        guard let upload = UploadID(UnsafeRawBufferPointer(rebasing: value.dropLast(wasSent ? 1 : 0))) else {
-            return nil
+        guard let upload = UploadID(UnsafeRawBufferPointer(rebasing: value.prefix(16))) else { return nil }
+        let rest = value.dropFirst(16)
+        switch (rest.first, rest.count) {
+        case (nil, _), (1, 1): self.init(upload: upload, wasSent: rest.first == 1)
+        case (2, 33), (3, 33):
+            let base = ChunkID(UnsafeRawBufferPointer(rebasing: rest.dropFirst()))
+            self.init(upload: upload, wasSent: rest.first == 3, base: base)
+        default: return nil
         }
-        self.init(upload: upload, wasSent: wasSent)
     }
 }
 

@@ -303,7 +303,8 @@ package struct Applier: Sendable {
         case .lineage(let lineage): return name(lineage, &group)
         case .uploadBegin(let id, let name, let version):
             return try beginUpload(id, name: name, version: version, &group)
-        case .uploadAdd(let id, let first, let ids): return try addToUpload(id, first: first, ids: ids, &group)
+        case .uploadAdd(let id, let first, let ids, let bases):
+            return try addToUpload(id, first: first, ids: ids, bases: bases, &group)
         case .uploadReserve(let id, let bytes): return try reserve(bytes, for: id, &group)
         case .uploadReceived(let id, let chunk, let ordinal, let bytes, let token):
             return try receive(chunk, at: ordinal, bytes: bytes, in: id, from: token, &group)

@@ -30,6 +30,7 @@ extension Command: Coded {
         static let audit: UInt8 = 48
         static let backup: UInt8 = 64
         static let automation: UInt8 = 72
+        static let uploadAddWithBases: UInt8 = 73
     }
 
     /// Whether a command that begins with this byte writes users' keys.
@@ -64,11 +65,12 @@ extension Command: Coded {
             writer.identifier(id)
             writer.text(name)
             writer.optionalText(version)
-        case .uploadAdd(let id, let first, let ids):
-            writer.byte(Tag.uploadAdd)
+        case .uploadAdd(let id, let first, let ids, let bases):
+            writer.byte(bases == nil ? Tag.uploadAdd : Tag.uploadAddWithBases)
             writer.identifier(id)
             writer.varint(first)
             ids.encode(into: &writer)
+            bases?.encode(into: &writer)
         case .uploadReserve(let id, let bytes):
             writer.byte(Tag.uploadReserve)
             writer.identifier(id)
@@ -150,6 +152,10 @@ extension Command: Coded {
             let id = try reader.identifier()
             let first = try reader.varint()
             return .uploadAdd(id, first: first, ids: try .decode(from: &reader))
+        case Tag.uploadAddWithBases:
+            return .uploadAdd(
+                try reader.identifier(), first: try reader.varint(), ids: try .decode(from: &reader),
+                bases: try ChunkBases.decode(from: &reader))
         case Tag.uploadReserve: return .uploadReserve(try reader.identifier(), bytes: try reader.varint())
         case Tag.uploadReceived:
             return .uploadReceived(

@@ -44,7 +44,7 @@ package enum Command: Sendable, Hashable {
     case trust(Trust)
     case uploadBegin(UploadID, name: String, version: String?)
     /// Names the chunks at ordinals `first`…
-    case uploadAdd(UploadID, first: UInt64, ids: [ChunkID])
+    case uploadAdd(UploadID, first: UInt64, ids: [ChunkID], bases: ChunkBases? = nil)
     /// States the size of the files. Quotas hold so many bytes for the upload until it ends.
     case uploadReserve(UploadID, bytes: UInt64)
     /// A member's word that this token has sent the bytes of a chunk.

@@ -10,7 +10,11 @@ extension Command {
         case .uploadBegin(let id, let name, let version):
             if id == .zero { return Refusal(.invalidArgument, "An upload ID must not be zero.") }
             return Check.name(name) ?? version.flatMap(Check.version)
-        case .uploadAdd(_, let first, let ids):
+        case .uploadAdd(_, let first, let ids, let bases):
+            if let bases {
+                if let refusal = Check.name(bases.name) ?? Check.version(bases.version) { return refusal }
+                if bases.ids.count != ids.count { return Refusal(.invalidArgument, "Give one base for each chunk.") }
+            }
             if ids.isEmpty || ids.count > Limits.uploadAddMax {
                 return Refusal(
                     .invalidArgument, "\(ids.count) chunk IDs in one addition; give 1 to \(Limits.uploadAddMax)")

@@ -4,7 +4,7 @@ extension Applier {
     func refusal(ofUploadIn command: Command, _ group: inout ApplyGroup) throws(RowError) -> Refusal? {
         let id: UploadID
         switch command {
-        case .uploadBegin(let named, _, _), .uploadAdd(let named, _, _), .uploadReserve(let named, _),
+        case .uploadBegin(let named, _, _), .uploadAdd(let named, _, _, _), .uploadReserve(let named, _),
             .uploadAbort(let named):
             id = named
         case .publish(let publication): id = publication.upload
@@ -83,6 +83,7 @@ extension Applier {
         _ id: UploadID,
         first: UInt64,
         ids: [ChunkID],
+        bases: ChunkBases? = nil,
         _ group: inout ApplyGroup
     ) throws(RowError) -> Outcome {
         guard let place = openPlace(of: id) else { return .refused(try refusal(ofNotOpen: id, &group)) }
@@ -102,10 +103,14 @@ extension Applier {
         if let refusal = try refusal(ofGrowing: grown, &group) { return .refused(refusal) }
         let number = uploads[place].number
         let owner = ChunkRow(upload: id).bytes[...]
+        let bases = try allowed(bases, of: ids, &group)
         for gap in gaps {
             let added = ids[Int(gap.lowerBound - first)..<Int(gap.upperBound - first)]
             group.overlay.put(RowKey.chunkList(id, number, from: gap.lowerBound), ChunkList.encode(added))
-            for chunk in added { group.overlay.put(RowKey.chunk(chunk, number: number), [], owner) }
+            for chunk in added {
+                let row = bases[chunk].map { ChunkRow(upload: id, base: $0).bytes[...] } ?? owner
+                group.overlay.put(RowKey.chunk(chunk, number: number), [], row)
+            }
             group.output.uploads.append(.added(id, first: gap.lowerBound, ids: Array(added)))
         }
         uploads[place].ranges = ranges

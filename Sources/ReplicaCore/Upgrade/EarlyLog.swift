@@ -126,7 +126,7 @@ extension Applier {
         case .uploadBegin(let id, let name, let version):
             guard uploads.count < Limits.openUploadsMax || openPlace(of: id) != nil else { return }
             _ = try beginUpload(id, name: name, version: version, &group)
-        case .uploadAdd(let id, let first, let ids): _ = try addToUpload(id, first: first, ids: ids, &group)
+        case .uploadAdd(let id, let first, let ids, _): _ = try addToUpload(id, first: first, ids: ids, &group)
         case .uploadAbort(let id): _ = try abortUpload(id, &group)
         case .uploadExpire(let before): if site.role != .standby { _ = expireUploads(before: before, &group) }
         default: throw DecodeError.invalid(what: "command of the early release")

@@ -60,7 +60,7 @@ extension Command {
     var readingWeight: Int {
         switch self {
         case .delete(.key): return 0
-        case .delete, .uploadReserve: return ReadingCommands.weightMax
+        case .delete, .uploadReserve, .uploadAdd(_, _, _, _?): return ReadingCommands.weightMax
         case .transaction(let transaction):
             var weight = transaction.compares.count > 64 ? ReadingCommands.weightMax : 0
             for operation in transaction.then + transaction.otherwise {

@@ -24,6 +24,9 @@ public struct PushOptions: Sendable {
     /// Publishes only if `latest` is as said at that moment, and otherwise throws `preconditionFailed`. So two writers that
     /// each change the latest version do not undo each other's work. It needs the right to pull, and feature version 4.
     public var ifLatest: ModelAlias.Condition?
+    /// A version that this one resembles, such as the model that it was fine-tuned from. The other site then fetches
+    /// only the differences. Nil takes the latest version of the same name. A wrong base costs only bytes.
+    public var base: ModelReference?
 
     /// Options for one push.
     public init(
@@ -64,12 +67,14 @@ extension Store {
         let selection = try FileSelection(include: options.include, exclude: options.exclude)
         if let version = options.version { try await checkVersion(version, of: name, for: path, selection) }
         var warnings: [PushWarning] = []
+        var baseWarnings: [PushWarning] = []
         var result: PushResult
+        let plane = RoutedUploads(store: self, notes: notes, ifLatest: options.ifLatest)
         do throws(HoldfastError) {
             result = try await Pusher.push(
                 path, as: name, version: options.version, upload: options.upload, selection: selection,
                 rateLimitBytesPerSecond: options.rateLimitBytesPerSecond,
-                plane: RoutedUploads(store: self, notes: notes, ifLatest: options.ifLatest), progress: progress,
+                plane: plane, base: { await base(options.base, of: name, warnings: &baseWarnings) }, progress: progress,
                 began: began,
                 admit: { (plan) async throws(HoldfastError) in
                     warnings = plan.warnings
@@ -85,6 +90,7 @@ extension Store {
                 .preconditionFailed,
                 "This upload became \(result.model.reference), which was deleted since. Push again without --upload.")
         }
+        (result.wireBytes, result.warnings) = (plane.wire.bytes, result.warnings + baseWarnings)
         if options.version != nil { result.warnings += await warningsIfNotLatest(result) }
         return result
     }

@@ -32,11 +32,14 @@ extension Store {
         if let taken, taken.bytes != plan.totalBytes || taken.files != plan.fileCount {
             throw HoldfastError(Refusal.hasOtherContent(name, taken.version))
         }
+        var baseWarnings: [PushWarning] = []
+        let plane = RoutedUploads(store: self, notes: notes, ifLatest: options.ifLatest)
         var result = try await Pusher.push(
             plan, as: name, version: options.version, rateLimitBytesPerSecond: options.rateLimitBytesPerSecond,
-            plane: RoutedUploads(store: self, notes: notes, ifLatest: options.ifLatest), progress: progress,
+            plane: plane, base: { await base(options.base, of: name, warnings: &baseWarnings) }, progress: progress,
             // In a task of its own, because the caller's may be cancelled.
             giveUp: { upload in await Task { await giveUp(upload, patience: Self.abortMilliseconds[...]) }.value })
+        (result.wireBytes, result.warnings) = (plane.wire.bytes, result.warnings + baseWarnings)
         if options.version != nil { result.warnings += await warningsIfNotLatest(result) }
         return result
     }

@@ -54,6 +54,14 @@ public struct SiteStatus: Codable, Sendable, Equatable {
         public var fetchedBytes: UInt64
     }
 
+    /// What the standby's leader has fetched from the primary since that node started.
+    public struct Traffic: Codable, Sendable, Equatable {
+        /// The bytes of the chunks.
+        public var chunkBytes: UInt64
+        /// What has really crossed the link for them: packed, or as differences.
+        public var wireBytes: UInt64
+    }
+
     /// What this site is.
     public var role: Role
     /// The epoch that the role belongs to; 0 while alone.
@@ -87,6 +95,8 @@ public struct SiteStatus: Codable, Sendable, Equatable {
     public var seeding: Seeding?
     /// The version that this standby is copying from the primary, if any.
     public var copying: Copying?
+    /// A primary has it from its standby, up to a second late. Nil if that has not said it.
+    public var traffic: Traffic?
     /// Where the other site is, `HOST:PORT` each.
     public var peer: [String]
     /// A switchover is under way here.

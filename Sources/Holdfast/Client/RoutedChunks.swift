@@ -1,0 +1,68 @@
+internal import ChunkReplication
+internal import NIOCore
+internal import ReplicaCore
+internal import Storage
+internal import Synchronization
+
+/// Chunks read over the router, or from this process' own disk where there is one.
+struct RoutedChunks: ChunkSource {
+    let router: Router
+    let timeout: TimeAmount
+    /// The data directory, if it is on this machine. Another process may have it open.
+    let directory: DataLayout?
+    /// The version whose chunks are read.
+    var model: ModelReference?
+    /// Whether the version is worth a connection to each node.
+    var isLarge = false
+
+    func source(for model: ModelVersion) -> any ChunkSource {
+        RoutedChunks(
+            router: router, timeout: timeout, directory: directory, model: model.reference,
+            isLarge: model.bytes > 2 * ModelLimits.chunkBytesMax)
+    }
+
+    func readChunk(_ id: ChunkID) async throws(HoldfastError) -> ByteBuffer {
+        try await transfer(id, base: nil).raw()
+    }
+
+    func transfer(_ id: ChunkID, base: ChunkID?) async throws(HoldfastError) -> WireChunk {
+        let get = ChunkGet(id: id, model: model)
+        if directory == nil, router.learns, case let lines = router.state.withLock({ $0.lines }), lines.takePacked {
+            var sent: WireChunk?
+            router.state.withLock { $0.lines.down.began(now: .now()) }
+            defer { router.state.withLock { [sent] in $0.lines.down.ended(rawBytes: sent?.wholeBytes, now: .now()) } }
+            do throws(HoldfastError) {
+                let asked = PackedGet(chunk: get, packs: lines.down.isSlow, base: base)
+                sent = WireChunk(answer: try await fetch(id, .getPacked, asked.encoded))
+            } catch {
+                guard router.state.withLock({ $0.lines.isOfOlderNode(error) }) else { throw error }
+            }
+            if let sent { return sent }
+        }
+        return WireChunk(raw: try await fetch(id, .getChunk, get.encoded))
+    }
+
+    private func fetch(_ id: ChunkID, _ kind: FrameKind, _ body: ByteBuffer) async throws(HoldfastError) -> ByteBuffer {
+        if let bytes = await router.spreadChunk(id, kind, body, isOfLargeModel: isLarge, deadline: .now() + timeout) {
+            return bytes
+        }
+        if Task.isCancelled { throw HoldfastError(wrapping: CancellationError()) }
+        return try await router.send(kind, body, to: .any, deadline: .now() + timeout, attempt: Router.chunkPatience)
+    }
+
+    func localFile(of id: ChunkID) -> String? { directory.flatMap { ChunkStore.file(of: id, in: $0.chunks) } }
+
+    /// Goes to the node that the read went to, unless that one failed meanwhile.
+    func doubt(_ id: ChunkID) async {
+        let message = ByteBuffer(bytes: ChunkRequest.suspect(id).encoded())
+        do throws(HoldfastError) {
+            if try await router.doubtSender(of: id, deadline: .now() + timeout) { return }
+            _ = try await router.send(
+                .chunkMessage, message, to: .any, deadline: .now() + timeout, attempt: .seconds(30))
+        } catch {
+            router.logger.warning(
+                "This client could not tell a node about a damaged chunk.",
+                metadata: ["chunk": "\(id)", "error": "\(error)"])
+        }
+    }
+}
