@@ -63,12 +63,7 @@ extension NodeChunks {
         try await keeper.packings.packing(of: id, base: base) { [self] () async throws(HoldfastError) in
             let raw = try await read(id, deadline: deadline)
             let earlier: ByteBuffer? = if let base { try await keeper.read(base) } else { nil }
-            let packed = await WorkThreads.models.compute {
-                // A difference may fill little of the memory that it was made in.
-                raw.packed(against: earlier).map {
-                    $0.readableBytes * 2 < $0.storageCapacity ? ByteBuffer(bytes: $0.readableBytesView) : $0
-                }
-            }
+            let packed = await WorkThreads.models.compute { raw.packed(against: earlier) }
             return Packings.Packing(bytes: packed, rawBytes: raw.readableBytes)
         }
     }
