@@ -15,7 +15,7 @@ EPOCHS = (2, 3, 65_534, 65_535, 2**63, 2**64 - 1)
 # These requests may rightly switch over, promote or pause a site.
 BY_RIGHT = ("switchover", "promote", "rejoin", "pause", "pace", "limit")
 # Only the other site may send these, so an administrator's forms would never reach their handlers.
-OF_THE_LINK = ("vouch", "missingVersions", "trouble", "hashes", "uploads", "sitePoll", "siteChunks",
+OF_THE_LINK = ("vouch", "missingVersions", "trouble", "hashes", "uploads", "pairs", "sitePoll", "siteChunks",
                "siteSeed", "siteRows")
 PERMISSION_DENIED = 6
 

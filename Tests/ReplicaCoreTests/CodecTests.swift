@@ -154,6 +154,8 @@ import Testing
         let chunk = Digest(1, 2, 3, 4)
         let chunkHex = "0000000000000001000000000000000200000000000000030000000000000004"
         #expect(form(Command.uploadAdd(id, first: 5, ids: [chunk])) == "0109" + idHex + "0501" + chunkHex)
+        let based = Command.uploadAdd(id, first: 5, ids: [chunk], bases: .init(name: "m", version: "1", ids: [chunk]))
+        #expect(form(based) == "0149" + idHex + "0501" + chunkHex + "016d013101" + chunkHex)
         let move = AliasChange(name: "m", alias: "p", .set("2"), if: .names("1"))
         #expect(form(Command.alias(move)) == "0114016d0170010132020131")
         #expect(form(Command.uploadAbort(id)) == "010a" + idHex)

@@ -65,7 +65,10 @@ extension SeededRandom {
         case 5: .closeSession
         case 6: .lineage(identifier())
         case 7: .uploadBegin(identifier(), name: text(), version: chance(1, in: 2) ? text() : nil)
-        case 8: .uploadAdd(identifier(), first: number(), ids: some { $0.digest() })
+        case 8:
+            .uploadAdd(
+                identifier(), first: number(), ids: some { $0.digest() },
+                bases: chance(1, in: 2) ? nil : ChunkBases(name: text(), version: text(), ids: some { $0.digest() }))
         case 9: chance(1, in: 2) ? .uploadAbort(identifier()) : .uploadReserve(identifier(), bytes: number())
         case 10: .uploadExpire(before: number())
         case 11: .publish(publication())

@@ -107,7 +107,7 @@ final class BulkConnection: ConnectionHandler, @unchecked Sendable {
     static func check(_ kind: FrameKind?, in table: RequestTable, _ gate: ChunkGate) throws(HoldfastError) {
         guard let entry = kind.flatMap({ table[$0] }), case .bulk = entry.handler.place
         else { throw HoldfastError(.incompatible, "This request is unknown on a bulk connection.") }
-        entry.count.increment()
+        (kind == .getPacked && gate.sender.who == .otherSite ? table[.siteChunk] : entry)?.count.increment()
         do throws(HoldfastError) {
             try gate.parts.state.require(entry.handler.access, of: gate.sender)
         } catch {

@@ -19,7 +19,10 @@ struct RequestTable: Sendable {
         var kinds = [Entry?](repeating: nil, count: Int(UInt8.max) + 1)
         var names: [String: Entry] = [:]
         for handler in Self.handlers {
-            let entry = Entry(handler: handler, count: figures.requests(handler.name))
+            // A packed chunk counts like a raw one, whose entry comes before it.
+            let raw = [FrameKind.putPacked: FrameKind.putChunk, .getPacked: .getChunk][handler.kind]
+            let count = raw.flatMap { kinds[Int($0.rawValue)]?.count } ?? figures.requests(handler.name)
+            let entry = Entry(handler: handler, count: count)
             if handler.kind == .call { names[handler.name] = entry } else { kinds[Int(handler.kind.rawValue)] = entry }
         }
         self.kinds = kinds

@@ -90,6 +90,10 @@ import Testing
             try same(PolicyRequests.check, #"{"name":"m","version":"2"}"#, model),
             try same(
                 SpaceRequests.quotas, "{}", #"{"quotas":[{"bytes":9,"models":"m*","reservedBytes":1,"usedBytes":2}]}"#),
+            try same(BaseRequests.find, #"{"name":"m","version":"2"}"#, #"{"isUsed":true,"model":\#(model)}"#),
+            try same(
+                BaseRequests.pairs, #"{"chunks":["\#(zero)"]}"#,
+                #"{"pairs":[{"base":"\#(zero)","chunk":"\#(zero)"}]}"#),
             try same(ModelRequests.room, "{}", #"{"bytes":9,"node":2}"#),
             try same(ModelRequests.find, #"{"name":"m","version":"2"}"#, model),
             try same(
