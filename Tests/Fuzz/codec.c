@@ -1,6 +1,6 @@
 // The codec of chunks under libFuzzer. It is C, so that the coverage counters and the sanitizers see its loops.
 //
-// An input is a packed form for the decoder. After a first byte of 0, it is the recipe of a chunk that must come back.
+// For the target `unpack`, an input is a packed form. For `pack`, it is the recipe of a chunk that must come back.
 #include "CHoldfast.h"
 
 #include <assert.h>
@@ -8,8 +8,11 @@
 #include <string.h>
 
 static uint8_t noise[CHF_PACK_BYTES_MAX];
+static int packs;
 
 int LLVMFuzzerInitialize(int *count, char ***arguments) {
+    const char *target = getenv("HOLDFAST_FUZZ_TARGET");
+    packs = target && strcmp(target, "pack") == 0;
     uint64_t state = 1;
     for (size_t i = 0; i < sizeof noise; i++) noise[i] = (state = state * 6364136223846793005u + 1442695040888963407u) >> 56;
     return 0;
@@ -61,7 +64,6 @@ static void encode(const uint8_t *input, size_t count) {
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *input, size_t count) {
-    if (count > 0 && input[0] == 0) encode(input + 1, count - 1);
-    else decode(input, count);
+    (packs ? encode : decode)(input, count);
     return 0;
 }
