@@ -16,7 +16,7 @@ package struct BackupDraft: Sendable {
     static let lostDetail = "lost"
 
     package var manifest: BackupManifest
-    package var state: SnapshotManifest
+    var state: SnapshotManifest
     /// The pieces of each file of the rows, and of the program.
     var rows: [String: [ChunkID]] = [:]
     var program: [ChunkID] = []

@@ -34,9 +34,9 @@ extension Store {
         do throws(HoldfastError) {
             return try await Backups.working(in: path + ".partial") { () throws(HoldfastError) in
                 let draft = try await draft(options, consistency, in: path + ".partial")
+                // Every changed byte of the file must be found, and a packed object has bits that change nothing.
                 let repository = try await Repository.create(
-                    Vault(file, key: nil, threads: .normal), at: path,
-                    isPacked: draft.state.head.featureVersion >= FeatureVersion.fourth)
+                    Vault(file, key: nil, threads: .normal), at: path, isPacked: false)
                 let backup = try await repository.backUp(
                     draft, options, toleratesLoss: true, progress: BackupMeter(progress))
                 var summary = try await SnapshotFile(repository: repository, backup: backup).summary()
