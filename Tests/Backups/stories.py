@@ -10,7 +10,7 @@ import shutil
 import threading
 
 from node import until
-from places import Folder
+from places import Folder, unpack
 from world import Site, State, eventually, expect, moment, now, same, test
 
 
@@ -265,7 +265,7 @@ def no_policy_and_no_clock_removes_the_newest_proven_backup(world):
 @test
 def the_target_sees_no_bytes_and_no_names(world):
     """Story 12: no object has a model's bytes, its name, a key or a chunk's hash. Without encryption, the search finds them."""
-    site, data = world.site(), b"a pattern that is known " * 1000
+    site, data = world.site(), world.random.randbytes(24_000)  # Packing does not hide these.
     site.publish("telling-name@1", content={"telling-file": data})
     words = [data[:48], b"telling-name", b"telling-file", b"telling-key", b"telling-value", hashlib.sha256(data).hexdigest()[:32].encode()]
     places = {"secret": world.bucket(), "open": Folder(world.path("repository"), None)}
@@ -278,4 +278,6 @@ def the_target_sees_no_bytes_and_no_names(world):
     site.close()
     for place in places.values():
         everything = b"".join(name.encode() + place.read(name) for name in place.all_names())
+        if not place.key:
+            everything += b"".join(unpack(place.read(name)) for name in place.names("objects/"))
         same([word for word in words if word in everything], [] if place.key else words, f"{place.url} shows")

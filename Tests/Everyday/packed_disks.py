@@ -181,9 +181,9 @@ def packed_models_survive_backups_and_drills(world):
          "2604d5c97e4aa555761fdfa784a8c2ec9889aaaf098862719f3d1a8f21a49893", "the golden model's hash is")
 
     # Without encryption, only unpacking or the hash can find damage.
-    site("snapshot", "save", "saved.hfs")
-    bare = Folder(world.path("unpacked"), None)
-    shutil.unpack_archive(world.work / "saved.hfs", bare.directory, "tar")
+    bare = Folder(world.path("repository"), None)
+    world("backup", "init", bare.url, "--standalone", "--no-encryption")
+    site.back_up(*bare.options)
     name = max(bare.names("objects/"), key=lambda name: len(bare.read(name)))
     bare.write(name, bare.read(name)[:9] + bytes(len(bare.read(name)) - 9))
     world("backup", "verify", "--level", "all", *bare.options, status=1, says="m@1")
