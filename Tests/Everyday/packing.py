@@ -142,11 +142,11 @@ def a_slow_line_packs_pushes_and_pulls(world):
     site = world.site()
     with contextlib.closing(Line(20e6)) as line:
         far = {"HOLDFAST_ENDPOINT": line.to(site.nodes[0].endpoint)}
-        # A client sends its first chunks raw, until it knows the line.
-        for name, weights, shares in (("bf16", Weights(world, 20), (0.6, 0.9)),
-                                      ("random", Weights(world, 6, is_random=True), (0.99, 1.001))):
+        for name, weights, shares in (("bf16", Weights(world, 8), PACKED),
+                                      ("random", Weights(world, 3, is_random=True), (0.99, 1.001))):
             source, before = weights.save(), line.crossed
-            pushed = site.json("model", "push", name, source, **far)["wireBytes"]
+            output = site("model", "push", name, source, "--json", **far).output
+            pushed = json.loads(output.splitlines()[-1])["wireBytes"]
             costs(pushed, weights, shares, f"the push of {name}")
             pulled = pull(site, name, world.path("pulled"), source, **far)
             costs(pulled, weights, shares, f"the pull of {name}")
