@@ -29,7 +29,7 @@ class Upgrade:
         follow(self.standby, self.primary)
         self.standby.token = self.primary.token
         self.pulled, self.pulled_by_old, self.followed = new.path("pulled"), new.path("pulled"), new.path("followed")
-        self.source, self.repositories = None, {}
+        self.source, self.repositories, self.backups = None, {}, []
         self.add_repository("old", old)
 
     def add_repository(self, name, release):
@@ -56,11 +56,14 @@ class Upgrade:
                 expect(files_in(directory) == files_in(self.source), f"{directory} has other bytes than were pushed")
 
     def restores(self, name, *releases):
-        self.primary("backup", "run", "--repository", name)
+        self.backups.append((name, self.primary.back_up("--repository", name)["id"], self.source))
         for release in releases:
-            directory = release.path("restored")
-            release("backup", "restore", "--data", directory, *self.repositories[name])
-            expect(release.pull("m", "--local", directory) == files_in(self.source), "a restore gave other bytes")
+            self.restore(release, *self.backups[-1])
+
+    def restore(self, release, name, backup, source):
+        directory = release.path("restored")
+        release("backup", "restore", backup, "--data", directory, *self.repositories[name])
+        expect(release.pull("m", "--local", directory) == files_in(source), "a restore gave other bytes")
 
     def packed_files(self): return [file for node in self.primary.nodes for file in node.directory.glob("chunks/*/*.p")]
 
@@ -89,7 +92,9 @@ class Upgrade:
             return self.packed_files()
         eventually("the primary had packed its chunks", is_packed)
         self.exchange()
-        self.restores("old", self.old, self.new)
+        # The old release cannot open a store of the new feature version, but it still reads its own backup there.
+        self.restores("old", self.new)
+        self.restore(self.old, *self.backups[0])
         self.add_repository("new", self.new)
         self.restores("new", self.new)
         before = Client(self.new, self.standby).json("site", "status")["wireBytes"]
