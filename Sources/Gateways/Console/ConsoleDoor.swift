@@ -88,6 +88,7 @@ struct ConsoleDoor: Sendable {
             let brief = caller.withTimeout(milliseconds: Self.quorumMilliseconds)
             return try .json(try await brief.serving(model, consistency: .stale))
         case "files":
+            guard !model.isEmpty else { throw Refusal(.badRequest, "The address names no model. Add ?model=NAME.") }
             let reference = ModelReference(name: model, version: query["version"])
             return try await list(as: caller) {
                 let version = try await $0.resolve(reference, consistency: $1)
