@@ -170,7 +170,8 @@ final class VitalsWatch: Sendable {
         let queue = await queueSeconds()
         for peer in peers {
             let begins = state.withLock { state in
-                state.peers[peer, default: Peer()].restsUntil < .now() && state.peers[peer]?.probe.begins() == true
+                state.peers[peer]?.restsUntil ?? .distantPast < .now()
+                    && state.peers[peer, default: Peer()].probe.begins()
             }
             if begins { Task { await probe(peer, queueSeconds: queue) } }
         }
