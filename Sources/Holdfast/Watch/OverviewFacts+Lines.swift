@@ -97,7 +97,9 @@ extension OverviewFacts {
         }
         let place =
             "in '\(worst.name)'" + (holdings.backups.count > 1 ? ", the oldest of \(holdings.backups.count)" : "")
-        guard let newest = worst.newestMilliseconds else { return ("none yet", [place]) }
+        guard let newest = worst.newestMilliseconds else {
+            return (status.siteRole == .standby ? "ask the primary" : "none yet", [place])
+        }
         func age(_ time: UInt64) -> String { Wording.span(Double(now - min(now, time)) / 1_000) + " old" }
         let proof = worst.provenMilliseconds.map { $0 >= newest ? "proven" : "proven: \(age($0))" } ?? "not proven"
         return (age(newest), [place, proof] + (worst.restoredMilliseconds.map { ["drilled: \(age($0))"] } ?? []))
