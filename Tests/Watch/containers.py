@@ -159,14 +159,15 @@ def gguf(version):
 
 
 class Outsider:
-    """A client that reaches one node and resolves no names, as behind a forwarded port."""
+    """A client that reaches these nodes and resolves no names, as behind forwarded ports."""
 
-    def __init__(self, host, token): self.host, self.token = host, token
+    def __init__(self, hosts, token): self.host, self.hosts, self.token = hosts[0], hosts, token
 
     def __call__(self, *words):
         network = self.host.network
         return call(*network.enter, network.world.program, *words, HOLDFAST_TOKEN=self.token,
-                    HOLDFAST_ENDPOINT=self.host.address, XDG_CONFIG_HOME=str(network.world.work))
+                    HOLDFAST_ENDPOINT=",".join(host.address for host in self.hosts),
+                    XDG_CONFIG_HOME=str(network.world.work))
 
     def release(self, version):
         folder = self.host.network.world.path("model")
@@ -192,6 +193,9 @@ class StatefulSet:
         self.image, self.network, self.pods, self.claims = image, Network(world), {}, {}
         (self.workload,) = of_kind("StatefulSet", documents(rendered("kubernetes")))
         self.secrets = {"holdfast": {"secret": secrets.token_hex(32)}}
+
+    @property
+    def hosts(self): return [pod.host for pod in self.pods.values()]
 
     def pod(self, workload, name, address):
         return Pod(self.image, Host(self.network, name, address), workload, self.secrets, self.claims).run()
@@ -234,7 +238,7 @@ def try_kubernetes(world, image):
     nodes.start(1, 11)
     nodes.is_ready_with(1, 2, 3)
     token = new_token(nodes.pods[0].main)
-    Outsider(nodes.pods[1].host, token).release("1")
+    Outsider(nodes.hosts, token).release("1")
     authority = nodes.pods[0].main.execute("holdfast", "access", "certificate")
     for name in "holdfast.models.svc", "holdfast-2.holdfast-nodes.models.svc":
         same(nodes.network.https(early.host.address, 7001, "/healthz", authority, name), 200, f"HTTPS to {name} gives")
@@ -252,8 +256,8 @@ def try_kubernetes(world, image):
     nodes.delete(1, with_volume=True)
     nodes.start(1, 21)
     nodes.is_ready_with(1, 4, 3)
-    Outsider(nodes.pods[1].host, token).finds("1")
-    try_serving(nodes, Outsider(nodes.pods[2].host, token))
+    Outsider([nodes.pods[1].host], token).finds("1")
+    try_serving(nodes, Outsider(nodes.hosts, token))
     if not IS_SHORT:
         try_life_of_a_cluster(nodes, token)
 
@@ -316,7 +320,7 @@ def try_life_of_a_cluster(nodes, token):
     eventually("the fourth pod was ready", lambda: fourth.passes("readiness"))
     nodes.start(4, 36)
     nodes.is_ready_with(1, 5, 3, 6, 7)
-    Outsider(nodes.pods[4].host, token).finds("2")
+    Outsider([nodes.pods[4].host], token).finds("2")
 
 
 def try_compose(world, image):
@@ -346,11 +350,11 @@ def try_compose(world, image):
 
     nodes = up(10)
     token = new_token(nodes[0][1])
-    Outsider(nodes[0][0], token).release("1")
+    Outsider([host for host, _ in nodes], token).release("1")
     for _, container in nodes:
         container.stop()
     for host, _ in up(20):
-        Outsider(host, token).finds("1")
+        Outsider([host], token).finds("1")
 
 
 @test
