@@ -31,6 +31,11 @@ def test(function):
     return function
 
 
+def long_test(function):
+    """Registers a test, unless HOLDFAST_SHORT=1 asks for the short form."""
+    return function if os.environ.get("HOLDFAST_SHORT") == "1" else test(function)
+
+
 def expect(holds, otherwise):
     if not holds:
         raise Broken(str(otherwise)[:1500])

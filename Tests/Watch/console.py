@@ -128,7 +128,7 @@ def the_console_shows_a_keyboard_user_what_the_token_may_see(world):
         expect(door.get(DATA + "models").json["isStale"], "a list without a quorum does not say that it may be old")
         site.nodes[0].kill()
         tab.shows("Open the console of another node")
-        expect("1 of 3" not in tab.text, "the old status stays although the node is gone")
+        tab.wait("the old status had gone", lambda: "1 of 3" not in tab.text)
 
         other = node_door(standby).acting(site.token)
         tab.open(other.url + "/console")

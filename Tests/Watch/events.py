@@ -6,7 +6,7 @@ import shlex
 import signal
 
 from node import until
-from world import eventually, expect, same, test
+from world import eventually, expect, long_test, same, test
 
 
 def events(caller, *options, **environment):
@@ -117,6 +117,7 @@ def one_node_keeps_its_events_and_tells_of_a_failed_alert(world):
     expect(not (store / "events").exists(), "a local store has made a file of events")
 
 
+@long_test
 def one_follower_alerts_for_all_and_survives_a_hanging_command(world):
     """The other members have no command. The first call hangs, is ended, and holds back no later alert."""
     alerts, site = Alerts(world), world.site(3)
@@ -130,7 +131,3 @@ def one_follower_alerts_for_all_and_survives_a_hanging_command(world):
     eventually("the command was ended", lambda: "did not end within" in site("events").text)
     other.kill()
     alerts.wait("began", "node-silent", other.number)
-
-
-if not os.environ.get("HOLDFAST_SHORT"):
-    test(one_follower_alerts_for_all_and_survives_a_hanging_command)

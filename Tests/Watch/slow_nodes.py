@@ -17,7 +17,7 @@ from events import events
 from node import until
 from ports import free_ports
 from wire import CALL, call
-from world import eventually, expect, same, test
+from world import eventually, expect, long_test, same, test
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 IS_SHORT = os.environ.get("HOLDFAST_SHORT") == "1"
@@ -171,6 +171,7 @@ def a_slow_disk_a_paused_process_and_a_slow_link_are_found(world):
         found_slow(site, hidden, "network")
 
 
+@long_test
 def a_busy_machine_raises_nothing(world):
     """Writers keep the leader busy, and other processes want all processors. No node is slow."""
     site = world.site(3, settings=SETTINGS | {"slowSampleMilliseconds": 100})
@@ -190,11 +191,6 @@ def a_busy_machine_raises_nothing(world):
         process.kill()
     expect(not any(each["isSlow"] for each in last_hour(site)), "a node was slow")
     same([each["text"] for each in events(site) if "slow" in each["text"]], [], "the events are")
-
-
-# It needs all processors for a while.
-if not IS_SHORT:
-    test(a_busy_machine_raises_nothing)
 
 
 @test

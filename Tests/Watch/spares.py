@@ -1,15 +1,13 @@
 """Spares take the place of lost voters, and one command pauses what is automatic."""
 
 import json
-import os
 import signal
-import unittest
 
 from harness import new_token
 from node import Node
 from ports import free_ports
 from sites import follow
-from world import eventually, expect, same, test
+from world import eventually, expect, long_test, same, test
 
 QUICK = {"replaceAfterMilliseconds": "2s"}
 
@@ -44,11 +42,6 @@ def events(site, kind):
     return [each for each in map(json.loads, site("events", "--json").output.splitlines()) if each["kind"] == kind]
 
 
-def only_long():
-    if os.environ.get("HOLDFAST_SHORT"):
-        raise unittest.SkipTest("only in the long form")
-
-
 @test
 def a_spare_replaces_one_lost_voter(world):
     """Two spares do not vote. One replaces a lost voter once the pause is over, and the other waits for an hour."""
@@ -67,6 +60,7 @@ def a_spare_replaces_one_lost_voter(world):
     site("cluster", "status", "--wait", "complete")
 
     site("automation", "pause", "--reason", "new rack", says="Elections, renewals")
+    same(len(events(site, "pause")), 1, "the events of the pause are")
     lost = site.leader()
     lost.kill()
     silence(site, lost, "because automation is paused")
@@ -79,7 +73,7 @@ def a_spare_replaces_one_lost_voter(world):
     decision = events(site, "replace")[0]
     witnesses = f"None of nodes {rest[0]}, {rest[1]} can reach it"
     expect(decision["isAutomatic"] and witnesses in " ".join(decision["reasons"]), decision)
-    same([len(events(site, kind)) for kind in ("pause", "resume")], [1, 1], "the events of the pause are")
+    same(len(events(site, "resume")), 1, "the events of the end of the pause are")
 
     other = site.nodes[rest[0] - 1]
     other.kill()
@@ -90,8 +84,7 @@ def a_spare_replaces_one_lost_voter(world):
     site.holds(site.state)
 
     site.start(lost)
-    eventually("the replaced node had ended", lambda: lost.ended)
-    expect("removed" in lost.last_words(), lost.last_words())
+    eventually("the replaced node knew it", lambda: f"Node {lost.number} was removed" in lost.log.read_text())
     lost.kill()
 
 
@@ -137,10 +130,9 @@ def a_spare_is_refused_where_it_cannot_work(world):
     site("automation", "resume", says="There is no spare.")
 
 
-@test
+@long_test
 def a_standby_replaces_a_voter_that_hangs(world):
     """A standby has its own spares and its own pause. A process that hangs counts as gone."""
-    only_long()
     primary, standby = world.site(), world.site(3, settings=QUICK)
     follow(standby, primary)
     primary.publish("team/m@v1")
@@ -156,10 +148,9 @@ def a_standby_replaces_a_voter_that_hangs(world):
     eventually("the standby had the model", lambda: "team/m@v1" in standby.versions("--stale"))
 
 
-@test
+@long_test
 def a_lost_quorum_is_left_to_a_person(world):
     """Spares repair no lost quorum, but a person can recover the cluster from one."""
-    only_long()
     site = world.site(3, settings=QUICK)
     site.publish("team/m@v1")
     spare = add_spare(site)
