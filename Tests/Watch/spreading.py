@@ -46,12 +46,14 @@ def reads_spread_over_the_given_nodes_of_one_cluster(world):
 
     def get(**environment): same(site.json("key", "get", "key", **environment)["value"], "here", "the value is")
 
-    eventually("short commands reached every node", lambda: [get() for _ in range(6)] and all(counts(site, READS)))
     same(growth(site, READS, lambda: [get(HOLDFAST_ENDPOINT=site.nodes[1].endpoint) for _ in range(3)])[::2], [0, 0],
          "with one address, the reads at the others are")
+    bench = ("bench", "get", "--clients", 1, "--connections", 1, "--keys", 10, "--seconds", 1)
+    eventually("one client reached every node", lambda: min(growth(site, READS, lambda: site(*bench))) >= 16)
+    # On a busy machine, a short command gives up the node that it has drawn.
     if not os.environ.get("HOLDFAST_SHORT"):
-        bench = ("bench", "get", "--clients", 1, "--connections", 1, "--keys", 10, "--seconds", 1)
-        eventually("one client reached every node", lambda: min(growth(site, READS, lambda: site(*bench))) >= 16)
+        eventually("short commands reached every node",
+                   lambda: all(growth(site, READS, lambda: [get() for _ in range(12)])))
 
     other = world.site(1)
     other.write("key", "elsewhere")
