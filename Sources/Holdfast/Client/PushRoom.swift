@@ -9,6 +9,8 @@ struct PushRoom: Codable, Sendable, Equatable {
     var bytes: UInt64?
     /// The node whose disk sets this limit.
     var node: UInt64?
+    /// Whether that node packs what it stores.
+    var isPacked: Bool?
 
     /// A node that does not answer counts as one with room, so a push is refused only if it cannot succeed.
     init(_ nodes: [ClusterStatus.Node], isQuorum: (Set<UInt64>) -> Bool) {
@@ -16,7 +18,7 @@ struct PushRoom: Codable, Sendable, Equatable {
         for member in nodes.sorted(by: { $0.roomBytes ?? .max > $1.roomBytes ?? .max }) {
             roomiest.insert(member.id)
             guard isQuorum(roomiest) else { continue }
-            (bytes, node) = (member.roomBytes, member.id)
+            (bytes, node, isPacked) = (member.roomBytes, member.id, member.packsChunks)
             return
         }
     }
@@ -38,10 +40,12 @@ extension Store {
         for file in plan.files {
             var offset: UInt64 = 0
             for length in file.layout.chunks.map(UInt64.init) {
-                let id = try await WorkThreads.models.run { [offset] () throws(HoldfastError) in
-                    try plan.open(file).read(count: Int(length), at: offset).withUnsafeBytes { SHA256.digest(of: $0) }
+                let (id, stored) = try await WorkThreads.models.run { [offset] () throws(HoldfastError) in
+                    let bytes = ByteBuffer(bytes: try plan.open(file).read(count: Int(length), at: offset))
+                    let packed = answer.isPacked == true ? bytes.packed() : nil
+                    return (SHA256.digest(of: bytes), UInt64((packed ?? bytes).readableBytes))
                 }
-                if seen.insert(id).inserted, try await !leaderHolds(id) { needed += length }
+                if seen.insert(id).inserted, try await !leaderHolds(id) { needed += stored }
                 offset += length
                 unread -= length
                 meter.add(length)
