@@ -112,6 +112,7 @@ enum ConsoleFiles {
           td { display: block; border: 0; padding: 0 0 0 6.5rem; }
           td::before { content: attr(data-title); float: left; margin-left: -6.5rem; color: var(--faint); }
           td:empty { display: none; }
+          td time { white-space: normal; }
         }
         """#
 }
