@@ -1,4 +1,5 @@
 package import HoldfastBase
+internal import Logging
 package import NIOCore
 package import ReplicaCore
 internal import Synchronization
@@ -56,13 +57,28 @@ package final class Packings: Sendable {
 }
 
 extension NodeChunks {
+    /// The bytes of a base; nil if this disk does not give them. That costs only bytes, so it fails nothing.
+    ///
+    /// - Parameter checks: first compares them with their name, and puts a damaged file aside.
+    package func base(_ id: ChunkID, checks: Bool = false) async -> ByteBuffer? {
+        do throws(HoldfastError) {
+            if checks, try await !inspect(id) { return nil }
+            return try await keeper.read(id)
+        } catch {
+            fetcher.logger.warning(
+                "This node cannot read a chunk, so it does without a difference.",
+                metadata: ["chunk": "\(id)", "error": "\(error)"])
+            return nil
+        }
+    }
+
     /// The smallest form of a chunk for somebody who has `base`. A base that is not on this disk counts as none.
     package func packing(
         of id: ChunkID, base: ChunkID?, deadline: NIODeadline
     ) async throws(HoldfastError) -> Packings.Packing {
         try await keeper.packings.packing(of: id, base: base) { [self] () async throws(HoldfastError) in
             let raw = try await read(id, deadline: deadline)
-            let earlier: ByteBuffer? = if let base { try await keeper.read(base) } else { nil }
+            let earlier: ByteBuffer? = if let base { await self.base(base) } else { nil }
             let packed = await WorkThreads.models.compute { raw.packed(against: earlier) }
             return Packings.Packing(bytes: packed, rawBytes: raw.readableBytes)
         }

@@ -43,12 +43,12 @@ extension NodeChunks {
             return bytes
         }
         var copy = keeper.fetching { (id) throws(HoldfastError) in try await fetch(id, base: nil) }
-        copy.shortcut = { [keeper] (id) throws(HoldfastError) in
-            guard let base = bases[id], let bytes = try await keeper.read(base) else { return nil }
+        copy.shortcut = { [self] (id) throws(HoldfastError) in
+            guard let base = bases[id], let bytes = await self.base(base) else { return nil }
             return try await fetch(id, base: (base, bytes))
         }
         copy.misled = { [self] (id) throws(HoldfastError) in
-            if let base = bases[id] { _ = try await inspect(base) }
+            if let base = bases[id] { _ = await self.base(base, checks: true) }
         }
         let failure = Mutex<HoldfastError?>(nil)
         copy.failed = { (_, error) throws(HoldfastError) in
