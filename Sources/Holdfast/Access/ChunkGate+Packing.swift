@@ -55,7 +55,8 @@ extension ChunkGate {
     func packed(_ get: PackedGet, in model: StoredVersion?, deadline: NIODeadline) async throws(HoldfastError)
         -> ByteBuffer?
     {
-        var base = get.base
+        // The signer of a link may know chunks that its holder may not.
+        var base = readsOnlyVersions ? nil : get.base
         if let named = base, sender.who != .otherSite {
             if try await known([named]).isEmpty {
                 base = nil
