@@ -40,6 +40,8 @@ static size_t read_segment(reader *r, const uint8_t *base, uint8_t *raw, size_t 
     const uint8_t *gaps = NULL, *planes[4];
     if (method == method_sparse) {
         if (!read_number(r, 4, &list.gaps) || !read_number(r, 4, &list.changes) || list.gaps > plane_max) return 0;
+        // Else a few bytes could ask for half a million steps.
+        if (list.gaps > values.count || list.changes > list.gaps) return 0;
         if (!(gaps = read_plane(r, list.gaps, space->gaps, space))) return 0;
     }
     if (list.changes > plane_max) return 0;
