@@ -128,7 +128,8 @@ extension GlobalOptions {
         let settings = try ServeSettings(flags: [:], environment: ProcessInfo.processInfo.environment)
         try settings.set(.historyMilliseconds, &configuration.historyMilliseconds)
         try settings.set(.auditMilliseconds, &configuration.auditMilliseconds)
-        configuration.chunkForm = try settings.chunkForm()
+        configuration.chunkForm = try settings.chunkForm() ?? .raw
+        configuration.convertsChunks = try settings.chunkForm() != nil
         return configuration
     }
 

@@ -206,4 +206,5 @@ def push_frees_old_steps_at_once(world):
     world("model", "undelete", "m@2", "--local", store, status=3)
     world("model", "push", "m", file, "--now", "--local", store, status=64, says="--keep")
     world("cluster", "scrub", "--local", store, HOLDFAST_CHUNK_FORM="packed")
+    world("cluster", "scrub", "--local", store)
     same(len(chunks(store, "*.p")), 3, "the number of packed files is")

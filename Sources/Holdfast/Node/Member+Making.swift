@@ -36,7 +36,7 @@ extension ChunkOptions {
     ) {
         let node = directory.identity.node
         self.init(roomRefusal: { space.refusal(ofChunk: $0) }, isFull: { space.report.isFull })
-        form = { [wanted = configuration.chunkForm] in
+        form = { [wanted = configuration.convertsChunks ? configuration.chunkForm : nil] in
             guard wanted == .packed else { return wanted }
             // An older build would take a packed chunk for missing. The seal keeps it from opening the directory.
             let isActive = state.now.featureVersion >= FeatureVersion.fourth

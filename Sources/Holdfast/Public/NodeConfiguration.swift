@@ -66,6 +66,8 @@ public struct NodeConfiguration: Sendable {
     /// How the node keeps models on its disk. A scrub converts what is there already. Nothing is packed before the
     /// cluster has feature version 4.
     public var chunkForm = ChunkForm.raw
+    /// False for a command that opens a directory, and does not know how its node wants the chunks.
+    package var convertsChunks = true
     /// Whether the node suspends a token that is refused very often, deletes very much, or pulls all that it may read.
     public var autoSuspend = false
     /// How long a member learns the usual latencies before it can find a node slow. It keeps them across restarts.

@@ -101,7 +101,7 @@ struct ServeSettings {
         try set(.snapshotBytesPerSecond, &configuration.snapshotBytesPerSecond)
         try set(.scrubMilliseconds, &configuration.scrubMilliseconds)
         try set(.scrubBytesPerSecond, &configuration.scrubBytesPerSecond)
-        configuration.chunkForm = try chunkForm()
+        configuration.chunkForm = try chunkForm() ?? .raw
         if let text = values[.alertCommand]?.text, !text.isEmpty {
             let command = AlertCommand(text: text)
             configuration.onConditionChange = { try await command.send($0, of: $1) }
@@ -117,8 +117,8 @@ struct ServeSettings {
     }
 
     /// How models lie on the disk.
-    func chunkForm() throws(Failure) -> ChunkForm {
-        guard let value = values[.chunkForm] else { return .raw }
+    func chunkForm() throws(Failure) -> ChunkForm? {
+        guard let value = values[.chunkForm] else { return nil }
         return try ChunkForm(value.text, from: value.origin)
     }
 
