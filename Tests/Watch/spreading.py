@@ -32,7 +32,8 @@ def growth(site, name, work):
 
 
 def reads_of_one_client(site):
-    return growth(site, READS, lambda: site("bench", "get", "--clients", 4, "--connections", 1, "--keys", 10, "--seconds", 3))
+    bench = ("bench", "get", "--clients", 4, "--connections", 1, "--keys", 10, "--seconds", 3)
+    return growth(site, READS, lambda: site(*bench))
 
 
 def ready_site(world):
