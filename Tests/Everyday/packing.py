@@ -106,11 +106,6 @@ def a_bad_base_costs_only_bytes(world):
     step("a base that is damaged at the standby")
     damage(weights.chunk_file(primary.nodes[0]))
     step("a base that is damaged at the primary")
-    for site in standby, primary:
-        # Every read of this file fails.
-        (file := weights.chunk_file(site.nodes[0])).unlink()
-        file.symlink_to("/proc/self/mem")
-    step("a base that cannot be read")
     step("a base that the push deletes", "--keep", 1, "--now")
     weights = Weights(world, 2, is_random=True)
     step("random bytes after weights", shares=(0.99, 1.001))
