@@ -52,6 +52,7 @@ import Testing
         #expect(
             line.keys.sorted() == [
                 "bytes", "event", "name", "newBytes", "revision", "root", "unchanged", "upload", "version",
+                "wireBytes",
             ])
         #expect(line["event"] as? String == "published")
         #expect(line["version"] as? String == "2")
