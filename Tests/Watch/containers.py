@@ -350,7 +350,9 @@ def try_compose(world, image):
 
     nodes = up(10)
     token = new_token(nodes[0][1])
-    Outsider([host for host, _ in nodes], token).release("1")
+    # At least one of these orders begins with a follower.
+    for order in nodes, nodes[::-1]:
+        Outsider([host for host, _ in order], token).release("1")
     for _, container in nodes:
         container.stop()
     for host, _ in up(20):

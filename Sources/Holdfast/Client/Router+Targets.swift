@@ -64,7 +64,7 @@ extension Router {
                 }
                 return state.leader != place
             }
-            if state.leader == place { state.leader = nil }
+            if state.leader == place { state.leader = state.guessLeader(insteadOf: target.name) }
             if state.preferred == place { state.preferred = (place + 1) % state.targets.count }
             if state.uploads == place { state.uploads = (place + 1) % state.targets.count }
             return false
@@ -187,4 +187,14 @@ extension Router {
     }
 
     static var closed: HoldfastError { HoldfastError(.unavailable, "The node was stopped.") }
+}
+
+extension Router.State {
+    /// Behind forwarded ports, the leader's own address is out of reach, and one of the given ones leads there.
+    fileprivate mutating func guessLeader(insteadOf failed: String) -> Int? {
+        let places = targets.indices.filter { given.contains(targets[$0].name) }
+        guard !given.contains(failed), detour == nil, places.count > 1, places.contains(preferred) else { return nil }
+        leaderGuesses += 1
+        return places[leaderGuesses % places.count]
+    }
 }

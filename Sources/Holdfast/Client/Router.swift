@@ -26,6 +26,7 @@ final class Router: Sendable {
         var preferred = 0
         /// The target that was last known to lead.
         var leader: Int?
+        var leaderGuesses = 0
         /// The addresses of the members that do not lead, as last learned; nil until then.
         var nonLeaders: Set<String>?
         /// The target that takes the bytes of uploads.
