@@ -11,7 +11,7 @@ from parts import DEBUG, OPTIMISED, Part
 BUILD_SECONDS_MAX = 3600
 # CI must end within an hour. So it runs short forms, and leaves these stages to a run by hand.
 IS_SHORT = os.environ.get("HOLDFAST_SHORT") == "1"
-BY_HAND = ("seeds", "campaign", "rates", "examples", "tour")
+BY_HAND = ("seeds", "campaign", "rates", "examples", "tour", "disasters", "release")
 
 
 class Phase(enum.IntEnum):
