@@ -47,7 +47,7 @@ extension EndToEndTests {
             #expect(
                 published.names == [
                     "bytes", "event", "mendedBytes", "name", "newBytes", "revision", "root", "unchanged", "upload",
-                    "version", "warnings",
+                    "version", "warnings", "wireBytes",
                 ])
             #expect(published.text("event") == "published")
             #expect(published.text("name") == "org/m")
@@ -60,7 +60,8 @@ extension EndToEndTests {
             let pull = try await cluster.run("model", "pull", "org/m", target, "--json")
             #expect(pull.status == 0, "\(pull.error)")
             let document = try pull.document
-            #expect(document.names == ["directory", "fetchedBytes", "files", "name", "removed", "version"])
+            #expect(
+                document.names == ["directory", "fetchedBytes", "files", "name", "removed", "version", "wireBytes"])
             let files = try #require(document.list("files"))
             #expect(files.map { $0.text("path") } == ["a/b/deep.bin", "a/empty", "model.safetensors"])
             for file in files { #expect(file.names == ["bytes", "content", "marked", "path", "sha256"]) }
