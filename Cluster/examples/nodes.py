@@ -95,7 +95,7 @@ class Cluster:
 
     def start(self, node: int, *options: str) -> None:
         """Starts a node, and does not wait for it."""
-        if self.members[node] != self.endpoints[node]:
+        if self.members.get(node) not in (None, self.endpoints[node]):
             options += ("--listen", self.endpoints[node])
         self.nodes[node] = self.spawn(f"node-{node}", self.program, "serve", "--data", self.directory(node), *options)
 

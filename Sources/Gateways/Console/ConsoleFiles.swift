@@ -22,7 +22,8 @@ enum ConsoleFiles {
             <span id="who"></span><button id="leave">Sign out</button>
           </div>
         </header>
-        <noscript>The console needs JavaScript. In a terminal, type: holdfast status</noscript>
+        <noscript>The console needs JavaScript. In a terminal, type: holdfast status
+        </noscript>
         <form hidden>
           <h1>Sign in</h1>
           <p>The console only reads, and shows what your token may see. This tab keeps the token until you close it.</p>

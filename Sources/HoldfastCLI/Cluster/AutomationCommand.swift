@@ -29,7 +29,7 @@ struct AutomationCommand: AsyncParsableCommand {
                 \(AutomationCommand.effects) Each of two sites has its own pause.
 
                 Example:
-                  holdfast automation pause --reason "Moving rack 7"
+                  holdfast automation pause --reason maintenance
                 """)
 
         @Option(help: ArgumentHelp("Why. The status shows it.", valueName: "text"))
