@@ -267,6 +267,7 @@ class Tour:
         check(self.ask(east, "site status")["role"] == "primary", "east is not the primary")
         check(east.call("key", "get", "tour/after-the-site") == "yes", "west's first write is lost")
         self.await_standby(west, east)
+        poll("east no longer counts as fenced", lambda: self.ask(east, "status")["level"] != "critical")
         show("holdfast status", statuses=(0, 1))
 
     def report(self) -> None:
