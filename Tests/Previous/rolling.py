@@ -97,11 +97,15 @@ class Upgrade:
         self.restore(self.old, *self.backups[0])
         self.add_repository("new", self.new)
         self.restores("new", self.new)
-        before = Client(self.new, self.standby).json("site", "status")["wireBytes"]
-        Client(self.new, self.primary)("model", "push", "m", self.weights.step().save())
-        await_standby(self.primary, self.standby)
-        crossed = Client(self.new, self.standby).json("site", "status")["wireBytes"] - before
-        expect(0 < crossed < self.weights.size / 100, f"after the upgrade, a step took {crossed} bytes")
+
+        def is_difference():
+            before = Client(self.new, self.standby).json("site", "status")["wireBytes"]
+            Client(self.new, self.primary)("model", "push", "m", self.weights.step().save())
+            await_standby(self.primary, self.standby)
+            crossed = Client(self.new, self.standby).json("site", "status")["wireBytes"] - before
+            return 0 < crossed < self.weights.size / 100
+        # After an old node has answered, a standby asks for whole chunks for a minute.
+        eventually("a step crossed as a difference", is_difference)
 
 
 @contextlib.contextmanager
