@@ -3,7 +3,7 @@ import Testing
 @testable import ModelFiles
 
 @Suite struct ChunkPairsTests {
-    /// A file with a header of one chunk, and then the chunks of each tensor.
+    /// Makes a file whose first chunk is its header. Each tensor follows, in chunks of the given lengths.
     private func file(_ path: String, header: UInt32 = 9, _ tensors: KeyValuePairs<String, [UInt32]>) -> FileLayout {
         var layout = FileLayout(
             path: path, bytes: UInt64(header), kind: .plain, tensors: [], notes: [], chunks: [header])

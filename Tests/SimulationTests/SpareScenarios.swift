@@ -5,7 +5,7 @@ internal import Testing
 struct SpareScenarios {
     private static let second: UInt64 = 1_000_000
 
-    /// A world without faults, with its two spares. Seed 1 has three voters, and seed 3 has five.
+    /// Makes a world that has two spares and no faults. Seed 1 gives three voters, and seed 3 gives five.
     private func quiet(_ seed: UInt64) throws -> (world: World, leader: UInt64, followers: [UInt64]) {
         let world = World(seed: seed, faultsMax: 0, hasSpares: true)
         let violation = world.run { world.now > 5 * Self.second && world.spareCount == 2 }

@@ -4,7 +4,7 @@ internal import ReplicaCore
 /// What a client knows of its nodes' health and speed, and which node it therefore asks for the next chunk.
 ///
 /// Invariants:
-/// 1. A node is fit only after it has said so itself, and until a request fails there.
+/// 1. A node counts as fit only when it has said so itself. A failed request makes it unfit again.
 /// 2. A slow node gets one chunk at a time. So it adds what it can, and holds up little.
 struct Spread: Sendable {
     struct Node: Sendable {

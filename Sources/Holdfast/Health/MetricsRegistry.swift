@@ -3,8 +3,8 @@ internal import Synchronization
 
 /// A metrics factory that keeps every value in memory and prints them in the Prometheus text format (version 0.0.4).
 ///
-/// Labels become dimensions; timers become summaries in seconds. The series of a node's histograms arrive as gauges, and
-/// are printed as histograms.
+/// Labels become dimensions, and timers become summaries in seconds. A node reports each histogram as several gauges.
+/// The registry puts these together again when it prints them.
 public final class MetricsRegistry: MetricsFactory, Sendable {
     private struct Identity: Hashable {
         var label: String

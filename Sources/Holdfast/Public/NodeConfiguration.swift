@@ -123,7 +123,7 @@ public struct NodeConfiguration: Sendable {
     /// A configuration of `kind` with every default.
     public init(_ kind: Kind) { self.kind = kind }
 
-    /// Throws unless `advertise` and `secretFile` have the settings that they need.
+    /// Throws if `advertise` or `secretFile` does not fit the other settings.
     func checkPlace() throws(HoldfastError) {
         if let advertise {
             guard NodeIdentity.Member.isEndpoint(advertise), Endpoint(advertise)?.isWildcard == false else {

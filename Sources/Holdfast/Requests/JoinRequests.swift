@@ -101,7 +101,7 @@ struct Applicant: Codable, Sendable {
     var incarnation: Incarnation
     /// Its public key, as DER.
     var key: Base64
-    /// The member whose place it takes. A spare sends the number of `VoteWish.spare`.
+    /// The ID of the member that the new node replaces. A spare sends `VoteWish.spare.replaces` instead.
     var replaces: UInt64?
 }
 

@@ -4,7 +4,7 @@ internal import ReplicaCore
 
 /// Requests about the events.
 enum EventRequests {
-    /// The events of all members. The node first copies what it lacks.
+    /// Lists the events of all members. Before it answers, the node fetches those that it does not have yet.
     static let list = Request("cluster.events", EventQuestion.self, answers: EventList.self, for: .cluster(.status))
     /// The events that you have and I lack.
     static let copy = Request("node.events", EventMarks.self, answers: EventList.self, for: .members)

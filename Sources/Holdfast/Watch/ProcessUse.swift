@@ -15,7 +15,7 @@ struct ProcessUse: Sendable {
         return Double(time.tv_sec) + Double(time.tv_nsec) / 1e9
     }
 
-    /// Reads `/proc` and the cgroups below `root`, which only tests change. Blocks.
+    /// Reads `/proc` and the cgroups, and blocks meanwhile. Tests set `root` to a folder with their own files.
     init(root: String = "", processors: Int = sysconf(Int32(_SC_NPROCESSORS_ONLN))) {
         // Most of the files exist only in one version of cgroups. A file that cannot be read sets no limit.
         func lines(_ path: String) -> [[Substring]] {

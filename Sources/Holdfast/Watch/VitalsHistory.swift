@@ -60,7 +60,7 @@ struct VitalsHistory: Sendable {
             found.append(
                 Condition(
                     .openFilesHigh, node: node,
-                    "Node \(node) has \(vitals.openFiles) open files, and may have \(vitals.openFilesMax). "
+                    "Node \(node) has \(vitals.openFiles) open files, and its limit is \(vitals.openFilesMax). "
                         + "Raise the limit, and start the node again.",
                     "ulimit -n \(max(65_536, vitals.openFilesMax * 2))"))
         }

@@ -15,7 +15,7 @@ final class VitalsWatch: Sendable {
         var probe = LatencyProbe()
         /// Nil while the peer does not answer.
         var answer: ProbeAnswer?
-        /// A node of an older release is seldom asked, because it counts each question as a refused request.
+        /// An older release counts each probe as a refused request. So we probe such a node only once a minute.
         var restsUntil = NIODeadline.distantPast
     }
 

@@ -3,8 +3,8 @@ internal import ReplicaCore
 /// Finds the chunk of an earlier version that each chunk of a file most likely resembles. `Base` is what the caller
 /// knows of such a chunk. A bad pair costs only bytes.
 ///
-/// Chunk n of a file pairs with chunk n of the earlier file, if their lengths are equal. Wherever both begin a tensor
-/// of the same name, the count begins anew. That covers new shards, a new head and a longer embedding.
+/// Chunks are paired in order, and only if they have the same length. A chunk that begins with a tensor is paired with
+/// the earlier chunk that begins with that tensor. So pairs survive new shards, a new head and a longer embedding.
 struct ChunkPairs<Base: Sendable>: Sendable {
     private struct Start: Hashable {
         /// Nil stands for any file.
