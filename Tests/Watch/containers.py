@@ -314,6 +314,7 @@ def try_life_of_a_cluster(nodes, token):
     nodes.secrets["holdfast-join"] = {"token": join}
     nodes.start(1, 34)
     nodes.is_ready_with(1, 5, 3)
+    nodes.pods[0].main.execute("holdfast", "automation", "resume")
     nodes.secrets = {"holdfast": secret}
     fourth = nodes.start(3, 35)
     nodes.publish()
