@@ -12,6 +12,7 @@
 #include <cstdio>
 #include <cstdlib>
 #include <cstring>
+#include <thread>
 
 using rocksdb::Status;
 
@@ -37,7 +38,9 @@ public:
 
     void OnBackgroundError(rocksdb::BackgroundErrorReason, Status *error) override {
         std::lock_guard<std::mutex> guard(state_->mutex);
-        state_->error = *error;
+        for (Status *kept : {&state_->error, &state_->since_resume}) {
+            if (error->severity() >= kept->severity()) *kept = *error;
+        }
         state_->count.fetch_add(1, std::memory_order_relaxed);
         state_->changed.notify_all();
     }
@@ -52,11 +55,6 @@ public:
     // RocksDB's own recovery from a full disk looks every five seconds, and refuses Resume as busy meanwhile.
     void OnErrorRecoveryBegin(rocksdb::BackgroundErrorReason, Status, bool *is_automatic) override {
         *is_automatic = false;
-    }
-
-    void OnErrorRecoveryEnd(const rocksdb::BackgroundErrorRecoveryInfo &info) override {
-        std::lock_guard<std::mutex> guard(state_->mutex);
-        state_->error = info.new_bg_error;
     }
 
 private:
@@ -137,6 +135,24 @@ static bool wait_until_flushed(hfr_store &store, rocksdb::SequenceNumber last, h
     return true;
 }
 
+// Begins `since_resume` anew, and returns whether a background error has stopped all flushes.
+static bool begin_resume(BackgroundState &background) {
+    std::lock_guard<std::mutex> guard(background.mutex);
+    background.since_resume = Status::OK();
+    return background.error.severity() >= Status::Severity::kHardError;
+}
+
+// Waits until no flush or compaction runs. A stopped database begins no new one. No event tells of a failed job's end.
+static void wait_until_idle(rocksdb::DB &database) {
+    using Properties = rocksdb::DB::Properties;
+    for (const std::string &jobs : {Properties::kNumRunningFlushes, Properties::kNumRunningCompactions}) {
+        uint64_t count = 0;
+        while (database.GetIntProperty(jobs, &count) && count > 0) {
+            std::this_thread::sleep_for(std::chrono::milliseconds(20));
+        }
+    }
+}
+
 }  // namespace holdfast_rocks
 
 using holdfast_rocks::report;
@@ -185,6 +201,7 @@ void hfr_close(hfr_store *store) {
 }
 
 bool hfr_flush(hfr_store *store, hfr_status *status) {
+    std::shared_lock<std::shared_mutex> asking(store->flush_requests);
     rocksdb::FlushOptions options;
     options.wait = true;
     options.allow_write_stall = true;  // Else it waits for compactions before it starts.
@@ -194,15 +211,27 @@ bool hfr_flush(hfr_store *store, hfr_status *status) {
 }
 
 bool hfr_compact_all(hfr_store *store, hfr_status *status) {
+    std::shared_lock<std::shared_mutex> asking(store->flush_requests);
     rocksdb::CompactRangeOptions options;
     options.bottommost_level_compaction = rocksdb::BottommostLevelCompaction::kForceOptimized;
     return report(store->database->CompactRange(options, nullptr, nullptr), status);
 }
 
+// Resume must be the only one at work. If another job fails meanwhile, Resume returns before its own flush has begun.
+// DBImpl::BackgroundFlush then gives that flush up but leaves it in the queue, and so no flush is ever scheduled again:
+// the next Resume would wait for ever.
 bool hfr_resume(hfr_store *store, hfr_status *status) {
+    auto &background = *store->background;
+    std::unique_lock<std::shared_mutex> alone(store->flush_requests, std::defer_lock);
+    if (holdfast_rocks::begin_resume(background)) {
+        alone.lock();
+        holdfast_rocks::wait_until_idle(*store->database);
+        holdfast_rocks::begin_resume(background);
+    }
     if (!report(store->database->Resume(), status)) return false;
-    std::lock_guard<std::mutex> guard(store->background->mutex);
-    store->background->error = Status::OK();
+    std::lock_guard<std::mutex> guard(background.mutex);
+    // A job that Resume has started may have failed already.
+    background.error = background.since_resume;
     return true;
 }
 
@@ -224,6 +253,7 @@ bool hfr_verify_checksums(hfr_store *store, hfr_status *status) {
 bool hfr_checkpoint(hfr_store *store, const char *path, hfr_status *status) {
     // The checkpoint's own flush may not wait either.
     if (!hfr_flush(store, status)) return false;
+    std::shared_lock<std::shared_mutex> asking(store->flush_requests);
     rocksdb::Checkpoint *made = nullptr;
     if (!report(rocksdb::Checkpoint::Create(store->database.get(), &made), status)) return false;
     std::unique_ptr<rocksdb::Checkpoint> checkpoint(made);

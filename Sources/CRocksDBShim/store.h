@@ -18,6 +18,7 @@
 #include <condition_variable>
 #include <memory>
 #include <mutex>
+#include <shared_mutex>
 #include <string>
 
 namespace holdfast_rocks {
@@ -27,8 +28,9 @@ struct BackgroundState {
     std::mutex mutex;
     // Notified when a flush ended or an error came.
     std::condition_variable changed;
-    // The background error that stands.
+    // The worst background error that stands, and the worst one since the last Resume began.
     rocksdb::Status error;
+    rocksdb::Status since_resume;
     std::atomic<uint64_t> count{0};
     // Everything up to this sequence number is in table files that the manifest names: flushes are installed in order.
     uint64_t flushed = 0;
@@ -70,5 +72,7 @@ struct hfr_store {
     std::shared_ptr<rocksdb::Cache> cache;
     std::shared_ptr<holdfast_rocks::BackgroundState> background;
     std::shared_ptr<holdfast_rocks::InsertHints> hints = std::make_shared<holdfast_rocks::InsertHints>();
+    // Shared by the calls that ask RocksDB for a flush. hfr_resume takes it alone.
+    std::shared_mutex flush_requests;
     bool has_prefixes;
 };
