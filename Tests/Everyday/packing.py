@@ -112,6 +112,26 @@ def a_bad_base_costs_only_bytes(world):
 
 
 @test
+def an_unreadable_base_costs_only_bytes(world):
+    """The node's disk answers each read of one base with an error. The other chunk still comes as a difference."""
+    site, weights, pulled = world.site(), Weights(world, 2), world.path("pulled")
+    node, first = site.nodes[0], weights.save()
+    site("model", "push", "m", first)
+    pull(site, "m", pulled, first)
+    failing = world.path("failing")
+    failing.write_text(f"""#!/bin/sh
+exec strace -Df --seccomp-bpf -o /dev/null -P '{weights.chunk_file(node)}' --trace=pread64 \\
+    --inject=pread64:error=EIO '{world.program}' "$@"
+""")
+    failing.chmod(0o700)
+    second = weights.step().save()
+    site("model", "push", "m", second)
+    node.kill()
+    node.start(failing)
+    costs(pull(site, "m", pulled, second), weights, (0.3, 0.36), "a pull with one unreadable base")
+
+
+@test
 def a_hidden_base_is_answered_like_an_absent_one(world):
     """A token that may not read the base gets no difference to it, and cannot tell that it exists."""
     site, weights = world.site(), Weights(world, 2)

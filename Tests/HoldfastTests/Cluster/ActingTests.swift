@@ -1,6 +1,7 @@
 import Foundation
 import ObjectStores
 import ReplicaCore
+import Storage
 import TestSupport
 import Testing
 
@@ -53,15 +54,7 @@ extension ClusterTests {
         @Test func `an administrator's signature only reads models`() async throws {
             try await withCluster(1) { cluster in
                 let admin = try await cluster.client()
-                let keys = try await admin.s3Keys()
-                let scope = [Date().ISO8601Format().prefix(10).filter(\.isNumber), "r", "s3", "aws4_request"]
-                let made = (scope + ["text"]).reduce(Array("AWS4\(keys.secretKey)".utf8)) {
-                    HMAC.sha256(key: $0, Array($1.utf8)).bytes
-                }
-                let signature = S3Signature(
-                    accessKey: keys.accessKey, scope: scope.joined(separator: "/"), stringToSign: "text",
-                    signature: Hex.encode(made))
-                let store = try await cluster.store(1).acting(signedWith: signature)
+                let store = try await cluster.store(1).acting(signedWith: signature(of: admin))
                 #expect(try await store.models().isEmpty)
                 let refusals = [
                     await refusal { _ = try await store.get("a") }, await refusal { _ = try await store.put("a", "1") },
@@ -71,12 +64,42 @@ extension ClusterTests {
                 #expect(await refusal { _ = try await cluster.store(1).s3Keys() }?.code == .invalidArgument)
             }
         }
+
+        @Test func `a signature gets no difference, because its signer may know a base that its holder may not`()
+            async throws
+        {
+            try await withCluster(1) { cluster in
+                let admin = try await cluster.client()
+                var random = SeededRandom(seed: 1)
+                let secret = random.noise(100_000)
+                let tuned = [~secret[0]] + secret.dropFirst()
+                _ = try await admin.push(try cluster.scratch.write("a", secret), as: "secret")
+                let model = try await admin.push(try cluster.scratch.write("b", tuned), as: "tuned").model
+                func wireBytes(of store: Store) async throws -> Int {
+                    let (id, base) = (SHA256.digest(of: tuned), SHA256.digest(of: secret))
+                    return try await store.chunkSource.source(for: model).transfer(id, base: base).wireBytes
+                }
+                #expect(try await wireBytes(of: admin) < 1_000)
+                #expect(try await wireBytes(of: admin.acting(signedWith: signature(of: admin))) == tuned.count)
+            }
+        }
+
+        private func signature(of store: Store) async throws -> S3Signature {
+            let keys = try await store.s3Keys()
+            let scope = [Date().ISO8601Format().prefix(10).filter(\.isNumber), "r", "s3", "aws4_request"]
+            let made = (scope + ["text"]).reduce(Array("AWS4\(keys.secretKey)".utf8)) {
+                HMAC.sha256(key: $0, Array($1.utf8)).bytes
+            }
+            return S3Signature(
+                accessKey: keys.accessKey, scope: scope.joined(separator: "/"), stringToSign: "text",
+                signature: Hex.encode(made))
+        }
     }
 }
 
 extension TestCluster {
     /// The owner of a running member's directory.
-    fileprivate func guest(of id: UInt64) async throws -> HoldfastNode {
+    func guest(of id: UInt64) async throws -> HoldfastNode {
         let node = try HoldfastNode(NodeConfiguration(.local(directory: directory(id))), logger: quiet)
         try await node.start()
         return node
