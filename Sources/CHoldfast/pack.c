@@ -89,12 +89,13 @@ static void put_plane(writer *w, const uint8_t *plane, size_t count, coding how,
     w->at += stored;
 }
 
-// Below a sameness of 1.1, Huffman codes save less than a 50th. They need a bit for each byte, so above 150, where one
-// byte fills three quarters of the plane, runs may be shorter.
-static void put_judged_plane(writer *w, const uint8_t *plane, size_t count, bool repeats) {
+// Below a sameness of 1.1, Huffman codes save less than a 50th of a plane, and below 1.6 about a 20th. Only a difference
+// is worth the time for that. They need a bit for each byte, so above 150, where one byte fills three quarters of the
+// plane, runs may be shorter.
+static void put_judged_plane(writer *w, const uint8_t *plane, size_t count, bool is_difference, bool repeats) {
     sample s = take_sample(plane, count);
     double same = sameness(&s);
-    put_plane(w, plane, count, same < 1.1 ? as_is : huffman, repeats || same > 150);
+    put_plane(w, plane, count, same < (is_difference ? 1.1 : 1.6) ? as_is : huffman, repeats || same > 150);
 }
 
 // How a block is packed. `repeats` says that runs of its bytes occur again, and `how` codes a block that is not split.
@@ -108,9 +109,9 @@ static void put_segment(writer *w, plan p, const uint8_t *raw, const uint8_t *ba
     size_t count = p.method == method_sparse ? list.changes : length / p.width;
     if (p.method == method_sparse) {
         put_number(w, 4, list.gaps), put_number(w, 4, list.changes);
-        put_judged_plane(w, w->space->gaps, list.gaps, false);
+        put_judged_plane(w, w->space->gaps, list.gaps, true, false);
     } else chf_pack_split((pack_values){p.width, count, base, p.method == method_rotated, w->vectors}, raw, w->space);
-    for (size_t k = 0; k < p.width; k++) put_judged_plane(w, w->space->planes[k], count, p.repeats);
+    for (size_t k = 0; k < p.width; k++) put_judged_plane(w, w->space->planes[k], count, base != NULL, p.repeats);
 }
 
 static plan plan_block(const writer *w, const uint8_t *raw, const uint8_t *base, size_t length) {
