@@ -16,6 +16,8 @@ package enum ModelLimits {
     package static let batchChunksMax = 256
     /// Sends in flight.
     package static let sendsMax = 16
+    /// Their bytes. A node works on 4 chunks at once. More would only wait, and be packed before the line's speed is known.
+    package static let sendBytesMax = 6 * chunkBytesMax
     /// Chunk IDs of one question about what a node has.
     package static let haveChunksMax = 8_192
     /// How often a push looks again for chunks that the node lacks before it gives up.

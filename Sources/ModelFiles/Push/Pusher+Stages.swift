@@ -195,11 +195,15 @@ extension Pusher {
     }
 
     private func send(_ queue: ChunkQueue<Unsent>) async throws(HoldfastError) -> Outcome {
+        let inFlight = ByteBudget(bytes: ModelLimits.sendBytesMax)
         // The first that fails ends all: it keeps its buffer, and the stages before would wait for that in vain.
         try await forEach(0..<ModelLimits.sendsMax, window: ModelLimits.sendsMax) { (_) throws(HoldfastError) in
             while let item = try await queue.next() {
-                try await rate?.wait(for: item.buffer.bytes.readableBytes)
+                let count = item.buffer.bytes.readableBytes
+                try await rate?.wait(for: count)
+                try await inFlight.take(count)
                 try await sendOne(item.ordinal, item.id, item.buffer.bytes)
+                inFlight.give(count)
                 buffers.give(item.buffer)
             }
         }
