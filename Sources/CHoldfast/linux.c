@@ -33,6 +33,11 @@ int chf_o_direct(void) { return O_DIRECT; }
 int chf_o_dsync(void) { return O_DSYNC; }
 int chf_o_cloexec(void) { return O_CLOEXEC; }
 
+int chf_set_direct(int descriptor, int is_on) {
+    const int flags = fcntl(descriptor, F_GETFL);
+    return flags >= 0 && fcntl(descriptor, F_SETFL, is_on ? flags | O_DIRECT : flags & ~O_DIRECT) == 0 ? 0 : errno;
+}
+
 void chf_keep_freed_memory(int block_bytes, int total_bytes) {
     // Only advice: an allocator that does not know these settings works as before.
     (void)mallopt(M_MMAP_THRESHOLD, block_bytes);
@@ -40,6 +45,8 @@ void chf_keep_freed_memory(int block_bytes, int total_bytes) {
     // Else the heap of each thread gives its memory back by itself.
     (void)mallopt(M_TOP_PAD, total_bytes);
 }
+
+void chf_share_heaps(void) { (void)mallopt(M_ARENA_MAX, 1); }
 
 void chf_name_thread(const char *name) {
     char kept[16];

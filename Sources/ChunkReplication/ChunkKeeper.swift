@@ -38,6 +38,8 @@ package final class ChunkKeeper: Sendable {
     private let stripes = (0..<64).map { _ in Stripe() }
     private let budget = ByteBudget(bytes: ChunkLimits.acceptBytesMax)
     private let waiting = Atomic<Int>(0)
+    /// Writes the chunks that come from other members; nil if a process on this machine may map them.
+    let direct = Mutex<DirectWriter?>(nil)
     /// See `ChunkOptions`.
     let roomRefusal: @Sendable (Int) -> HoldfastError?
     package let form: @Sendable () -> ChunkForm?
@@ -59,6 +61,9 @@ package final class ChunkKeeper: Sendable {
         await writers.stop()
         await readers.stop()
     }
+
+    /// A process on this machine may map chunks. From now on, every new chunk stays in the page cache.
+    package func expectLocalReaders() { direct.withLock { $0 = nil } }
 
     /// The most bytes of clients' chunks that were ever held at once.
     var peakAcceptBytes: Int { budget.peakBytes }
@@ -128,15 +133,17 @@ package final class ChunkKeeper: Sendable {
     }
 
     /// The copy from another node to this one. Wrong bytes fail at once, with `invalidArgument`.
-    package func fetching(_ read: @escaping @Sendable (ChunkID) async throws(HoldfastError) -> ByteBuffer) -> ChunkCopy<
-        ChunkID
-    > {
+    ///
+    /// - Parameter direct: nil if the other members will fetch the chunks from here, and so from the page cache.
+    package func fetching(
+        direct: DirectWriter? = nil, _ read: @escaping @Sendable (ChunkID) async throws(HoldfastError) -> ByteBuffer
+    ) -> ChunkCopy<ChunkID> {
         ChunkCopy(
             window: ChunkLimits.fetchBytesPerPeerMax / ChunkLimits.chunkBytesMax, id: { $0 }, read: read,
             doubt: { (id) throws(HoldfastError) in throw self.refuseDamaged(id) },
             write: { (id, bytes) throws(HoldfastError) in
                 try await self.writers.run { () throws(HoldfastError) in
-                    guard try self.write(id, bytes, isVerified: true) else { return }
+                    guard try self.write(id, bytes, isVerified: true, direct: direct) else { return }
                     self.counters.count {
                         $0.fetchedChunks += 1
                         $0.fetchedBytes += UInt64(bytes.readableBytes)
@@ -184,7 +191,9 @@ package final class ChunkKeeper: Sendable {
     }
 
     /// Checks, packs, writes and fsyncs; true if the chunk was not here. Blocks.
-    private func write(_ id: ChunkID, _ bytes: ByteBuffer, isVerified: Bool) throws(HoldfastError) -> Bool {
+    private func write(
+        _ id: ChunkID, _ bytes: ByteBuffer, isVerified: Bool, direct: DirectWriter? = nil
+    ) throws(HoldfastError) -> Bool {
         try writing(id) { () throws(HoldfastError) in
             let begun = NIODeadline.now()
             let isHere = try Self.asking { () throws(ChunkError) in try store.contains(id) }
@@ -196,7 +205,9 @@ package final class ChunkKeeper: Sendable {
             do throws(ChunkError) {
                 let isNew = try bytes.asChunk(id, packed: packed, isVerified: isVerified) {
                     (chunk) throws(ChunkError) in
-                    try store.write([chunk]) > 0
+                    var chunk = chunk
+                    chunk.direct = direct
+                    return try store.write([chunk]) > 0
                 }
                 countWriting(since: begun)
                 // The sums serve only readers of raw files.

@@ -23,6 +23,8 @@ package struct ChunkOptions: Sendable {
     package var lookAtDisk: @Sendable () -> Void = {}
     /// The form that the files of chunks are to have. While it is nil, new files are raw, and none is converted.
     package var form: @Sendable () -> ChunkForm? = { .raw }
+    /// Whether this process may map chunks. See `ChunkKeeper.expectLocalReaders`.
+    package var hasLocalReaders = true
     /// Whether the other voters that have room are a quorum. Asks them.
     package var othersHaveRoom: @Sendable () async -> Bool = { false }
     /// Milliseconds of a clock that nobody sets: how long an upload was idle does not depend on the time of day.

@@ -136,7 +136,7 @@ package final class Fetcher: Sendable {
         defer { window.give(size) }
         try await budget.take(size)
         defer { budget.give(size) }
-        var copy = keeper.fetching { [self] (id) throws(HoldfastError) in
+        var copy = keeper.fetching(direct: keeper.direct.withLock { $0 }) { [self] (id) throws(HoldfastError) in
             do throws(HoldfastError) {
                 let bytes = try await peers.fetch(id, from: source, deadline: .now() + ChunkLimits.fetchWait)
                 awake(source)

@@ -32,6 +32,7 @@ package final class NodeChunks: Sendable {
         keeper = ChunkKeeper(
             store: store, commands: commands, writers: options.writerThreads, readers: options.readerThreads,
             roomRefusal: options.roomRefusal, form: options.form)
+        if !options.hasLocalReaders { keeper.direct.withLock { $0 = DirectWriter() } }
         sweeper = Sweeper(keeper: keeper, commands: commands, options: options, logger: logger)
         fetcher = Fetcher(
             keeper: keeper, sweeper: sweeper, commands: commands, peers: peers, nest: nest,

@@ -120,7 +120,7 @@ LONG = [
     outside("backups", "backups and restores from outside", "Tests/Backups/run", phase=Phase.ALONE,
             packages=("age", "zstd")),
     outside("everyday", "ordinary folders, text, disks and mishaps", "Tests/Everyday/run", "--seed", "1",
-            phase=Phase.ALONE, packages=("age", "openssl", "strace", "zstd")),
+            phase=Phase.ALONE, packages=("age", "openssl", "strace", "util-linux-extra", "zstd")),
     outside("gateways", "the real clients of the Hub, S3 and OCI", "Tests/Gateways/run", phase=Phase.ALONE,
             packages=("curl", "openssl", "python3-venv")),
     outside("followers", "followed directories, and the Python package", "Tests/Followers/run", phase=Phase.ALONE,

@@ -62,8 +62,12 @@ int chf_rename_exclusive(const char *from, const char *to);
 int chf_o_direct(void);
 int chf_o_dsync(void);
 int chf_o_cloexec(void);
+// Switches O_DIRECT on or off for an open file: 0, or the error number.
+int chf_set_direct(int descriptor, int is_on);
 // Tells malloc to reuse freed blocks of up to `block_bytes`, and to keep `total_bytes` of them. It affects the whole process.
 void chf_keep_freed_memory(int block_bytes, int total_bytes);
+// Tells malloc to give later threads no heaps of their own. It affects the whole process.
+void chf_share_heaps(void);
 // Names the calling thread for `top -H` and `perf` (15 characters are kept).
 void chf_name_thread(const char *name);
 // copy_file_range(2): bytes copied, or -1 with errno set.

@@ -1,3 +1,4 @@
+internal import ChunkReplication
 internal import ReplicaCore
 internal import Transport
 
@@ -6,6 +7,7 @@ extension Member {
     /// Lets in the owner of the socket, whoever shows a valid token, and the nodes of the other site.
     func admitClient(_ hello: Hello, _ remote: Origin, with welcome: Welcome) -> Admission {
         if remote.isOwner, hello.purpose != .consensus {
+            chunks.keeper.expectLocalReaders()
             return accept(Sender(.owner, address: remote.address), hello.purpose, with: welcome)
         }
         return .later { [self] in

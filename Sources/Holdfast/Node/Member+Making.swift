@@ -42,6 +42,7 @@ extension ChunkOptions {
             let isActive = state.now.featureVersion >= FeatureVersion.fourth
             return isActive && directory.formatVersion >= FeatureVersion.fourth ? wanted : nil
         }
+        hasLocalReaders = configuration.isEmbedded
         lookAtDisk = { space.measureNow() }
         othersHaveRoom = { await OtherDisks(of: state.now.members, besides: node, through: peers).haveRoom }
         uploadIdleMilliseconds = UInt64(max(configuration.uploadIdleMilliseconds, 0))

@@ -68,6 +68,8 @@ public struct NodeConfiguration: Sendable {
     public var chunkForm = ChunkForm.raw
     /// False for a command that opens a directory, and does not know how its node wants the chunks.
     package var convertsChunks = true
+    /// False for `holdfast serve`, which maps no tensors.
+    package var isEmbedded = true
     /// Whether the node suspends a token that is refused very often, deletes very much, or pulls all that it may read.
     public var autoSuspend = false
     /// How long a member learns the usual latencies before it can find a node slow. It keeps them across restarts.

@@ -14,6 +14,8 @@ public struct Store: Sendable {
     private(set) var router: Router
     var chunkSource: any ChunkSource
     private(set) var timeout: TimeAmount
+    /// Whether `pull` writes past the page cache. A process that embeds the library would read the files at once.
+    package var pullsPastCache = false
 
     init(router: Router, chunkSource: any ChunkSource, timeoutMilliseconds: Int) {
         self.router = router

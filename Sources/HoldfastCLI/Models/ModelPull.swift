@@ -26,6 +26,8 @@ struct ModelPull: AsyncParsableCommand {
     var file: [String] = []
     @Flag(help: "Also replace or remove files that you have edited.")
     var force = false
+    @Flag(help: "Keep the files in the system's memory too, for a program that loads them next.")
+    var cached = false
     @OptionGroup
     var read: ReadOptions
     @Flag(help: "Like --stale, but only if no fresh answer comes in time.")
@@ -82,6 +84,8 @@ struct ModelPull: AsyncParsableCommand {
             consistency = .stale
         }
         let fetched = Atomic<UInt64>(0)
+        var store = store
+        store.pullsPastCache = !cached
         let result = try await store.pull(
             reference, into: directory, files: file, force: force, consistency: consistency
         ) {

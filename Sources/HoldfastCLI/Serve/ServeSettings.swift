@@ -61,6 +61,7 @@ struct ServeSettings {
         }
         var configuration = NodeConfiguration(.member(directory: try TypedPath.read(data.text, from: data.origin)))
         configuration.foundsCluster = true
+        configuration.isEmbedded = false
         configuration.program = BackupCommand.program
         if let listen = values[.listen] { configuration.listen = try Endpoint.check(listen.text, portZero: true) }
         if let join = values[.join] { configuration.join = try Place.list([join.text]) }

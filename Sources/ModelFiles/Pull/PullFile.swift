@@ -19,9 +19,10 @@ final class PullFile: Sendable {
     private let writing = Mutex<Void>(())
     /// Whether an earlier pull left bytes that may be right.
     private let isResumed: Bool
+    private let direct: DirectWriter?
 
     /// Opens the temporary file of `file`. Blocks on the disk.
-    init(_ file: Manifest.File, in place: Staging) throws(HoldfastError) {
+    init(_ file: Manifest.File, in place: Staging, direct: DirectWriter?) throws(HoldfastError) {
         staging = place.directory
         name = place.name(of: file)
         // Keeps (1): with a second name, writing here would change another file.
@@ -32,6 +33,8 @@ final class PullFile: Sendable {
         let status = try self.file.status()
         guard DirectoryHandle.isFile(status), status.st_nlink == 1 else { throw StandingFile.inTheWay(self.file.path) }
         isResumed = status.st_size > 0
+        // `holds` reads a resumed file through the page cache, while other chunks are written.
+        self.direct = isResumed ? nil : direct
         guard ftruncate(self.file.descriptor, off_t(file.bytes)) == 0 else {
             throw fileError("write", self.file.path, errno)
         }
@@ -55,11 +58,23 @@ final class PullFile: Sendable {
         // One write at a time: the kernel's lock on a file makes its other writers spin, which costs the hashing its cores.
         writing.withLock { _ in
             chunk.withUnsafeReadableBytes { bytes in
-                do throws(HoldfastError) { try file.write(bytes, at: offset) } catch { failure = error }
+                do throws(HoldfastError) { try write(bytes, at: offset) } catch { failure = error }
             }
         }
         if let failure { throw failure }
         // Only advice: the disk works during the download, so the fsync is short. The fsync reports the errors.
         _ = chf_start_writeout(file.descriptor, off_t(offset), off_t(chunk.readableBytes))
+    }
+
+    private func write(_ bytes: UnsafeRawBufferPointer, at offset: UInt64) throws(HoldfastError) {
+        let done: Range<Int>
+        do throws(FileError) {
+            done = try direct?.write(bytes, to: file.descriptor, path: file.path, at: Int(offset)) ?? 0..<0
+        } catch {
+            throw fileError(error.action, error.path, error.number)
+        }
+        for rest in [0..<done.lowerBound, done.upperBound..<bytes.count] {
+            try file.write(UnsafeRawBufferPointer(rebasing: bytes[rest]), at: offset + UInt64(rest.lowerBound))
+        }
     }
 }

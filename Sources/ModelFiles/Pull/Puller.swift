@@ -15,12 +15,14 @@ package struct Puller: Sendable {
     let chunks: VerifiedChunks
     let manifest: Manifest
     let meter: TransferMeter
+    /// Nil if the files are to stay in the page cache.
+    var direct: DirectWriter?
 
     /// Updates `directory` to `model`, by the rules of `PullPlan`. If `files` names files or folders, only those are
     /// updated. A pull that was interrupted goes on where it stopped. It waits for another pull into the directory.
     package static func pull(
         _ model: ModelVersion, from source: any ChunkSource, into directory: String, files paths: [String] = [],
-        force: Bool = false, progress: (@Sendable (TransferProgress) -> Void)? = nil
+        force: Bool = false, bypassesCache: Bool = false, progress: (@Sendable (TransferProgress) -> Void)? = nil
     ) async throws(HoldfastError) -> PullResult {
         let chunks = VerifiedChunks(source.source(for: model))
         do {
@@ -51,8 +53,10 @@ package struct Puller: Sendable {
             local.pair(with: manifest)
             let meter = TransferMeter(totalBytes: bytes, progress: progress)
             meter.add(plan.wanted.reduce(bytes) { $0 - $1.bytes }, wasPresent: true)
-            try await Puller(chunks: chunks, manifest: manifest, meter: meter)
-                .update(root, by: plan, reusing: local, isWhole: paths.isEmpty).confirm(files)
+            try await Puller(
+                chunks: chunks, manifest: manifest, meter: meter, direct: bypassesCache ? DirectWriter() : nil
+            )
+            .update(root, by: plan, reusing: local, isWhole: paths.isEmpty).confirm(files)
             var result = PullResult(
                 model: model, files: described, written: plan.wanted.map(\.path), removed: plan.removed)
             result.wireBytes = chunks.wire.bytes
@@ -119,7 +123,7 @@ package struct Puller: Sendable {
             let opened = Mutex<PullFile?>(nil)
             return { () throws(HoldfastError) in
                 try opened.withLock { (opened) throws(HoldfastError) in
-                    let target = if let opened { opened } else { try PullFile(file, in: staging) }
+                    let target = if let opened { opened } else { try PullFile(file, in: staging, direct: direct) }
                     opened = target
                     return target
                 }

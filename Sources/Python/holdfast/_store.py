@@ -97,7 +97,7 @@ class Store:
         path, version = absolute(directory), self.resolve(reference)
         options = option("file", *([files] if isinstance(files, str) else files)) + ["--force"] * force
         with Bar(f"pull {version.reference}", progress) as bar:
-            row = self._run("model pull", options, version.reference, path, on_progress=bar.update)
+            row = self._run("model pull", [*options, "--cached"], version.reference, path, on_progress=bar.update)
         return Model(path, version.name, version.version, version.root, files=[file["path"] for file in row["files"]])
 
     def follow(self, reference: Reference, directory: Path, *, layout: Literal["plain", "hf", "triton"] = "plain",

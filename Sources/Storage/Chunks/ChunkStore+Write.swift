@@ -10,6 +10,8 @@ package struct ChunkBytes {
     package var isVerified: Bool
     /// What is stored in place of the bytes. The caller has unpacked it, and compared the result with them.
     package var packed: UnsafeRawBufferPointer?
+    /// Writes past the page cache; nil if the chunk is likely to be read soon.
+    package var direct: DirectWriter?
 
     package init(id: ChunkID, buffers: [UnsafeRawBufferPointer], isVerified: Bool = false) {
         self.id = id
@@ -125,7 +127,7 @@ private struct Incoming: ~Copyable {
         let temporary = store.temporaryPath(for: chunk.id)
         let file = try OpenFile(temporary, O_WRONLY | O_CREAT | O_EXCL, mode: 0o400)
         do throws(FileError) {
-            try Incoming.copy(chunk.packed.map { [$0] } ?? chunk.buffers, to: file)
+            try Incoming.copy(chunk.packed.map { [$0] } ?? chunk.buffers, to: file, by: chunk.direct)
         } catch {
             _ = unlink(temporary)
             throw error
@@ -134,11 +136,17 @@ private struct Incoming: ~Copyable {
             Written(id: chunk.id, isPacked: chunk.packed != nil, temporary: temporary, descriptor: file.release()))
     }
 
-    private static func copy(_ buffers: [UnsafeRawBufferPointer], to file: borrowing OpenFile) throws(FileError) {
+    private static func copy(
+        _ buffers: [UnsafeRawBufferPointer], to file: borrowing OpenFile, by direct: DirectWriter?
+    ) throws(FileError) {
         var offset = 0
         var started = 0
         for buffer in buffers {
             var rest = buffer
+            if offset == 0, let direct {
+                offset = try direct.write(buffer, to: file.descriptor, path: file.path, at: 0).upperBound
+                rest = UnsafeRawBufferPointer(rebasing: buffer[offset...])
+            }
             while !rest.isEmpty {
                 let piece = UnsafeRawBufferPointer(rebasing: rest.prefix(ChunkStore.writeoutBytes))
                 try file.write(piece, at: offset)

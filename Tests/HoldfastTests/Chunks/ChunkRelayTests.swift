@@ -33,6 +33,21 @@ import Testing
         await cluster.stop()
     }
 
+    @Test(.enabled(if: ScratchDirectory.bypassesCache, "the temporary directory must take direct writes"))
+    func membersWithoutLocalReadersKeepTheirCopiesOutOfThePageCache() async throws {
+        var options = ChunkCluster.quietOptions
+        options.hasLocalReaders = false
+        let cluster = try ChunkCluster(options: options)
+        let material = Material(seed: 1, count: 1, bytes: 1_000_000)
+        try await cluster.begin(material)
+        try await cluster.send(material, 0..<1, to: 2)
+        try await eventually("node 1 holds the chunk") { try cluster.count(material, at: 1) == 1 }
+        let replica = try cluster.replica(1)
+        #expect(try cachedBytes(of: try #require(ChunkStore.file(of: material.root, in: replica.chunkPath))) <= 65_536)
+        #expect(try replica.store.verify(material.root) == .whole)
+        await cluster.stop()
+    }
+
     @Test func announcementsOfChunksThatAreNotNamedHereYetWaitForTheRows() async throws {
         var options = ChunkCluster.quietOptions
         options.announcementMilliseconds = 60_000

@@ -132,8 +132,7 @@ extension Store {
     ) async throws(HoldfastError) -> PullResult {
         try await Puller.pull(
             try await resolve(reference, consistency: consistency), from: chunkSource, into: directory, files: files,
-            force: force,
-            progress: progress)
+            force: force, bypassesCache: pullsPastCache, progress: progress)
     }
 
     /// Pulls exactly this content, published or not, from nodes that keep its chunks: what an orphan was.
