@@ -92,15 +92,15 @@ extension Store {
         if let site = words.first?.answer.otherSite {
             words += try await self.words(of: FollowersQuestion(model: model, site: site), isOfOtherSite: true)
         }
-        let all = words.flatMap { word in word.answer.heard.map { (heard: $0, word: word) } }
+        let all = words.flatMap { word in word.answer.heard.map { Sighting(heard: $0, word: word) } }
         let followers = Dictionary(grouping: all, by: \.heard.report.key).values.flatMap { reports in
             // A follower that has moved to another node counts once. So does one whose token has ended and was renewed.
             let newest = Dictionary(grouping: reports, by: \.heard.owner).values.compactMap { reports in
-                reports.max { $0.heard.isOlder(than: $1.heard) }
+                reports.max { $0.isOlder(than: $1) }
             }
             return newest.filter { old in
                 !old.heard.report.isLeaving
-                    && !(old.heard.hasEnded && newest.contains { old.heard.isOlder(than: $0.heard) })
+                    && !(old.heard.hasEnded && newest.contains { old.isOlder(than: $0) })
             }.map { ServingStatus.Entry($0.heard, $0.word) }
         }
         return ServingStatus(
@@ -149,11 +149,17 @@ private struct NodeWord {
     }
 }
 
-extension HeardReport {
-    /// The nodes were not asked at one instant. So for reports of about the same age, the follower's clock decides.
-    fileprivate func isOlder(than other: HeardReport) -> Bool {
-        max(ageMilliseconds, other.ageMilliseconds) - min(ageMilliseconds, other.ageMilliseconds) > 5_000
-            ? ageMilliseconds > other.ageMilliseconds : report.sentMilliseconds < other.report.sentMilliseconds
+/// A report, and the node that has it.
+private struct Sighting {
+    var heard: HeardReport
+    var word: NodeWord
+
+    /// Two nodes were not asked at one instant. So if their reports have about the same age, the follower's clock decides.
+    func isOlder(than other: Sighting) -> Bool {
+        let isOfOneNode = (word.node, word.isOfOtherSite) == (other.word.node, other.word.isOfOtherSite)
+        let (age, otherAge) = (heard.ageMilliseconds, other.heard.ageMilliseconds)
+        return max(age, otherAge) - min(age, otherAge) > (isOfOneNode ? 0 : 5_000)
+            ? age > otherAge : heard.report.sentMilliseconds < other.heard.report.sentMilliseconds
     }
 }
 
