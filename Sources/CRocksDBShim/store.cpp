@@ -214,6 +214,9 @@ bool hfr_compact_all(hfr_store *store, hfr_status *status) {
     std::shared_lock<std::shared_mutex> asking(store->flush_requests);
     rocksdb::CompactRangeOptions options;
     options.bottommost_level_compaction = rocksdb::BottommostLevelCompaction::kForceOptimized;
+    // On a full disk, RocksDB's own compactions may fail for ever. They must neither take the room nor be waited for.
+    options.exclusive_manual_compaction = true;
+    options.allow_write_stall = true;
     return report(store->database->CompactRange(options, nullptr, nullptr), status);
 }
 

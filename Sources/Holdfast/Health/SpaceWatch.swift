@@ -29,6 +29,8 @@ final class SpaceWatch: Sendable {
         var compactionTried: NIODeadline?
         /// The write buffers may hold deletions that no compaction can see yet.
         var isFlushDue = false
+        /// How often RocksDB's background work had failed when the disk last had room, or a write last waited.
+        var rowErrors: UInt64 = 0
         /// Since when the disk is full and nobody takes more of it, and the most that was free since.
         var calm: (since: NIODeadline, freeBytes: UInt64) = (.now(), 0)
     }
@@ -90,18 +92,21 @@ final class SpaceWatch: Sendable {
     }
 
     /// Begins to write the tables anew if that would give a full disk room; again after a while if it failed. Not while the disk is
-    /// still filling up: RocksDB is at its worst when room ends in the middle of that.
+    /// still filling up: RocksDB is at its worst when room ends in the middle of that. The exception is a disk that RocksDB itself
+    /// fills again and again, with a compaction of levels that the deletions have not reached.
     private func compactIfDue() {
+        let (errors, isWaiting) = (rows.numbers.backgroundErrors, rowsWait.isWaiting)
         let isDue = state.withLock { state in
             let (now, free) = (NIODeadline.now(), state.freeBytes)
             if !state.gate.isFull || free &+ Self.calmBytes < state.calm.freeBytes { state.calm = (now, free) }
             state.calm.freeBytes = max(state.calm.freeBytes, free)
             let isTried = state.compactionTried.map { now - $0 < Self.compactionPause } ?? false
-            guard state.isCompactionDue, !isTried, now - state.calm.since >= Self.calmTime,
-                free >= state.gate.reserveBytes / 4
-            else { return false }
+            let isCalm = now - state.calm.since >= Self.calmTime && free >= state.gate.reserveBytes / 4
+            if !state.gate.isFull || isWaiting { state.rowErrors = errors }
+            let keepsFailing = errors >= state.rowErrors + Self.failuresMax
+            guard state.isCompactionDue, !isTried, isCalm || keepsFailing else { return false }
             state.isCompactionDue = false
-            state.compactionTried = now
+            (state.compactionTried, state.rowErrors) = (now, errors)
             return true
         }
         if isDue { remedies.submit((self, .compaction)) }
@@ -112,6 +117,8 @@ final class SpaceWatch: Sendable {
     /// How long a full disk must be calm, and what it may lose meanwhile.
     private static let calmTime = TimeAmount.seconds(2)
     private static let calmBytes: UInt64 = 1 << 20
+    /// RocksDB tries once a second. An earlier compaction of ours would take the room of the last admitted writes.
+    private static let failuresMax: UInt64 = 3
 
     /// Ends the threads.
     func stop() {
