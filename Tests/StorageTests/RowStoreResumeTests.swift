@@ -19,7 +19,11 @@ struct RowStoreResumeTests {
                 batch.put([round], [round])
                 try store.write(batch)
                 try put([UInt8](repeating: 1, count: Int(try FileTree.space(of: path).free)), at: path + "/ballast")
-                for _ in 0..<3 { #expect(#expect(throws: RowStoreError.self) { try store.flush() }?.cause == .noSpace) }
+                // A checkpoint flushes, and does not resume. The second one leaves a flush in RocksDB's queue.
+                for _ in 0..<2 { #expect(throws: RowStoreError.self) { try store.checkpoint(at: path + "/copy") } }
+                #expect(#expect(throws: RowStoreError.self) { try store.resume() }?.cause == .noSpace)
+                // A flush that is late begins now, between two attempts.
+                for _ in 0..<100 { sched_yield() }
                 unlink(path + "/ballast")
                 try store.flush()
             }
