@@ -23,7 +23,7 @@ package struct ChunkOptions: Sendable {
     package var lookAtDisk: @Sendable () -> Void = {}
     /// The form that the files of chunks are to have. While it is nil, new files are raw, and none is converted.
     package var form: @Sendable () -> ChunkForm? = { .raw }
-    /// Whether this process may map chunks. See `ChunkKeeper.expectLocalReaders`.
+    /// True if this process may map chunks. Every new chunk then goes through the page cache.
     package var hasLocalReaders = true
     /// Whether the other voters that have room are a quorum. Asks them.
     package var othersHaveRoom: @Sendable () async -> Bool = { false }

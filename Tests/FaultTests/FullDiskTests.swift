@@ -151,8 +151,8 @@ extension FaultTests {
                 let storm = try await Storm.begin("k", on: cluster, writers: 2, valueBytes: 400_000, isNoise: true)
                 try await eventually("a refusal", seconds: 60) { storm.refused(.resourceExhausted) > 0 }
                 await storm.end()
-                // The put that a writer has under way may wait for room longer than one attempt of its client, because
-                // RocksDB sleeps a second after each failure. All later puts are refused at once.
+                // Each writer has one put under way when the disk fills. Its client may time out, because RocksDB sleeps
+                // a second after each failure. The node refuses all later puts at once.
                 #expect(storm.refused(.outcomeUnknown) <= 2)
                 try await storm.verify(on: cluster)
                 try await storm.erase(on: cluster)

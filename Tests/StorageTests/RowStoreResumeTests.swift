@@ -22,7 +22,7 @@ struct RowStoreResumeTests {
                 // A checkpoint flushes, and does not resume. The second one leaves a flush in RocksDB's queue.
                 for _ in 0..<2 { #expect(throws: RowStoreError.self) { try store.checkpoint(at: path + "/copy") } }
                 #expect(#expect(throws: RowStoreError.self) { try store.resume() }?.cause == .noSpace)
-                // A flush that is late begins now, between two attempts.
+                // Let RocksDB's flush thread run before the next attempt.
                 for _ in 0..<100 { sched_yield() }
                 unlink(path + "/ballast")
                 try store.flush()

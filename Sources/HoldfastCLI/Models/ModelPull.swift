@@ -26,7 +26,7 @@ struct ModelPull: AsyncParsableCommand {
     var file: [String] = []
     @Flag(help: "Also replace or remove files that you have edited.")
     var force = false
-    @Flag(help: "Keep the files in the system's memory too, for a program that loads them next.")
+    @Flag(help: "Leave the files in the page cache, so that they load faster afterwards.")
     var cached = false
     @OptionGroup
     var read: ReadOptions

@@ -7,9 +7,9 @@ internal import Synchronization
 /// That saves the time to get new pages, and pushes no model out of the cache. The price is that the first reader waits
 /// for the disk. So it leaves a slow disk to the cache, where processor time is not the limit anyway.
 ///
-/// The caller writes all other bytes as usual, and still syncs the file.
+/// The caller must write the remaining bytes itself, and must sync the file.
 package final class DirectWriter: Sendable {
-    /// No page and no block of a file system is larger. So no cached page holds a byte that was written directly.
+    /// Pages and file system blocks have at most 64 KiB. So direct and cached writes never share a page.
     static let blockBytes = 64 << 10
     /// One huge page, which a disk takes in one request.
     private static let bufferBytes = 2 << 20
@@ -75,7 +75,7 @@ package final class DirectWriter: Sendable {
 
 /// Whether a disk is fast enough for direct writes.
 struct DiskPace {
-    /// Hard disks and the usual volumes of clouds are slower, and local SSDs are faster.
+    /// A disk below this speed counts as slow. Hard disks and most cloud volumes are below it.
     private static let bytesPerSecondMin = 200e6
     /// A fast disk may stall for so long.
     private static let arrearsMax = Duration.milliseconds(500)
