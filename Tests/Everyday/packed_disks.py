@@ -12,6 +12,7 @@ from documents import extract
 from full_disks import ballast, fill, with_fillable_disks
 from places import Folder
 from sites import follow
+from weights import await_standby
 from world import eventually, expect, files_in, same, test
 
 GOLDEN = pathlib.Path(__file__).resolve().parents[1] / "BackupTests/Golden"
@@ -156,6 +157,7 @@ def packed_models_survive_backups_and_drills(world):
     follow(standby, site)
     wait_for_features(site)
     files = site.publish("m@1", content=model(1_500_000, 1_100_002))
+    await_standby(site, standby)
     standby("site", "verify")
     expect(chunks(standby.nodes[0].directory, "*.p"), "the standby has packed nothing")
     standby("site", "drill")

@@ -3,7 +3,7 @@
 from conditions import condition, no_condition
 from ports import free_ports
 from sites import follow
-from world import expect, same, test
+from world import eventually, expect, same, test
 
 
 def pair(world):
@@ -67,6 +67,20 @@ def a_link_that_works_in_one_direction_is_not_connected(world):
     node.start(world.program, arguments=["--listen", node.endpoint])
     expect_broken(primary, f"The standby gets no answer from {old}")
     expect(standby.condition("site-silent"), "the standby has no condition")
+
+
+@test
+def a_verification_checks_what_it_has_waited_for(world):
+    """The first key reaches the standby only after the command has begun. On a slow machine the wait may end first."""
+    primary, standby = world.site(), world.site()
+    follow(standby, primary)
+    standby("site", "pause")
+    primary.write("key")
+    verify = standby.begin("site", "verify")
+    eventually("the standby had the request",
+               lambda: standby.metric(standby.nodes[0], 'requests_total request="site.compare"}') > 0)
+    standby("site", "resume")
+    expect(verify.end(None).status == 0 or "The standby has only revision" in verify.text, verify.text)
 
 
 @test

@@ -53,9 +53,11 @@ extension SiteService {
                 .preconditionFailed,
                 "This cluster has no second site. To check its own data, type: holdfast cluster scrub")
         }
+        // The standing is read after the wait, so that it includes what was on its way.
+        let waited = await Result.of { () async throws(HoldfastError) in try await lack() }
         var standing = try await verifier.standing()
         do throws(HoldfastError) {
-            standing.lack = try await lack() ?? ""
+            standing.lack = try waited.get() ?? ""
         } catch {
             standing.silence = error.message
             return standing
