@@ -23,6 +23,8 @@ package struct BackupDraft: Sendable {
     package var nodes: [String: [String: String]] = [:]
     /// The chunks of a version are nil if it is left out.
     package var versions: [(version: BackupContents.Version, chunks: [ChunkID]?)] = []
+    /// A backup with more new objects is sent in rounds.
+    var claimedMax = BackupLimits.namedMax
     var source: any ChunkSource
     private var pieces: [ChunkID: FilePiece] = [:]
     private var threads: BackupThreads

@@ -13,6 +13,8 @@ package enum BackupLimits {
     static let smallBytesMax = 4 << 20
     /// A list, a claim or a record: 130 bytes for each of the two million chunks of the largest model.
     package static let largeBytesMax = 512 << 20
+    /// The names at which a claim or a record is full: 60 bytes each. A claim may get one more version.
+    static let namedMax = 1_000_000
     /// A stored chunk: encryption adds 16 bytes for each 64 KiB, and a header.
     package static let chunkBytesMax = ModelLimits.chunkBytesMax + (16 << 10)
     /// What a node hands out of an object at a time. It is more than a chunk, so that a chunk needs one request.

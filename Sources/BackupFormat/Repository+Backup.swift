@@ -26,13 +26,21 @@ extension Repository {
         if kind != .full, let base = kind == .differential ? lastFull : own.last {
             reuse.preferred = try await needs(of: [base.id])
         }
-        for _ in 0..<BackupLimits.startsMax {
+        var (starts, versionsSent) = (0, 0)
+        while starts < BackupLimits.startsMax {
+            starts += 1
             manifest.id = Self.newRun()
             var sent: (BackupLayout, UInt64)?
             // A run that gave up before its manifest leaves its claim to the next one.
             defer { if sent == nil { memory.withLock { [id = manifest.id] in $0.unfinished.append(id) } } }
             sent = try await send(draft, as: manifest.id, reuse, rate, progress)
             guard let (layout, bytes) = sent else { continue }
+            if layout.versions < draft.versions.count {
+                // The next round finds these lists in the repository, and claims them in place of their objects.
+                if layout.versions > versionsSent { (starts, versionsSent) = (starts - 1, layout.versions) }
+                sent = nil
+                continue
+            }
             (manifest.contents, manifest.bytes, manifest.sentBytes) = (layout.contents, bytes, progress.now.bytes)
             manifest.milliseconds = UInt64((NIODeadline.now() - begun).nanoseconds / 1_000_000)
             if try await finish(manifest) { return manifest }
@@ -139,6 +147,8 @@ private struct BackupLayout: Sendable {
     var claim: BackupClaim
     var uploads: [Upload] = []
     var reused: [String] = []
+    /// How many versions of the draft it has. It lacks the others if the claim is full.
+    var versions = 0
 
     /// - Parameter choose: the name for an object with these bytes, and whether this run must send it.
     init(_ draft: BackupDraft, choose: (Digest) -> (name: String, isNew: Bool)) throws(HoldfastError) {
@@ -163,7 +173,8 @@ private struct BackupLayout: Sendable {
         contents.program = draft.program.map { place($0) }
         var claimed = Set((contents.rows.values.joined() + contents.program).map(\.name))
         var lists: [ObjectReference] = []
-        for (version, chunks) in draft.versions {
+        let claimedMax = claimed.count + draft.claimedMax
+        for (version, chunks) in draft.versions where claimed.count < claimedMax {
             contents.versions.append(version)
             guard let references = chunks?.map({ place($0) }) else { continue }
             let bytes = ObjectReference.list(references)
@@ -181,7 +192,7 @@ private struct BackupLayout: Sendable {
         claim = BackupClaim(
             owner: draft.manifest.timeline.owner, time: draft.manifest.time,
             objects: claimed.sorted() + [self.contents.name], lists: lists)
-        (self.uploads, self.reused) = (uploads, reused)
+        (self.uploads, self.reused, versions) = (uploads, reused, contents.versions.count)
     }
 }
 

@@ -80,7 +80,7 @@ extension Repository {
         var freed: UInt64 = 0
         var rest = unneeded.sorted { $0.storedName < $1.storedName }[...]
         while !rest.isEmpty || !dead.isEmpty {
-            let (record, unneeded) = try await announce(rest, ending: dead)
+            let (record, unneeded) = try await announce(rest.prefix(BackupLimits.namedMax), ending: dead)
             defer { (rest, dead) = (rest.dropFirst(unneeded.count), []) }
             let finishedNow = Set(try await vault.names(in: "backups/"))
             try await vault.delete(dead.filter { !finishedNow.contains($0) }.map { "needs/" + $0 })

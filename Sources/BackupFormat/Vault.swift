@@ -22,6 +22,8 @@ package final class Vault: Sendable {
     private let sealKey: [UInt8]
     private let attempts = Atomic<UInt64>(0)
     private let sent = Atomic<UInt64>(0)
+    /// Those with too many names for one listing.
+    private let splitPrefixes = Mutex<Set<String>>([])
 
     /// Without a key nothing is encrypted, and seals only find damage.
     package init(_ store: any ObjectStore, key: AgeKey?, threads: BackupThreads) {
@@ -41,6 +43,11 @@ package final class Vault: Sendable {
             + run
     }
 
+    /// Hex digits for a name, from which nobody without the key can tell the bytes.
+    func keyedName(of bytes: [UInt8], count: Int) -> String {
+        Hex.encode(HMAC.sha256(key: nameKey, bytes).bytes.prefix(count / 2))
+    }
+
     /// The name with a short seal at its end. What the name of a piece says is believed before anybody reads the piece.
     func sealed(name: String) -> String { name + HMAC.sha256(key: sealKey, Array(name.utf8)).hex.prefix(16) }
 
@@ -50,12 +57,29 @@ package final class Vault: Sendable {
 
     package func list(_ prefix: String) async throws(HoldfastError) -> [StoredObject] {
         // Callers add the sizes up, and a store may state any size.
-        try await asking { () throws(Refusal) in try await store.list(prefix) }
+        try await asking { () throws(Refusal) in try await listInParts(prefix) }
             .map { object in
                 var object = object
                 object.bytes = min(object.bytes, 1 << 40)
                 return object
             }
+    }
+
+    /// A store lists only so many names at once. The names in `objects/` go on with hex digits, so they can be split.
+    private func listInParts(_ prefix: String) async throws(Refusal) -> [StoredObject] {
+        if !splitPrefixes.withLock({ $0.contains(prefix) }) {
+            do throws(Refusal) {
+                return try await store.list(prefix)
+            } catch {
+                guard error.isTooManyObjects, prefix.hasPrefix("objects/"), prefix.count < "objects/00".count else {
+                    throw error
+                }
+                splitPrefixes.withLock { _ = $0.insert(prefix) }
+            }
+        }
+        var all: [StoredObject] = []
+        for digit in "0123456789abcdef" { all += try await listInParts(prefix + String(digit)) }
+        return all
     }
 
     /// The names in a folder, without the folder.
@@ -165,7 +189,7 @@ package final class Vault: Sendable {
         return try await threads.run { try key.decrypt(bytes) }
     }
 
-    private func encrypted(_ plain: ByteBuffer) async throws(HoldfastError) -> ByteBuffer {
+    func encrypted(_ plain: ByteBuffer) async throws(HoldfastError) -> ByteBuffer {
         guard let key else { return plain }
         return try await threads.run { try key.encrypt(plain) }
     }

@@ -31,6 +31,9 @@ extension Refusal {
         Refusal(.unavailable, "The listing of \(place) does not end. Check the store, or use an empty place in it.")
     }
 
+    /// Whether this is `tooManyObjects`. Longer prefixes may then be listed one by one.
+    package var isTooManyObjects: Bool { code == .unavailable && message.hasPrefix("The listing of ") }
+
     /// What work on files has thrown: a refusal, or the error of a file operation.
     init(thrown error: any Error) {
         if let error = error as? FileError {
