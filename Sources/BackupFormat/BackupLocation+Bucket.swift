@@ -18,7 +18,7 @@ extension BackupLocation {
     }
 
     /// The store for a bucket. Without credentials of the location, it gets and renews those of this process.
-    package func store(in bucket: S3Address, threads: BackupThreads) -> S3Store {
+    package func store(in bucket: S3Address, threads: BackupThreads, isAwaited: Bool = false) -> S3Store {
         let source: any S3CredentialSource =
             if let credentials {
                 S3Credentials(
@@ -27,6 +27,6 @@ extension BackupLocation {
             } else {
                 RenewedCredentials(for: bucket.description, threads: threads)
             }
-        return S3Store(bucket, credentials: source, threads: threads.work.pool)
+        return S3Store(bucket, credentials: source, threads: threads.work.pool, isAwaited: isAwaited)
     }
 }

@@ -27,8 +27,18 @@ extension Repository {
 
     /// An object as the repository keeps it, before encryption.
     func storedForm(of bytes: ByteBuffer) async throws(HoldfastError) -> ByteBuffer {
-        guard try await isPacked else { return bytes }
-        return try await vault.threads.run {
+        try await isPacked ? vault.packed(bytes) : bytes
+    }
+
+    /// The bytes of an object again; nil if `stored` is malformed.
+    func plainForm(of stored: ByteBuffer) async throws(HoldfastError) -> ByteBuffer? {
+        try await isPacked ? vault.unpacked(stored) : stored
+    }
+}
+
+extension Vault {
+    func packed(_ bytes: ByteBuffer) async throws(HoldfastError) -> ByteBuffer {
+        try await threads.run {
             let fits = (1...ModelLimits.chunkBytesMax).contains(bytes.readableBytes)
             if fits, let packed = try bytes.packedForStorage() { return packed }
             var stored = ByteBufferAllocator().buffer(capacity: 1 + bytes.readableBytes)
@@ -38,11 +48,9 @@ extension Repository {
         }
     }
 
-    /// The bytes of an object again; nil if `stored` is malformed.
-    func plainForm(of stored: ByteBuffer) async throws(HoldfastError) -> ByteBuffer? {
-        guard try await isPacked else { return stored }
+    func unpacked(_ stored: ByteBuffer) async -> ByteBuffer? {
         var rest = stored
         if rest.readInteger(as: UInt8.self) == 0 { return rest.slice() }
-        return await vault.threads.compute { stored.unpacked() }
+        return await threads.compute { stored.unpacked() }
     }
 }

@@ -25,9 +25,13 @@ extension Vault {
 
     /// Writes through this vault and reads through `other`, which has its own connections to the same place.
     /// Throws if backups would not be safe there.
-    package func probe(beside other: Vault, at address: StoreAddress) async throws(HoldfastError) -> (
-        deletes: Bool, findings: [String]
-    ) {
+    ///
+    /// - Parameter holdsChunks: the findings are for the home of chunks, and not for backups.
+    package func probe(beside other: Vault, at address: StoreAddress, holdsChunks: Bool = false)
+        async throws(HoldfastError) -> (
+            deletes: Bool, findings: [String]
+        )
+    {
         let deletes = try await deletes()
         let isBucket = if case .s3 = address { true } else { false }
         // What cannot be deleted stays for ever, so there are fewer tries then.
@@ -39,7 +43,7 @@ extension Vault {
             name = try await putProbe(bytes, tried: &tried)
             if try await other.list(name).map(\.bytes) != [UInt64(bytes.readableBytes)] {
                 fault =
-                    "does not list an object at once after it has taken it. A clean-up could then delete what a backup needs"
+                    "does not list an object at once after it has taken it. A clean-up could then delete what is still needed"
             } else if try await other.get(name, bytesMax: 4_096) != bytes {
                 fault = "gives back other bytes than it has taken"
             }
@@ -53,6 +57,20 @@ extension Vault {
             throw HoldfastError(.incompatible, "\(address) \(fault). Choose another place, or make it consistent.")
         }
         var findings = ["It listed and returned all \(count) test objects at once."]
+        let hasPassingCredentials = (store as? S3Store)?.hasPassingCredentials == true
+        func passing(_ effect: String, _ verb: String) -> String {
+            "WARNING: The credentials are temporary, and Holdfast cannot renew them. \(effect) when they expire. "
+                + "Give every node \(RenewedCredentials.commandVariable) or \(RenewedCredentials.fileVariable), "
+                + "and run \(verb) again without AWS_ACCESS_KEY_ID."
+        }
+        if holdsChunks {
+            if keepsVersions {
+                findings.append(
+                    "It keeps versions. To free space, add a rule that removes old versions and delete markers.")
+            }
+            if hasPassingCredentials { findings.append(passing("Evicted models cannot be read", "'bucket set'")) }
+            return (deletes, findings)
+        }
         switch (deletes, keepsVersions) {
         case (true, true):
             findings.append(
@@ -72,12 +90,7 @@ extension Vault {
         }
         if takesSecondWrite { findings.append("It lets an object be overwritten. Holdfast does not depend on that.") }
         if !isBucket { findings.append("If it is on NFS, mount it with the option noac on every node.") }
-        if (store as? S3Store)?.hasPassingCredentials == true {
-            findings.append(
-                "WARNING: The credentials are temporary, and Holdfast cannot renew them. Backups stop when they expire. "
-                    + "Give every node \(RenewedCredentials.commandVariable) or \(RenewedCredentials.fileVariable), "
-                    + "and run init again without AWS_ACCESS_KEY_ID.")
-        }
+        if hasPassingCredentials { findings.append(passing("Backups stop", "init")) }
         return (deletes, findings)
     }
 

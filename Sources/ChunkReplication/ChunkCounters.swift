@@ -38,6 +38,11 @@ package struct ChunkFigures: Sendable, Hashable {
     /// Chunks and bytes that nothing named and that were removed.
     package var sweptChunks: UInt64 = 0
     package var sweptBytes: UInt64 = 0
+    /// Bytes of files that left the cache.
+    package var evictedBytes: UInt64 = 0
+    /// With a bucket: the chunks that readers of models asked for, and how many of these came from the bucket.
+    package var cacheReads: UInt64 = 0
+    package var bucketReads: UInt64 = 0
     /// What packing has saved on the disk, less what unpacking has taken.
     package var savedBytes: Int64 = 0
     /// Sweeps that ended without removing anything because something could not be read.
@@ -48,6 +53,11 @@ package struct ChunkFigures: Sendable, Hashable {
     package var writeTimes = Histogram()
 
     package init() {}
+
+    /// By how many bytes the files of chunks have grown.
+    package var growth: Int64 {
+        Int64(clamping: acceptedBytes + fetchedBytes) - Int64(clamping: sweptBytes + evictedBytes) - savedBytes
+    }
 }
 
 /// The counters behind `ChunkFigures`.

@@ -7,8 +7,10 @@ extension ChunkKeeper {
     /// node has not fetched yet counts with the average size.
     ///
     /// - Parameter isNow: whether other deleted versions still keep their chunks.
+    /// - Parameter countsBucket: whether a chunk that is only in the bucket counts too.
     package func ownBytes(
-        of name: String, _ versions: [String], isNow: Bool, for rights: ChunkRights? = nil, deadline: NIODeadline
+        of name: String, _ versions: [String], isNow: Bool, for rights: ChunkRights? = nil, countsBucket: Bool = true,
+        deadline: NIODeadline
     ) async throws(HoldfastError) -> UInt64? {
         let records = try await readers.run { () throws(HoldfastError) in
             try self.rows { rows in
@@ -32,7 +34,8 @@ extension ChunkKeeper {
                         try Pins.unshared(page.map(\.id), of: numbers, isNow: isNow, for: rights, rows: $0)
                     }
                 }
-                for size in try await sizes(of: own.filter { counted.insert($0).inserted }) {
+                let new = own.filter { counted.insert($0).inserted }
+                for size in try await sizes(of: new, since: 0, inBucket: { countsBucket ? $0.rawBytes : 0 }) {
                     bytes += size.map { UInt64($0) } ?? average
                 }
             }

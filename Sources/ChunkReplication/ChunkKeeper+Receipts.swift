@@ -4,7 +4,7 @@ internal import ReplicaCore
 // This node's reports on the chunks of open uploads. The node looks at every file each time, because a file that was
 // there a moment ago may be gone.
 extension ChunkKeeper {
-    /// Which chunks of the open upload from `first` on are here, fsynced; ordinals that are not named count as absent. Blocks.
+    /// Which chunks of the open upload from `first` on are safe here; ordinals that are not named count as absent. Blocks.
     func have(_ upload: UploadID, first: UInt64, count: Int) throws(HoldfastError) -> ChunkBitmap {
         guard count >= 0, count <= ChunkLimits.haveMax else {
             throw HoldfastError(.invalidArgument, "Ask for at most \(ChunkLimits.haveMax) chunks at a time.")
@@ -14,18 +14,19 @@ extension ChunkKeeper {
         var answer = ChunkBitmap(count: count)
         for chunk in try chunks(of: upload, number: number, from: first, limit: count) {
             guard chunk.ordinal - first < UInt64(count) else { break }
-            if try holds(chunk.id) { answer[Int(chunk.ordinal - first)] = true }
+            if try isSafe(chunk.id, since: nil) { answer[Int(chunk.ordinal - first)] = true }
         }
         return answer
     }
 
-    /// This node's receipt for the open upload: how many chunks the upload names, and how many of these are not on this
-    /// disk now.
+    /// This node's receipt for the open upload: how many chunks the upload names, and how many of these are not safe
+    /// here now.
     func receipt(of upload: UploadID) async throws(HoldfastError) -> UploadReceipt {
         guard !commands.isQuarantined else { throw ChunkFault.quarantined(commands.node) }
         let number = try await readers.run { () throws(HoldfastError) in try self.number(ofOpen: upload) }
         // Quotas count these bytes, so they must not depend on the node's form.
-        let (named, missing, bytes) = try await count(ChunkSurvey.Version(upload: upload, number: number), isRaw: true)
+        let (named, missing, bytes) = try await count(
+            ChunkSurvey.Version(upload: upload, number: number), since: nil, isRaw: true)
         return UploadReceipt(
             node: commands.node, incarnation: commands.incarnation, named: named, missing: missing, bytes: bytes)
     }

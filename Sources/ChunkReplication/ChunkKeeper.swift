@@ -12,7 +12,8 @@ internal import Synchronization
 ///    name it were read as applied here.
 /// 2. A chunk is unlinked only inside the lock of its stripe, after its name was looked up in the applied rows and in the pins
 ///    inside that same lock, and while nobody writes it. With (1): a chunk that was said to be here for an open upload stays, since
-///    the lookup either came first (then the file was gone when we looked) or finds the upload's row.
+///    the lookup either came first (then the file was gone when we looked) or finds the upload's row. An eviction looks up the
+///    bucket's row instead of the name.
 /// 3. Chunk bytes held in memory never pass `ChunkLimits.acceptBytesMax` for clients; what waits beyond is bounded and then refused.
 /// 4. Blocking work runs on the threads of this type only.
 package final class ChunkKeeper: Sendable {
@@ -141,15 +142,7 @@ package final class ChunkKeeper: Sendable {
         ChunkCopy(
             window: ChunkLimits.fetchBytesPerPeerMax / ChunkLimits.chunkBytesMax, id: { $0 }, read: read,
             doubt: { (id) throws(HoldfastError) in throw self.refuseDamaged(id) },
-            write: { (id, bytes) throws(HoldfastError) in
-                try await self.writers.run { () throws(HoldfastError) in
-                    guard try self.write(id, bytes, isVerified: true, direct: direct) else { return }
-                    self.counters.count {
-                        $0.fetchedChunks += 1
-                        $0.fetchedBytes += UInt64(bytes.readableBytes)
-                    }
-                }
-            },
+            write: { (id, bytes) throws(HoldfastError) in try await self.keep(fetched: id, bytes, direct: direct) },
             hash: { (bytes) throws(HoldfastError) in
                 try await self.writers.run { () throws(HoldfastError) in
                     let begun = NIODeadline.now()
@@ -157,6 +150,17 @@ package final class ChunkKeeper: Sendable {
                     return SHA256.digest(of: bytes)
                 }
             })
+    }
+
+    /// Writes a chunk whose bytes were checked against its name.
+    func keep(fetched id: ChunkID, _ bytes: ByteBuffer, direct: DirectWriter?) async throws(HoldfastError) {
+        try await writers.run { () throws(HoldfastError) in
+            guard try self.write(id, bytes, isVerified: true, direct: direct) else { return }
+            self.counters.count {
+                $0.fetchedChunks += 1
+                $0.fetchedBytes += UInt64(bytes.readableBytes)
+            }
+        }
     }
 
     private func countWriting(since begun: NIODeadline) {
@@ -338,6 +342,24 @@ package final class ChunkKeeper: Sendable {
             } catch {
                 throw ChunkFault.store(error)
             }
+        }
+    }
+
+    /// Unlinks a chunk that the bucket has, unless it was used after `time`, or somebody writes or maps it. Returns
+    /// whether it did. Blocks. Keeps (2).
+    func evict(_ id: ChunkID, lastUsed time: Int) throws(HoldfastError) -> Bool {
+        try stripe(of: id).writing.withLock { (writing) throws(HoldfastError) in
+            // After a crash the rows are older than the files. They may name an object that is long gone.
+            guard commands.isCaughtUpWithStart, !commands.isQuarantined else { return false }
+            guard writing[id] == nil, try countingRow(of: id, since: nil) != nil,
+                let use = try Self.asking({ () throws(ChunkError) in try store.use(of: id) }), use.time == time
+            else { return false }
+            guard try Self.asking({ () throws(ChunkError) in try store.removeUnlessMapped(id) }) else {
+                store.noteUse(of: id)
+                return false
+            }
+            counters.count { $0.evictedBytes += UInt64(use.bytes) }
+            return true
         }
     }
 

@@ -25,6 +25,12 @@ package struct ChunkOptions: Sendable {
     package var form: @Sendable () -> ChunkForm? = { .raw }
     /// True if this process may map chunks. Every new chunk then goes through the page cache.
     package var hasLocalReaders = true
+    /// Reads the bucket, if the cluster has one.
+    package var bucket: (any BucketPlane)?
+    /// The most bytes of chunks that the disk keeps if there is a bucket; nil for no limit.
+    package var cacheBytes: Int?
+    /// The bytes that chunks may still take on the disk, as `lookAtDisk` last saw.
+    package var roomBytes: @Sendable () -> UInt64 = { .max }
     /// Whether the other voters that have room are a quorum. Asks them.
     package var othersHaveRoom: @Sendable () async -> Bool = { false }
     /// Milliseconds of a clock that nobody sets: how long an upload was idle does not depend on the time of day.

@@ -22,6 +22,8 @@ package protocol CommandPlane: Sendable {
     var isQuarantined: Bool { get }
     /// Whether another site may have what no member has.
     var hasOtherSite: Bool { get }
+    /// The bucket as applied here; nil if there is none.
+    var bucket: BucketRecord? { get }
     /// Reads the applied rows; blocks the calling thread on disk reads.
     func withRows<R: Sendable>(_ body: (borrowing any RowReader) throws -> R) throws -> R
     /// Returns when `appliedIndex` is at least `index`.
@@ -35,6 +37,19 @@ package protocol CommandPlane: Sendable {
 extension CommandPlane {
     package var isQuarantined: Bool { false }
     package var hasOtherSite: Bool { false }
+    package var bucket: BucketRecord? { nil }
+}
+
+/// What the chunk plane of a node asks of the bucket.
+package protocol BucketPlane: Sendable {
+    /// The raw bytes of a row's object, checked against the chunk's name.
+    ///
+    /// - Throws: `notFound` if the object is missing, damaged or archived, and otherwise `ChunkFault.bucketFailed`.
+    func read(_ row: BucketRow, of record: BucketRecord) async throws(HoldfastError) -> ByteBuffer
+    /// Whether this node has the key, and knows of no outage.
+    func works(_ record: BucketRecord) -> Bool
+    /// Asks to find out soon whether the bucket still answers.
+    func suspect()
 }
 
 /// What the chunk plane of a node asks of the other nodes.

@@ -97,8 +97,12 @@ extension ChunkKeeper {
                 whole[version] = bytes
                 continue
             }
+            if try await isWholeInBucket(version) {
+                whole[version] = 0
+                continue
+            }
             var repeated: UInt64 = 0
-            var (_, missing, bytes) = try await count(version) { id in
+            var (_, missing, bytes) = try await count(version, since: revision) { id in
                 if absent.contains(id) {
                     repeated += 1
                 } else if absent.count < ChunkLimits.countedMax {
@@ -126,10 +130,11 @@ extension ChunkKeeper {
         return whole
     }
 
-    /// How many chunks a version or an open upload names, how many of these are not on this node, and the bytes of the
+    /// How many chunks a version or an open upload names, how many of these are not safe here, and the bytes of the
     /// others, as `sizes` gives them.
     func count(
-        _ version: ChunkSurvey.Version, isRaw: Bool = false, onMissing: (ChunkID) -> Void = { _ in }
+        _ version: ChunkSurvey.Version, since revision: UInt64?, isRaw: Bool = false,
+        onMissing: (ChunkID) -> Void = { _ in }
     ) async throws(HoldfastError) -> (named: UInt64, missing: UInt64, bytes: UInt64) {
         var (named, missing, bytes, next) = (UInt64(0), UInt64(0), UInt64(0), UInt64(0))
         while true {
@@ -138,7 +143,7 @@ extension ChunkKeeper {
                 try self.chunks(of: version.upload, number: version.number, from: first, limit: ChunkLimits.surveyPage)
             }
             guard let last = page.last else { return (named, missing, bytes) }
-            for (chunk, size) in zip(page, try await sizes(of: page.map(\.id), isRaw: isRaw)) {
+            for (chunk, size) in zip(page, try await sizes(of: page.map(\.id), since: revision, isRaw: isRaw)) {
                 if size == nil { onMissing(chunk.id) }
                 if let size { bytes += UInt64(size) } else { missing += 1 }
             }
@@ -159,7 +164,7 @@ extension ChunkKeeper {
             guard let chunks = try? table.take(bytes) else { return try await isWhole(part) ? misfits : misfits + 1 }
             for start in stride(from: 0, to: chunks.count, by: ChunkLimits.surveyPage) {
                 let page = chunks[start..<min(start + ChunkLimits.surveyPage, chunks.count)]
-                let sizes = try await sizes(of: page.map(\.id), isRaw: true)
+                let sizes = try await sizes(of: page.map(\.id), since: 0, isRaw: true)
                 for (chunk, size) in zip(page, sizes) where size != Int(chunk.bytes) {
                     // The client that pushed the version may have stated wrong lengths. Then the manifest proves
                     // nothing.
@@ -171,16 +176,22 @@ extension ChunkKeeper {
         return misfits
     }
 
-    /// The length of each chunk's file; nil for a chunk that is not on this node.
+    /// The length of each chunk's file; nil for a chunk that is not safe here.
     ///
-    /// - Parameter isRaw: gives the length of the raw bytes instead. That reads the head of each packed file.
-    package func sizes(of ids: [ChunkID], isRaw: Bool = false) async throws(HoldfastError) -> [Int?] {
+    /// - Parameters:
+    ///   - isRaw: gives the length of the raw bytes instead. That reads the head of each packed file.
+    ///   - inBucket: the length of a chunk that is only in the bucket.
+    package func sizes(
+        of ids: [ChunkID], since revision: UInt64?, isRaw: Bool = false,
+        inBucket: @escaping @Sendable (BucketRow) -> UInt64 = { $0.rawBytes }
+    ) async throws(HoldfastError) -> [Int?] {
         if Task.isCancelled { throw HoldfastError(.unavailable, "The check of the chunks was cancelled.") }
         return try await readers.run { () throws(HoldfastError) in
             var sizes: [Int?] = []
             for id in ids {
                 var size = try self.bytes(of: id)
                 if isRaw, size != nil { size = try Self.asking { () throws(ChunkError) in try self.store.rawSize(id) } }
+                if size == nil { size = try self.countingRow(of: id, since: revision).map { Int(inBucket($0)) } }
                 sizes.append(size)
             }
             return sizes
@@ -188,6 +199,8 @@ extension ChunkKeeper {
     }
 
     private func isWhole(_ id: ChunkID) async throws(HoldfastError) -> Bool {
-        try await readers.run { () throws(HoldfastError) in try self.verify(id) }
+        try await readers.run { () throws(HoldfastError) in
+            try self.verify(id) ? true : self.countingRow(of: id, since: 0) != nil
+        }
     }
 }

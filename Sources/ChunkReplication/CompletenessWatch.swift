@@ -8,7 +8,7 @@ internal import Synchronization
 ///
 /// It looks for chunks when it starts, after every publish, when a chunk turns out to be missing or damaged, and
 /// regularly: a file may disappear at any time without notice. After a publish it looks only at the new version and at
-/// those that lacked something, and otherwise at all versions.
+/// those that lacked something, and otherwise at all versions. It skips a version that the bucket has whole.
 ///
 /// It tells the cluster about each change once: when the node has everything of a publish that it has not reported yet,
 /// or has less than it reported.
@@ -93,6 +93,7 @@ final class CompletenessWatch: Sendable {
 
     /// Hears of every group that is applied, in order. Never blocks. Keeps (3).
     func applied(_ output: ApplyOutput, _ now: ReplicatedState) {
+        if output.hasDoubted { everythingDoubted() }
         let heard = keeper.emptySurvey(at: now.applied, site: now.site, reports: now.completeness)
         let listsAll =
             output.compacted != nil || output.rewound != nil || !output.configurations.isEmpty
@@ -134,8 +135,10 @@ final class CompletenessWatch: Sendable {
     func lost(_ id: ChunkID) async {
         do throws(HoldfastError) {
             let owners = try await keeper.readers.run { [keeper] () throws(HoldfastError) in
-                // If its version was deleted and swept, the chunk is not missing.
-                guard try keeper.isNamed(id) else { return [(UploadID, UInt64)]() }
+                // If it was evicted, or its version was deleted and swept, the chunk is not missing.
+                guard try keeper.countingRow(of: id, since: 0) == nil, try keeper.isNamed(id) else {
+                    return [(UploadID, UInt64)]()
+                }
                 return try keeper.rows { rows in try Pins.owners(of: id, rows: rows) }
             }
             let isNews = state.withLock { state in
@@ -257,7 +260,7 @@ final class CompletenessWatch: Sendable {
                 // New publishes are looked at between two tries, so a version that nobody can give does not hold up the rest.
                 let isNowhere = await fetcher.ensureList(
                     lack.version.upload, number: lack.version.number, from: [],
-                    deadline: .now() + ChunkLimits.appliedWait, isPublished: true)
+                    deadline: .now() + ChunkLimits.appliedWait, publishedAt: lack.publishedRevision)
                 if Task.isCancelled { return false }
                 if isNowhere { nowhere.insert(lack.version) }
             }

@@ -1,8 +1,9 @@
 package import HoldfastBase
-internal import NIOCore
+package import NIOCore
 package import RaftCore
 package import ReplicaCore
 internal import Logging
+internal import Storage
 internal import Synchronization
 
 /// Brings chunks to this node: the relay of a push, the catch-up after a restart, the read of a missing chunk and the repair of
@@ -18,7 +19,7 @@ package final class Fetcher: Sendable {
         var fetched = 0
         var missing = 0
         /// Why the last one that is missing could not be had.
-        var error: HoldfastError?
+        package var error: HoldfastError?
         /// Every other member has answered that it lacks one of them too.
         var isNowhere = false
     }
@@ -47,6 +48,7 @@ package final class Fetcher: Sendable {
     let keeper: ChunkKeeper
     private let sweeper: Sweeper
     let logger: Logger
+    let bucket: BucketReader
     private let commands: any CommandPlane
     private let peers: any PeerPlane
     private let nest: TaskNest
@@ -56,8 +58,9 @@ package final class Fetcher: Sendable {
 
     init(
         keeper: ChunkKeeper, sweeper: Sweeper, commands: any CommandPlane, peers: any PeerPlane, nest: TaskNest,
-        announcementWait: TimeAmount, logger: Logger
+        bucket: BucketReader, announcementWait: TimeAmount, logger: Logger
     ) {
+        self.bucket = bucket
         self.keeper = keeper
         self.sweeper = sweeper
         self.commands = commands
@@ -72,10 +75,11 @@ package final class Fetcher: Sendable {
 
     // MARK: One chunk
 
-    /// Returns when the chunk is here; asks the sources in order, and all other members where none is given.
+    /// Returns when the chunk is here; asks the sources in order, and all other members where none is given. The
+    /// bucket comes last.
     ///
     /// - Throws: why the last source could not give it; `notFound` with `freedAt` where nothing names it any more.
-    func fetch(_ id: ChunkID, from sources: [NodeID] = []) async throws(HoldfastError) {
+    package func fetch(_ id: ChunkID, from sources: [NodeID] = []) async throws(HoldfastError) {
         let joined = await withCheckedContinuation { (waiter: Waiter) in
             let isFirst = state.withLock { state in
                 if state.underWay[id] == nil {
@@ -122,7 +126,52 @@ package final class Fetcher: Sendable {
                 if error.code != .notFound || error.details[ChunkFault.freedAt] != nil { isNowhere = false }
             }
         }
-        throw isNowhere ? ChunkFault.nowhere(id, hasOtherSite: commands.hasOtherSite) : last
+        var object: String?
+        do throws(HoldfastError) {
+            if try await fetchFromBucket(id) { return }
+        } catch {
+            guard error.code == .notFound else { throw error }
+            object = error.message
+        }
+        throw isNowhere ? ChunkFault.nowhere(id, hasOtherSite: commands.hasOtherSite, object: object) : last
+    }
+
+    /// Returns false if the chunk has no row.
+    private func fetchFromBucket(_ id: ChunkID) async throws(HoldfastError) -> Bool {
+        guard try await keeper.object(of: id) != nil else { return false }
+        try await budget.take(ChunkLimits.chunkBytesMax)
+        defer { budget.give(ChunkLimits.chunkBytesMax) }
+        guard let bytes = try await bucket.read(id) else { return false }
+        try await sweeper.withRoom(for: bytes.readableBytes) { () throws(HoldfastError) in
+            try await keeper.keep(fetched: id, bytes, direct: keeper.direct.withLock { $0 })
+        }
+        return true
+    }
+
+    /// The checked bytes of a chunk from a peer that has it, without keeping them; nil if none gives them.
+    package func borrow(_ id: ChunkID, patience: TimeAmount) async -> ByteBuffer? {
+        for holder in await locate([id], at: others, patience: patience).holders[0] {
+            do throws(HoldfastError) {
+                let bytes = try await peers.fetch(id, from: holder, deadline: .now() + ChunkLimits.fetchWait)
+                if await WorkThreads.models.compute({ SHA256.digest(of: bytes) }) == id { return bytes }
+                peers.tell(holder, .suspect(id))
+            } catch {
+                logger.debug("A node did not give a chunk that it had.", metadata: ["error": "\(error)"])
+            }
+        }
+        return nil
+    }
+
+    /// Those of the chunks that this disk or a peer's has.
+    package func obtainable(_ ids: [ChunkID]) async throws(HoldfastError) -> [ChunkID] {
+        let absent = try await keeper.readers.run { () throws(HoldfastError) in
+            var absent: [ChunkID] = []
+            for id in ids where try !self.keeper.holds(id) { absent.append(id) }
+            return absent
+        }
+        guard !absent.isEmpty else { return ids }
+        let nowhere = Set(zip(absent, await locate(absent, at: others).holders).filter { $1.isEmpty }.map(\.0))
+        return ids.filter { !nowhere.contains($0) }
     }
 
     private func fetchOnce(_ id: ChunkID, from source: NodeID) async throws(HoldfastError) {
@@ -172,29 +221,38 @@ package final class Fetcher: Sendable {
 
     // MARK: Many chunks
 
-    /// Looks for what is not here, asks who has it (the holders, or all other members) and fetches that.
-    package func ensure(_ ids: [ChunkID], from holders: [NodeID]) async throws(HoldfastError) -> Result {
+    /// Looks for what is not safe here, asks who has it (the holders, or all other members) and fetches that.
+    ///
+    /// - Parameter revision: as in `BucketRecord.counts`.
+    package func ensure(
+        _ ids: [ChunkID], from holders: [NodeID], since revision: UInt64? = nil
+    ) async throws(HoldfastError) -> Result {
         let lacking = try await keeper.readers.run { () throws(HoldfastError) in
             var lacking: [ChunkID] = []
-            for id in ids where try !self.keeper.holds(id) { lacking.append(id) }
+            for id in ids where try !self.keeper.isSafe(id, since: revision) { lacking.append(id) }
             return lacking
         }
         guard !lacking.isEmpty else { return Result() }
         let (sources, answered) = await locate(lacking, at: holders.isEmpty ? others : holders)
-        let outcome = Mutex(Result(isNowhere: answered.isSuperset(of: others) && sources.contains([])))
+        let outcome = Mutex(Result())
+        let haveAllAnswered = answered.isSuperset(of: others)
         await forEach(lacking.enumerated(), window: ChunkLimits.fetchBytesMax / ChunkLimits.chunkBytesMax) {
             place, id in
             do throws(HoldfastError) {
                 // Each chunk begins with another of its holders, so that all of them share the load.
                 let known = sources[place]
-                guard !known.isEmpty else { throw ChunkFault.missing(id) }
-                let turn = place % known.count
-                try await self.fetch(id, from: Array(known[turn...] + known[..<turn]))
+                if known.isEmpty {
+                    guard try await self.fetchFromBucket(id) else { throw ChunkFault.missing(id) }
+                } else {
+                    let turn = place % known.count
+                    try await self.fetch(id, from: Array(known[turn...] + known[..<turn]))
+                }
                 outcome.withLock { $0.fetched += 1 }
             } catch {
                 outcome.withLock {
                     $0.missing += 1
                     $0.error = error
+                    if haveAllAnswered, sources[place].isEmpty, error.code == .notFound { $0.isNowhere = true }
                 }
             }
         }
@@ -203,18 +261,20 @@ package final class Fetcher: Sendable {
 
     /// Fetches what this node lacks of an upload's list until it has everything, the deadline passes or the task is cancelled.
     ///
-    /// - Parameter isPublished: whether all chunks were sent. Then it is no use to wait for one that no member has.
+    /// - Parameter revision: nil while the upload is open. Otherwise it is no use to wait for a chunk that no member has.
     /// - Returns: whether it gave up for that reason.
     func ensureList(
-        _ upload: UploadID, number: UInt64, from holders: [NodeID], deadline: NIODeadline, isPublished: Bool = false
+        _ upload: UploadID, number: UInt64, from holders: [NodeID], deadline: NIODeadline,
+        publishedAt revision: UInt64? = nil
     ) async -> Bool {
         var holders = holders
         var pause = RetryPause()
         while !Task.isCancelled {
             do throws(HoldfastError) {
-                let result = try await lookThrough(upload, number: number, from: holders, deadline: deadline)
+                let result = try await lookThrough(
+                    upload, number: number, from: holders, since: revision, deadline: deadline)
                 if result.missing == 0 { return false }
-                if isPublished, result.isNowhere { return true }
+                if revision != nil, result.isNowhere { return true }
                 if result.fetched > 0 { pause.reset() }
                 logger.debug(
                     "Some chunks are still missing.",
@@ -232,7 +292,7 @@ package final class Fetcher: Sendable {
     }
 
     private func lookThrough(
-        _ upload: UploadID, number: UInt64, from holders: [NodeID], deadline: NIODeadline
+        _ upload: UploadID, number: UInt64, from holders: [NodeID], since revision: UInt64?, deadline: NIODeadline
     ) async throws(HoldfastError) -> Result {
         var total = Result()
         var next: UInt64 = 0
@@ -242,7 +302,7 @@ package final class Fetcher: Sendable {
                 try self.keeper.chunks(of: upload, number: number, from: first, limit: ChunkLimits.ensureWindow)
             }
             guard let last = page.last else { return total }
-            let result = try await ensure(page.map(\.id), from: holders)
+            let result = try await ensure(page.map(\.id), from: holders, since: revision)
             total.fetched += result.fetched
             total.missing += result.missing
             total.error = result.error ?? total.error
@@ -257,13 +317,15 @@ package final class Fetcher: Sendable {
     }
 
     /// Which of the nodes have each chunk, and which have answered.
-    private func locate(_ ids: [ChunkID], at nodes: [NodeID]) async -> (holders: [[NodeID]], answered: Set<NodeID>) {
+    private func locate(_ ids: [ChunkID], at nodes: [NodeID], patience: TimeAmount = ChunkLimits.askWait) async -> (
+        holders: [[NodeID]], answered: Set<NodeID>
+    ) {
         let asked = nodes.filter { $0 != commands.node && !isResting($0) }
         let found = Mutex([[NodeID]](repeating: [], count: ids.count))
         let answered = Mutex<Set<NodeID>>([])
         await forEach(asked, window: asked.count) { node in
             do throws(HoldfastError) {
-                let answer = try await self.peers.ask(node, .locate(ids), deadline: .now() + ChunkLimits.askWait)
+                let answer = try await self.peers.ask(node, .locate(ids), deadline: .now() + patience)
                 self.awake(node)
                 guard case .bitmap(let bitmap) = answer, bitmap.count == ids.count else { return }
                 answered.withLock { _ = $0.insert(node) }
@@ -321,6 +383,9 @@ extension Fetcher {
                 let ids = await resolve(announcement)
                 await forEach(ids, window: ChunkLimits.fetchBytesPerPeerMax / ChunkLimits.chunkBytesMax) { id in
                     do throws(HoldfastError) {
+                        if let (row, record) = try await self.keeper.object(of: id), record.counts(row, since: nil) {
+                            return
+                        }
                         try await self.fetch(id, from: [holder])
                     } catch {
                         // Whoever needs the chunk asks for it again: the publish, or the completeness after it.

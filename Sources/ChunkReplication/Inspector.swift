@@ -50,13 +50,18 @@ package final class Inspector: Sendable {
 
     private let keeper: ChunkKeeper
     private let peers: any PeerPlane
+    private let bucket: BucketReader
     private let nest: TaskNest
     private let watch: CompletenessWatch
     private let logger: Logger
     private let jobs = Mutex<[Subject: Job]>([:])
     private let largeManifests = ByteBudget(bytes: 1)
 
-    init(keeper: ChunkKeeper, peers: any PeerPlane, nest: TaskNest, watch: CompletenessWatch, logger: Logger) {
+    init(
+        keeper: ChunkKeeper, peers: any PeerPlane, bucket: BucketReader, nest: TaskNest, watch: CompletenessWatch,
+        logger: Logger
+    ) {
+        self.bucket = bucket
         self.keeper = keeper
         self.peers = peers
         self.nest = nest
@@ -189,7 +194,7 @@ package final class Inspector: Sendable {
         if !isWhole { await watch.lost(id) }
     }
 
-    /// Reads from this disk, or else from a holder. It stores nothing, so a leader with a full disk can publish too.
+    /// Reads from this disk, a holder or the bucket. It stores nothing, so a leader with a full disk can publish too.
     private struct Source: ChunkSource {
         let inspector: Inspector
         let subject: Subject
@@ -212,6 +217,15 @@ package final class Inspector: Sendable {
                 } catch {
                     failure = error.message
                 }
+            }
+            do throws(HoldfastError) {
+                if let bytes = try await inspector.bucket.read(id) {
+                    inspector.keeper.counters.count { $0.inspectedBytes += UInt64(bytes.readableBytes) }
+                    return bytes
+                }
+            } catch {
+                guard error.code == .notFound else { throw error }
+                failure = error.message
             }
             throw HoldfastError(.unavailable, "The leader cannot read a chunk to check it. \(failure)")
         }

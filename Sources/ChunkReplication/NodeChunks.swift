@@ -14,12 +14,13 @@ package final class NodeChunks: Sendable {
     package let keeper: ChunkKeeper
     package let fetcher: Fetcher
     package let sweeper: Sweeper
+    package let cache: ChunkCache
     private let commands: any CommandPlane
     private let announcer: Announcer
     package let publisher: Publisher
     package let inspector: Inspector
-    private let watch: CompletenessWatch
-    private let mayHaveFreed = Atomic(false)
+    let watch: CompletenessWatch
+    let coldReads = Mutex<[ChunkID: Task<Result<ByteBuffer?, HoldfastError>, Never>]>([:])
     private let nest = TaskNest()
     private let background = Mutex<Task<Void, Never>?>(nil)
 
@@ -33,9 +34,11 @@ package final class NodeChunks: Sendable {
             store: store, commands: commands, writers: options.writerThreads, readers: options.readerThreads,
             roomRefusal: options.roomRefusal, form: options.form)
         if !options.hasLocalReaders { keeper.direct.withLock { $0 = DirectWriter() } }
-        sweeper = Sweeper(keeper: keeper, commands: commands, options: options, logger: logger)
+        let bucket = BucketReader(keeper: keeper, plane: options.bucket, logger: logger)
+        cache = ChunkCache(keeper: keeper, bucket: bucket, options: options)
+        sweeper = Sweeper(keeper: keeper, commands: commands, options: options, logger: logger, cache: cache)
         fetcher = Fetcher(
-            keeper: keeper, sweeper: sweeper, commands: commands, peers: peers, nest: nest,
+            keeper: keeper, sweeper: sweeper, commands: commands, peers: peers, nest: nest, bucket: bucket,
             announcementWait: .milliseconds(options.announcementMilliseconds), logger: logger)
         announcer = Announcer(commands: commands, peers: peers)
         let collector = ReceiptCollector(commands: commands, peers: peers, keeper: keeper, fetcher: fetcher)
@@ -43,7 +46,7 @@ package final class NodeChunks: Sendable {
         watch = CompletenessWatch(
             keeper: keeper, fetcher: fetcher, commands: commands, lookMilliseconds: options.lookMilliseconds,
             logger: logger)
-        inspector = Inspector(keeper: keeper, peers: peers, nest: nest, watch: watch, logger: logger)
+        inspector = Inspector(keeper: keeper, peers: peers, bucket: bucket, nest: nest, watch: watch, logger: logger)
     }
 
     /// Begins background work: relaying, completing, sweeping. Called once.
@@ -56,6 +59,7 @@ package final class NodeChunks: Sendable {
                     group.addTask { await self.watch.run() }
                     group.addTask { await self.watch.lookRegularly() }
                     group.addTask { await self.sweeper.run() }
+                    group.addTask { await self.cache.run() }
                 }
             }
         }
@@ -73,7 +77,7 @@ package final class NodeChunks: Sendable {
 
     /// Sweeps now, if something that was applied since the start may have freed chunks.
     package func sweepIfDue() async throws(HoldfastError) {
-        guard mayHaveFreed.exchange(false, ordering: .relaxed) else { return }
+        guard sweeper.bell.mayHaveFreed.exchange(false, ordering: .relaxed) else { return }
         while try await sweeper.sweep().chunks == ChunkLimits.sweepMax {}
     }
 
@@ -83,7 +87,7 @@ package final class NodeChunks: Sendable {
     /// claims a publish that was not looked at. Never blocks.
     package func applied(_ output: ApplyOutput, _ state: ReplicatedState) {
         if output.hasFreed || !output.models.isEmpty || output.compacted != nil || !output.uploads.isEmpty {
-            mayHaveFreed.store(true, ordering: .relaxed)
+            sweeper.bell.mayHaveFreed.store(true, ordering: .relaxed)
         }
         if output.hasFreed { sweeper.bell.ring() }
         watch.applied(output, state)
@@ -94,7 +98,10 @@ package final class NodeChunks: Sendable {
 
     /// A state snapshot has replaced the rows. This is called before `CommandPlane.appliedIndex` shows its index. The
     /// node now looks for the chunks that the new rows publish. Never blocks.
-    package func installed() { watch.rowsReplaced() }
+    package func installed() {
+        sweeper.bell.mayHaveFreed.store(true, ordering: .relaxed)
+        watch.rowsReplaced()
+    }
 
     // MARK: From frames
 
@@ -229,11 +236,17 @@ package final class NodeChunks: Sendable {
     }
 
     /// Checks a chunk against its name; false for one that is missing or bad. A bad one goes to the quarantine, and what is lacking is looked
-    /// for anew, which this does not wait for.
+    /// for anew, which this does not wait for. Without a good file, this checks the chunk's object in the bucket.
     package func inspect(_ id: ChunkID) async throws(HoldfastError) -> Bool {
         let isWhole = try await keeper.readers.run { () throws(HoldfastError) in try self.keeper.verify(id) }
-        if !isWhole { await watch.lost(id) }
-        return isWhole
+        if isWhole { return true }
+        await watch.lost(id)
+        do throws(HoldfastError) {
+            return try await fetcher.bucket.read(id) != nil
+        } catch {
+            guard error.code == .notFound else { throw error }
+            return false
+        }
     }
 
     /// Whether the rows of this node are quarantined.
@@ -244,7 +257,7 @@ package final class NodeChunks: Sendable {
         try await watch.look(since: since)
     }
 
-    private func check(_ id: ChunkID) async {
+    func check(_ id: ChunkID) async {
         do throws(HoldfastError) {
             _ = try await verify(id)
         } catch {
@@ -264,46 +277,11 @@ package final class NodeChunks: Sendable {
     /// The published versions with a chunk that no member has.
     package var lostVersions: [StoredVersion] { watch.lostVersions }
 
-    /// The raw bytes of a version's chunks that are on this disk. Looks at every file.
+    /// The raw bytes of a version's chunks that are safe here. Looks at every file.
     package func storedBytes(of record: ModelRecord) async throws(HoldfastError) -> UInt64 {
-        try await keeper.count(ChunkSurvey.Version(record), isRaw: true).bytes
+        try await keeper.count(ChunkSurvey.Version(record), since: 0, isRaw: true).bytes
     }
 
     /// What was done since the start.
     package var figures: ChunkFigures { keeper.counters.figures }
-}
-
-extension NodeChunks: ChunkSource {
-    /// The raw bytes of a chunk, from this disk or else from a peer. Bytes of this disk are not checked here.
-    package func readChunk(_ id: ChunkID) async throws(HoldfastError) -> ByteBuffer {
-        try await read(id, deadline: .now() + ChunkLimits.fetchWait)
-    }
-
-    /// The raw bytes of a chunk, from this disk or, until the deadline, from a peer. Bytes of this disk are not checked here.
-    package func read(_ id: ChunkID, deadline: NIODeadline) async throws(HoldfastError) -> ByteBuffer {
-        if let bytes = try await keeper.read(id) { return bytes }
-        await watch.lost(id)
-        var pause = RetryPause()
-        while true {
-            do throws(HoldfastError) {
-                try await fetcher.fetch(id)
-            } catch {
-                // A peer may be starting; one that says "deleted" is believed where nothing names the chunk here either.
-                let isNamed = try await keeper.readers.run { () throws(HoldfastError) in try self.keeper.isNamed(id) }
-                guard isNamed, error.code != .resourceExhausted, !ChunkFault.isNowhere(error),
-                    NIODeadline.now() < deadline, !Task.isCancelled
-                else { throw error }
-                await pause.wait(until: deadline)
-            }
-            if let bytes = try await keeper.read(id) { return bytes }
-        }
-    }
-
-    /// Looks at this disk's copy; a bad one is replaced by a peer's.
-    package func doubt(_ id: ChunkID) async { await check(id) }
-
-    /// The path of the chunk's raw file, if it is here. One look at a directory on the calling thread.
-    package func localFile(of id: ChunkID) -> String? {
-        ChunkStore.file(of: id, in: keeper.store.path)
-    }
 }

@@ -74,10 +74,10 @@ extension NodeChunks {
 
     /// The smallest form of a chunk for somebody who has `base`. A base that is not on this disk counts as none.
     package func packing(
-        of id: ChunkID, base: ChunkID?, deadline: NIODeadline
+        of id: ChunkID, base: ChunkID?, caches: Bool, deadline: NIODeadline
     ) async throws(HoldfastError) -> Packings.Packing {
         try await keeper.packings.packing(of: id, base: base) { [self] () async throws(HoldfastError) in
-            let raw = try await read(id, deadline: deadline)
+            let raw = try await read(id, caches: caches, deadline: deadline)
             let earlier: ByteBuffer? = if let base { await self.base(base) } else { nil }
             let packed = await WorkThreads.models.compute { raw.packed(against: earlier) }
             return Packings.Packing(bytes: packed, rawBytes: raw.readableBytes)

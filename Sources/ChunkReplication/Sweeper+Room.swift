@@ -6,8 +6,10 @@ internal import Synchronization
 
 // Disks that run full take deleted versions first.
 extension Sweeper {
-    /// Writes a chunk of so many bytes. If the disk is full, makes room and tries again.
+    /// Writes a chunk of so many bytes, once the cache has room. If the disk is full, makes room and tries again.
     func withRoom(for bytes: Int, _ write: () async throws(HoldfastError) -> Void) async throws(HoldfastError) {
+        try await cache.waitForRoom(for: bytes)
+        defer { cache.wrote(bytes) }
         for _ in 0..<ChunkLimits.roomTriesMax {
             do throws(HoldfastError) {
                 return try await write()
@@ -61,9 +63,9 @@ extension Sweeper {
         if await options.othersHaveRoom() { return nil }
         for model in versions {
             let deadline = NIODeadline.now() + ChunkLimits.appliedWait
-            if try await keeper.ownBytes(of: model.name, [model.version], isNow: false, deadline: deadline) != 0 {
-                return model
-            }
+            let bytes = try await keeper.ownBytes(
+                of: model.name, [model.version], isNow: false, countsBucket: false, deadline: deadline)
+            if bytes != 0 { return model }
         }
         return nil
     }

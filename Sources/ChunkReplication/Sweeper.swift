@@ -21,6 +21,7 @@ package struct Sweeper: Sendable {
     let commands: any CommandPlane
     let options: ChunkOptions
     let logger: Logger
+    let cache: ChunkCache
     let idle = IdleUploads()
     package let bell = Bell()
     /// One write at a time makes room, so that no more versions go than needed.
@@ -32,6 +33,8 @@ package struct Sweeper: Sendable {
         fileprivate let answered = Atomic(0)
         /// The last revision that freed a version and that a full disk has waited for.
         let awaited = Atomic<UInt64>(0)
+        /// Something was applied since the last sweep that may have left chunks without a name.
+        let mayHaveFreed = Atomic(false)
         private let settled = Mutex(NIODeadline.distantPast)
 
         var isRinging: Bool { rung.load(ordering: .acquiring) > answered.load(ordering: .acquiring) }
@@ -46,14 +49,22 @@ package struct Sweeper: Sendable {
         }
     }
 
-    /// Sweeps and expires at every interval until the task is cancelled.
+    /// Sweeps and expires at every interval until the task is cancelled. With a bucket, a node that has no reason to
+    /// sweep does so only daily.
     func run() async {
+        var idleUntil: UInt64 = 0
         while !Task.isCancelled {
             guard await pause() else { return }
             await expire()
             if options.isFull() { await makeRoom(for: 0) }
+            if commands.bucket != nil {
+                let hasReason = bell.mayHaveFreed.exchange(false, ordering: .relaxed) || bell.isRinging
+                guard hasReason || options.isFull() || options.uptime() >= idleUntil else { continue }
+            }
+            idleUntil = 0
             do throws(HoldfastError) {
                 let report = try await sweep()
+                if !report.isTooEarly { idleUntil = options.uptime() + ChunkLimits.idleSweepMilliseconds }
                 if report.chunks > 0 {
                     logger.info(
                         "This node removed chunks that no model needs.",
@@ -122,6 +133,7 @@ package struct Sweeper: Sendable {
     /// Chunks on disk without a mark, at most `ChunkLimits.sweepMax`. Blocks.
     ///
     /// The store lists names in their order and rows are read in theirs, so one page of marks is in memory at a time.
+    /// With a bucket, most rows have no file, so it looks up each file instead.
     private func unnamed() throws(HoldfastError) -> [ChunkID] {
         var unnamed: [ChunkID] = []
         var marks = Marks(keeper: keeper)
@@ -129,7 +141,7 @@ package struct Sweeper: Sendable {
         do {
             try keeper.store.list { id in
                 do throws(HoldfastError) {
-                    if try !marks.contains(id) { unnamed.append(id) }
+                    if try !(commands.bucket == nil ? marks.contains(id) : keeper.isNamed(id)) { unnamed.append(id) }
                 } catch {
                     failure = error
                     return false

@@ -62,8 +62,11 @@ package enum ChunkFault {
     }
 
     /// No member has this published chunk: all of them were asked, and all said so.
-    package static func nowhere(_ id: ChunkID, hasOtherSite: Bool) -> HoldfastError {
+    ///
+    /// - Parameter object: what is wrong with its object in the bucket, if it has one.
+    package static func nowhere(_ id: ChunkID, hasOtherSite: Bool, object: String? = nil) -> HoldfastError {
         var details = [nowhere: "true", "chunk": id.hex]
+        details["object"] = object
         if hasOtherSite { details["otherSite"] = "true" }
         return HoldfastError(.notFound, "No node of this cluster has chunk \(id).", details: details)
     }
@@ -84,7 +87,18 @@ package enum ChunkFault {
             error.message =
                 "Some bytes of \(what) are missing on every node. Push the model again, or restore a backup that has it."
         }
+        if let object = error.details["object"] { error.message += " " + object }
         return error
+    }
+
+    /// The detail of an error that says that the bucket cannot be read.
+    package static let bucket = "bucket"
+
+    /// A chunk is only in the bucket, which gives nothing for this reason.
+    package static func bucketFailed(_ reason: String) -> HoldfastError {
+        HoldfastError(
+            .unavailable, "A part of the model is only in the bucket, and the bucket cannot be read. \(reason)",
+            details: [bucket: "unavailable"])
     }
 
     package static func isNowhere(_ error: HoldfastError) -> Bool { error.details[nowhere] != nil }

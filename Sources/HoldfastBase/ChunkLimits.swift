@@ -41,6 +41,18 @@ package enum ChunkLimits {
     package static let roomTriesMax = 64
     /// Chunks that one sweep removes: 65,536 × 32 bytes is 2 MiB; the rest go with the next sweep.
     package static let sweepMax = 65_536
+    /// Chunks that a cache lines up to leave: about 256 GB, and 3 MiB of memory.
+    package static let victimsMax = 65_536
+    /// How long a write waits for the bucket to make room in the cache. It is less than a client's patience.
+    package static let cacheWait = TimeAmount.seconds(15)
+    /// A write looks through the cache by itself only if that takes less than this.
+    package static let quickLook = TimeAmount.milliseconds(250)
+    /// What a cache leaves free on its disk: this, or an eighth of a small disk.
+    package static let cacheMarginBytes: Int64 = 256 << 20
+    /// How long a read waits to hear whether a peer has a chunk that the bucket has too.
+    package static let borrowWait = TimeAmount.milliseconds(500)
+    /// With a bucket, how often a node sweeps although nothing was freed, in milliseconds.
+    package static let idleSweepMilliseconds: UInt64 = 86_400_000
     /// How long a request may wait for rows that this node has not applied yet.
     package static let appliedWait = TimeAmount.seconds(5)
     /// How long a peer may take to answer a chunk message that needs no work.

@@ -12,7 +12,8 @@ struct HoldfastCommand: AsyncParsableCommand {
             LoginCommand.self,
             EnvCommand.self, AccessCommand.self, AuditVerb.self, ClusterCommand.self, NodeCommand.self,
             SiteCommand.self, EventsCommand.self, AutomationCommand.self,
-            BackupCommand.self, SnapshotCommand.self, PlanCommand.self, BenchCommand.self, CompletionCommand.self,
+            BackupCommand.self, BucketCommand.self, SnapshotCommand.self, PlanCommand.self, BenchCommand.self,
+            CompletionCommand.self,
             PipeCommand.self, VersionCommand.self,
         ]
     )

@@ -24,8 +24,12 @@ package final class S3Store: ObjectStore {
     package let renewsCredentials: Bool
 
     /// Makes a store without asking the server. Hashing and parsing run on `threads`.
-    package convenience init(_ address: S3Address, credentials: any S3CredentialSource, threads: NIOThreadPool) {
-        self.init(address, credentials: credentials, threads: threads, patience: S3Patience())
+    ///
+    /// - Parameter isAwaited: a reader of a model waits for the answers, so a request fails within seconds.
+    package convenience init(
+        _ address: S3Address, credentials: any S3CredentialSource, threads: NIOThreadPool, isAwaited: Bool = false
+    ) {
+        self.init(address, credentials: credentials, threads: threads, patience: isAwaited ? .short : S3Patience())
     }
 
     init(_ address: S3Address, credentials: any S3CredentialSource, threads: NIOThreadPool, patience: S3Patience) {

@@ -55,6 +55,8 @@ package struct S3Address: Sendable, Hashable, CustomStringConvertible {
     let endpoint: HTTPOrigin?
     /// A PEM file with the certificate authorities to trust instead of the system's.
     let authorityPath: String?
+    /// False with `as-of`.
+    package var isPresent: Bool { asOf == nil }
     /// Whether the bucket stands in the path of a request, or in its host name.
     private let isPathStyle: Bool
     /// Shows a bucket with versions as it was at this time. Nothing can be changed there.

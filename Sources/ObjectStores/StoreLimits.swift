@@ -39,4 +39,6 @@ struct S3Patience: Sendable {
     var invitation = Duration.seconds(1)
     /// An unused connection is closed after this time.
     var idle = Duration.seconds(15)
+
+    static let short = S3Patience(silence: .seconds(4), retries: .seconds(1), busy: .seconds(4))
 }

@@ -42,6 +42,8 @@ package enum Limits {
     package static let keptBytesMax = 256 << 20
     /// Chunk IDs in one `uploadAdd`: 16,384 × 32 bytes is 512 KiB, and 64 GiB of chunks.
     package static let uploadAddMax = 16_384
+    /// Chunks in one command about the bucket. Each costs the apply thread a few reads.
+    package static let bucketBatchMax = 256
     /// Chunks of one upload: 16 TiB in chunks of 4 MiB.
     package static let uploadChunksMax: UInt64 = 4 << 20
     /// Separate ordinal ranges of an open upload: 1,024 × 20 bytes is a 20 KiB row.

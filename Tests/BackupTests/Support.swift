@@ -95,7 +95,7 @@ extension BackupDraft {
         let rows = try RowStore(path: path)
         var batch = WriteBatch()
         Applier.format(members: Members(voters: [1]), into: &batch)
-        NewLineage.begin(Lineage(1, 1), member: 1, leaps: false, into: &batch)
+        try NewLineage.begin(Lineage(1, 1), member: 1, leaps: false, rows: rows, into: &batch)
         try rows.write(batch)
         return try BackupDraft(
             SnapshotManifest(cluster: "demo", head: try SnapshotHead(loading: rows), files: []), rows: rows,

@@ -197,7 +197,7 @@ import Testing
             var replica = site.replica
             var batch = WriteBatch()
             if isRestored {
-                NewLineage.begin(Lineage(9, 9), member: 1, leaps: true, into: &batch)
+                try NewLineage.begin(Lineage(9, 9), member: 1, leaps: true, rows: replica.rows, into: &batch)
             } else {
                 try Applier.refound(
                     as: 1, at: "host:1", lineage: Lineage(9, 9), leaps: true, rows: replica.rows, into: &batch)

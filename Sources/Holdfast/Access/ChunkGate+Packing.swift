@@ -64,7 +64,8 @@ extension ChunkGate {
                 try await logProtected([named], action: "model.read")
             }
         }
-        let packing = try await parts.chunks.packing(of: get.chunk.id, base: base, deadline: deadline)
+        let packing = try await parts.chunks.packing(
+            of: get.chunk.id, base: base, caches: get.chunk.isOfModel, deadline: deadline)
         if packing.bytes != nil { try serve(packing.rawBytes, of: model) }
         return packing.bytes
     }

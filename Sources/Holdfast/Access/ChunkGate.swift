@@ -55,11 +55,11 @@ struct ChunkGate: Sendable {
         return model
     }
 
-    /// The bytes of a chunk that `allow` has allowed, from this disk or from a peer.
-    func bytes(of id: ChunkID, in model: StoredVersion?, deadline: NIODeadline) async throws(HoldfastError)
+    /// The bytes of a chunk that `allow` has allowed, from this disk, a peer or the bucket.
+    func bytes(of get: ChunkGet, in model: StoredVersion?, deadline: NIODeadline) async throws(HoldfastError)
         -> ByteBuffer
     {
-        let bytes = try await parts.chunks.read(id, deadline: deadline)
+        let bytes = try await parts.chunks.read(get.id, caches: get.isOfModel, deadline: deadline)
         try serve(bytes.readableBytes, of: model)
         return bytes
     }
@@ -135,7 +135,7 @@ struct ChunkGate: Sendable {
         let known = try await known(asked.map(\.id))
         let visible = asked.filter { known.contains($0.id) }
         var bitmap = ChunkBitmap(count: count)
-        for (chunk, size) in zip(visible, try await keeper.sizes(of: visible.map(\.id))) {
+        for (chunk, size) in zip(visible, try await keeper.sizes(of: visible.map(\.id), since: nil)) {
             bitmap[chunk.place] = size != nil
         }
         return .bitmap(bitmap)
@@ -244,6 +244,9 @@ struct ChunkGet: Sendable {
     var id: ChunkID
     /// The version that has the chunk. Only those who may take snapshots can leave it out.
     var model: ModelReference?
+
+    /// Whether somebody reads a model. A backup and the other site name none, and read past the cache.
+    var isOfModel: Bool { model != nil }
 
     var encoded: ByteBuffer { ByteBuffer(bytes: id.bytes + (model?.description ?? "").utf8) }
 

@@ -1,3 +1,4 @@
+internal import ChunkReplication
 internal import NIOCore
 internal import ReplicaCore
 internal import Synchronization
@@ -22,6 +23,7 @@ final class RunningPulls: Sendable {
             if pulled[who]?.count == Self.versionsMax { pulled[who]?.removeFirst() }
             pulled[who, default: []].insert(number)
         }
+        if get.isOfModel { await gate.parts.chunks.keeper.noteRead(of: get.id) }
         return model
     }
 }

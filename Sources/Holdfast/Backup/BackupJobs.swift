@@ -26,6 +26,25 @@ struct JobState<Answer: Codable & Sendable>: Codable, Sendable {
     var failure: Failure?
 }
 
+extension Store {
+    /// Has the leader do a job, and asks for it until it ends. A new leader begins the job again. The error of the work
+    /// is in the result: this throws only if the leader does not tell.
+    func job<Input, Answer>(
+        _ request: Request<Job<Input>, JobState<Answer>>, _ input: Input, repository: String = "",
+        progress: Backups.Progress? = nil
+    ) async throws(HoldfastError) -> Result<Answer, HoldfastError> {
+        let id = Identifier(.random(in: 1 ... .max), .random(in: 0 ... .max))
+        let job = Job(id: id, repository: repository, input: input)
+        while true {
+            let state = try await router.call(request, job, deadline: deadline)
+            if let failure = state.failure { return .failure(failure.error) }
+            if let answer = state.answer { return .success(answer) }
+            progress?(state.progress)
+            if Task.isCancelled { throw HoldfastError(wrapping: CancellationError()) }
+        }
+    }
+}
+
 /// The jobs that callers have started on this node.
 ///
 /// Invariants:

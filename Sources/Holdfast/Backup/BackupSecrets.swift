@@ -2,7 +2,7 @@ internal import NIOCore
 internal import ReplicaCore
 internal import Storage
 
-/// The keys and credentials of a cluster's repositories, in one file of mode 0600. They are not in the log, so no
+/// The keys and credentials of a cluster's repositories and of its bucket, in one file of mode 0600. They are not in the log, so no
 /// snapshot and no backup has them. Members give them only to each other, and to the other site.
 struct BackupSecrets: Sendable {
     private let node: NodeServices
@@ -13,14 +13,14 @@ struct BackupSecrets: Sendable {
 
     /// Those that this node has, by the IDs that the settings name.
     func all() async throws(HoldfastError) -> [String: BackupLocation] {
-        try await BackupThreads.normal.run { try read() }
+        try await BackupThreads.normal.run { try Self.read(path) }
     }
 
     /// Changes the file, durably.
     func change(_ body: @escaping @Sendable (inout [String: BackupLocation]) -> Void) async throws(HoldfastError) {
         try await BackupThreads.normal.run {
             try PrivateFile.replace(path) {
-                var all = try read()
+                var all = try Self.read(path)
                 body(&all)
                 return Array(buffer: try JSONForm.encode(all))
             }
@@ -44,8 +44,8 @@ struct BackupSecrets: Sendable {
         return found
     }
 
-    /// A damaged file counts as empty: the other members have the same.
-    private func read() throws -> [String: BackupLocation] {
+    /// A damaged file counts as empty: the other members have the same. Blocks.
+    static func read(_ path: String) throws -> [String: BackupLocation] {
         guard let bytes = try PrivateFile.read(path) else { return [:] }
         return (try? JSONForm.decode([String: BackupLocation].self, from: ByteBuffer(bytes: bytes))) ?? [:]
     }

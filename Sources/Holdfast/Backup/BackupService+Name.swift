@@ -1,5 +1,3 @@
-internal import CHoldfast
-internal import Glibc
 internal import NIOCore
 internal import ReplicaCore
 internal import Storage
@@ -72,26 +70,13 @@ extension BackupService {
                 + "release, and try again.")
     }
 
-    /// Whether the node's directory was copied or recovered since the cluster got its first repository. One file holds
-    /// its own inode number, which a copy does not keep.
+    /// Whether the node's directory was copied or recovered since the cluster got its first repository.
     ///
     /// - Parameter adopting: makes this directory the original.
     private func isCopy(of site: Lineage, adopting: Bool = false) async throws(HoldfastError) -> Bool {
         if !adopting, let known = naming.withLock({ $0.isCopy }) { return known }
-        let isCopy = try await BackupThreads.normal.run { [path = node.directory.layout.root + "/backup-origin"] in
-            let file = try OpenFile(path, O_RDWR | O_CREAT)
-            var inode: UInt64 = 0
-            guard chf_lasting_inode(file.descriptor, &inode) == 0 else {
-                throw HoldfastError(.unavailable, "This node cannot look at \(path). Check its disk.")
-            }
-            let own = Array("\(site.hex) \(Identifier(0, inode).hex)\n".utf8)
-            var found = [UInt8](repeating: 0, count: own.count)
-            let count = try found.withUnsafeMutableBytes { try file.read(into: $0, at: 0) }
-            if count == own.count, !adopting { return found != own }
-            try file.write(own, at: 0)
-            try file.sync()
-            return false
-        }
+        let isCopy = try await DirectoryOrigin(path: node.directory.layout.root + "/backup-origin", owner: site)
+            .isCopy(adopting: adopting)
         naming.withLock { $0.isCopy = isCopy }
         return isCopy
     }

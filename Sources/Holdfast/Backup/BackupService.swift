@@ -206,7 +206,7 @@ final class BackupService: Sendable {
             try await secrets.all().keys, entries.withLock { Set($0.values.map(\.settings.secrets.hex)) }
         )
         guard pruneAt.withLock({ $0 == due && exchange(&$0, with: nil) != nil }) else { return }
-        let unused = stored.filter { !used.contains($0) }
+        let unused = stored.filter { !used.contains($0) && $0 != node.state.bucket?.secrets.hex }
         if !unused.isEmpty { try await secrets.change { for id in unused { $0[id] = nil } } }
     }
 

@@ -45,8 +45,9 @@ struct Restoration: Sendable {
                 let head = try SnapshotHead(loading: rows)
                 let versions = try BackupDraft.versions(at: head.state, rows: rows).map(\.0)
                 let time = try FeedReader.time(of: head.state.revision, rows: rows) ?? 0
+                try Self.releaseObjects(of: contents, at: head.state, in: rows)
                 var batch = WriteBatch()
-                NewLineage.begin(lineage, member: options.node, leaps: true, into: &batch)
+                try NewLineage.begin(lineage, member: options.node, leaps: true, rows: rows, into: &batch)
                 NewLineage.keepTokens(of: try AccessTable(at: ReadPoint(head.state), rows: rows), into: &batch)
                 let published = try ModelReader.list(at: ReadPoint(head.state), rows: rows).map {
                     (label: "\($0.name)@\($0.version)", revision: $0.publishedRevision)
@@ -187,6 +188,17 @@ struct Restoration: Sendable {
         guard plan.untilRevision ?? applier.state.revision == applier.state.revision else {
             throw HoldfastError(
                 .notFound, "This history has no revision \(revision). The one before it is \(applier.state.revision).")
+        }
+    }
+
+    /// Makes the versions that the backup holds independent of the bucket. Those that it leaves out keep their objects.
+    private static func releaseObjects(of contents: BackupContents, at state: AppliedState, in rows: RowStore) throws {
+        guard var bucket = try BucketRecord.read(from: rows) else { return }
+        let saved = Set(contents.versions.filter { $0.list != nil }.map(\.upload))
+        for (record, _) in try ModelReader.kept(at: state, rows: rows) where saved.contains(record.uploadNumber) {
+            var batch = WriteBatch()
+            try bucket.release(record, in: rows, into: &batch)
+            try rows.write(batch)
         }
     }
 

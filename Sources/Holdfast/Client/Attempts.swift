@@ -26,6 +26,8 @@ struct Attempts {
     private var denied: Set<String> = []
     /// The nodes that have not let this client in, and the time of the first refusal.
     private var refusals: (nodes: Set<String>, since: NIODeadline)?
+    /// When a node first said that its bucket cannot be read.
+    private var bucketFailed: NIODeadline?
     private var pauses = 0
     /// How many attempts there were.
     private(set) var count = 0
@@ -34,6 +36,8 @@ struct Attempts {
     static let shortPauses = 32
     /// A follower or a standby knows a new token a moment later than the leader. A wrong token must fail within 2 s.
     static let tokenPatience = TimeAmount.milliseconds(700)
+    /// Long enough to ask the other nodes, and to ride out a hiccup of the bucket.
+    private static let bucketPatience = TimeAmount.seconds(2)
     /// While leadership changes, nodes may name each other in turn.
     private static let hintsMax = 2
     private static let shortest: Int64 = 10
@@ -69,6 +73,11 @@ struct Attempts {
         if failure.error.details["denied"] != nil {
             denied.insert(name)
             if denied.count >= nodes { return .giveUp(outcome(after: failure.error)) }
+        }
+        if failure.error.details[ChunkFault.bucket] != nil {
+            let since = bucketFailed ?? now
+            bucketFailed = since
+            if now - since >= Self.bucketPatience, count >= nodes { return .giveUp(failure.error) }
         }
         if isFollowed || Self.isWorthRepeating(code) { return .askAgain }
         if code == .resourceExhausted, full < others {

@@ -56,11 +56,17 @@ struct ConditionFacts: Sendable {
         case backupStopped = "backup-stopped"
         case archiveBehind = "archive-behind"
         case archiveGap = "archive-gap"
+        case bucketUnavailable = "bucket-unavailable"
+        case bucketDamaged = "bucket-damaged"
+        case bucketReadOnly = "bucket-read-only"
+        case bucketLeaving = "bucket-leaving"
 
         var severity: Condition.Severity {
             switch self {
             case .renewalFailed: .warning
-            case .automationPaused: .info
+            case .automationPaused, .bucketLeaving: .info
+            case .bucketUnavailable: .critical
+            case .bucketDamaged, .bucketReadOnly: .warning
             case .diskFull, .historiesDiffer, .noLeader, .quarantined, .siteFenced, .sitesDiverged, .standbyStuck,
                 .quorumDiskFull, .addressClaimed, .oldDisk, .noQuorum, .siteReplaced, .linkBroken, .versionLost:
                 .critical
@@ -89,7 +95,7 @@ struct ConditionFacts: Sendable {
                 .automationPaused, .manyRefusals, .massDownload, .siteSilent, .upgradeUnfinished, .joining,
                 .waitsForPartner, .lastMember, .tokenEnding, .shortTokenEnding,
                 .nodeSuspected, .nodeSlow, .linkSlow, .clusterSlow, .diskFilling,
-                .memoryHigh, .openFilesHigh,
+                .memoryHigh, .openFilesHigh, .bucketLeaving,
             ]
             .contains(self)
         }
@@ -115,6 +121,8 @@ struct ConditionFacts: Sendable {
     var measured: [Condition] = []
     /// What is wrong with the backups; only the leader of the primary says so.
     var backups: [Condition] = []
+    /// What is wrong with the bucket.
+    var bucket: [Condition] = []
     /// This node's address, if the node gets no vote until another one joins.
     var waitsForPartnerAt: String?
     /// What only the leader knows; nil at the other nodes, so that nobody says it twice.
@@ -173,7 +181,7 @@ struct ConditionFacts: Sendable {
                 .renewalFailed, node: node,
                 "Node \(node) cannot renew its certificate, which has \(left) left. \(reason)")
         }
-        found += conditionsOfPlace + abuse + measured + backups
+        found += conditionsOfPlace + abuse + measured + backups + bucket
         guard let cluster else { return found }
         if let trailComplaint { add(.trailsDiffer, node: nil, trailComplaint, "holdfast audit --verify") }
         for new in cluster.joining {

@@ -40,9 +40,5 @@ final class DiskUse: Sendable {
         base.withLock { $0 = Int64(clamping: sum) - growth }
     }
 
-    private var growth: Int64 {
-        let figures = node.chunks.figures
-        return Int64(clamping: figures.acceptedBytes + figures.fetchedBytes) - Int64(clamping: figures.sweptBytes)
-            - figures.savedBytes
-    }
+    private var growth: Int64 { node.chunks.figures.growth }
 }

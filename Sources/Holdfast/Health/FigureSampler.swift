@@ -88,6 +88,18 @@ final class FigureSampler: Sendable {
         sampleSnapshots()
         sampleProcess()
         sampleBackups()
+        sampleBucket()
+    }
+
+    private func sampleBucket() {
+        let record = state.now.replicated.bucket
+        set("bucket_objects", record?.objects ?? 0)
+        set("bucket_stored_bytes", record?.storedBytes ?? 0)
+        set("bucket_bad_objects", record?.doubted ?? 0)
+        set("cache_bytes", record == nil ? 0 : chunks.cache.bytes ?? 0)
+        set("cache_reads", chunks.figures.cacheReads)
+        set("cache_misses", chunks.figures.bucketReads)
+        set("cache_evicted_bytes", chunks.figures.evictedBytes)
     }
 
     /// Sets the histograms that the node keeps itself.

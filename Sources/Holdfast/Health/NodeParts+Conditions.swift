@@ -44,6 +44,7 @@ extension NodeParts {
         facts.abuse = abuse.conditions
         facts.measured = measuredConditions
         facts.backups = backups.conditions
+        facts.bucket = bucket.conditions
         facts.isVoteWithheld = now.hasNoVote
         facts.failedRenewal = keyring.failure.map { ($0, Int(keyring.daysLeft)) }
         let growth = Growth(now.members, now.roster)

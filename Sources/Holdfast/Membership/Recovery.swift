@@ -74,7 +74,9 @@ struct Recovery {
             lastTerm: state.term, unconfirmedEntries: state.index - min(state.index, committed),
             revision: gap?.withoutLeap(state.revision) ?? state.revision, confirmedRevision: confirmed,
             unconfirmedModels: unconfirmed.map { "\($0.name)@\($0.version)" },
-            lackingModels: try ModelReader.lacking(at: ReadPoint(state), rows: rows, holds: stores.chunks.contains),
+            lackingModels: try ModelReader.lacking(at: ReadPoint(state), rows: rows) {
+                try stores.chunks.contains($0) || applier.bucket?.row(of: $0, in: rows)?.isDoubted == false
+            },
             otherSite: try SiteView(loading: rows).record.peer?.endpoints ?? [])
     }
 

@@ -129,7 +129,7 @@ final class BulkConnection: ConnectionHandler, @unchecked Sendable {
             let get = try ChunkGet.decode(body)
             let model = try await pulls.allow(get, at: gate, deadline: deadline)
             guard let file = try await gate.file(of: get.id), !file.isPacked else {
-                return .payload(try await gate.bytes(of: get.id, in: model, deadline: deadline))
+                return .payload(try await gate.bytes(of: get, in: model, deadline: deadline))
             }
             try gate.serve(file.rawBytes, of: model)
             return .file(file)
@@ -150,7 +150,7 @@ final class BulkConnection: ConnectionHandler, @unchecked Sendable {
         }
         guard let file else {
             var answer = WireChunk.rawMark
-            answer.writeImmutableBuffer(try await gate.bytes(of: get.chunk.id, in: model, deadline: deadline))
+            answer.writeImmutableBuffer(try await gate.bytes(of: get.chunk, in: model, deadline: deadline))
             return .payload(answer)
         }
         try gate.serve(file.rawBytes, of: model)
@@ -177,12 +177,12 @@ final class BulkConnection: ConnectionHandler, @unchecked Sendable {
         case .getChunk:
             let get = try ChunkGet.decode(payload)
             let model = try await pulls.allow(get, at: gate, deadline: deadline)
-            return try await gate.bytes(of: get.id, in: model, deadline: deadline)
+            return try await gate.bytes(of: get, in: model, deadline: deadline)
         case .siteChunk:
             guard let id = chunkID(in: payload) else {
                 throw HoldfastError(.invalidArgument, "The request names no chunk. Check the client.")
             }
-            let chunk = try await chunks.read(id, deadline: deadline)
+            let chunk = try await chunks.read(id, caches: false, deadline: deadline)
             return try await chunks.keeper.readers.run { () throws(HoldfastError) in LinkChunk.encode(chunk) }
         case .backupObject: return try await gate.parts.backups.slice(payload)
         case .snapshotPart:

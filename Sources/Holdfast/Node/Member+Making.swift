@@ -32,7 +32,7 @@ extension Engine.Settings {
 extension ChunkOptions {
     init(
         _ configuration: NodeConfiguration, _ space: SpaceWatch, in directory: DataDirectory, _ state: MemberState,
-        _ peers: Peers
+        _ peers: Peers, _ link: BucketLink
     ) {
         let node = directory.identity.node
         self.init(roomRefusal: { space.refusal(ofChunk: $0) }, isFull: { space.report.isFull })
@@ -44,6 +44,7 @@ extension ChunkOptions {
         }
         hasLocalReaders = configuration.isEmbedded
         lookAtDisk = { space.measureNow() }
+        (bucket, cacheBytes, roomBytes) = (link, configuration.cacheBytes, { space.roomBytes })
         othersHaveRoom = { await OtherDisks(of: state.now.members, besides: node, through: peers).haveRoom }
         uploadIdleMilliseconds = UInt64(max(configuration.uploadIdleMilliseconds, 0))
         sweepMilliseconds = UInt64(max(configuration.sweepMilliseconds, 1))

@@ -211,9 +211,10 @@ final class Member: Sendable {
         router.know(state.now.others(than: identity.node))
         let commands = MemberCommands(
             identity: identity, state: state, rows: stores.rows, replica: replica, router: router)
+        let link = BucketLink(secretsPath: stores.directory.layout.backupSecrets)
         chunks = NodeChunks(
             store: stores.chunks, commands: commands, peers: PeerChunks(peers: peers),
-            options: ChunkOptions(configuration, space, in: stores.directory, state, peers), logger: logger)
+            options: ChunkOptions(configuration, space, in: stores.directory, state, peers, link), logger: logger)
 
         // Damage and repair.
         quarantine = Quarantine(
@@ -251,6 +252,8 @@ final class Member: Sendable {
         housekeeping = Housekeeping(node: services, peers: peers, watches: watches, configuration: configuration)
         backups = BackupService(
             node: services, rows: stores.rows, peers: peers, accessLog: accessLog, configuration: configuration)
+        let bucket = BucketService(
+            node: services, link: link, peers: peers, backups: backups, space: space, configuration: configuration)
         let diskUse = DiskUse(services)
         let vitals = VitalsWatch(node: services, space: space, configuration: configuration)
         site = SiteService(
@@ -268,7 +271,7 @@ final class Member: Sendable {
             identity: identity, endpoint: "\(endpoint)", replica: replica, state: state, peers: peers, chunks: chunks,
             integrity: integrity, orphans: orphans, snapshots: shelf, seal: seal, versions: versions, space: space,
             diskUse: diskUse, abuse: abuse, vitals: vitals, services: services, site: site, accessLog: accessLog,
-            backups: backups,
+            backups: backups, bucket: bucket,
             events: EventLog(directory: stores.directory, configuration: configuration, logger: logger),
             metricsText: {
                 sampler.sample($0)

@@ -231,6 +231,7 @@ final class MemberCommands: CommandPlane {
     var openUploads: [UploadInfo] { state.now.replicated.uploads.all }
     var isQuarantined: Bool { state.now.quarantine != nil }
     var hasOtherSite: Bool { state.now.site.peer != nil }
+    var bucket: BucketRecord? { state.now.replicated.bucket }
 
     func withRows<R: Sendable>(_ body: (borrowing any RowReader) throws -> R) throws -> R { try body(rows) }
 

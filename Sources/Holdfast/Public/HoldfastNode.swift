@@ -346,7 +346,7 @@ extension NodeConfiguration {
         let times = [
             heartbeatMilliseconds, electionMilliseconds, timeoutMilliseconds, uploadIdleMilliseconds, sweepMilliseconds,
             scrubMilliseconds, absenceMilliseconds, historyMilliseconds, certificateMilliseconds, auditMilliseconds,
-            replaceAfterMilliseconds, replaceGapMilliseconds,
+            replaceAfterMilliseconds, replaceGapMilliseconds, bucketDelayMilliseconds,
         ]
         guard times.allSatisfy({ $0 <= Self.millisecondsMax }) else {
             throw HoldfastError(
@@ -372,6 +372,7 @@ extension NodeConfiguration {
         try checkCertificateNames()
         try checkPlace()
         try checkSpares()
+        try checkBucket()
         try checkSlowness()
         if joinToken != nil, join.isEmpty {
             throw HoldfastError(.invalidArgument, "A join token does not say where its cluster is. Add --join HOST.")

@@ -66,6 +66,13 @@ public struct NodeConfiguration: Sendable {
     /// How the node keeps models on its disk. A scrub converts what is there already. Nothing is packed before the
     /// cluster has feature version 4.
     public var chunkForm = ChunkForm.raw
+    /// If the cluster has a bucket, the most bytes of chunks that the node keeps on its disk; nil for no limit. A chunk
+    /// stays while it is mapped or not yet in the bucket, and while the bucket is down.
+    public var cacheBytes: Int?
+    /// How long a new version waits before it goes to the bucket, unless a cache is full. The leader's setting counts.
+    public var bucketDelayMilliseconds = 600_000
+    /// Bytes a second that the regular check reads from the bucket. The leader's setting counts.
+    public var bucketScrubBytesPerSecond = 4 << 20
     /// False for a command that opens a directory, and does not know how its node wants the chunks.
     package var convertsChunks = true
     /// False for `holdfast serve`, which maps no tensors.
@@ -152,6 +159,15 @@ public struct NodeConfiguration: Sendable {
             throw HoldfastError(
                 .invalidArgument,
                 "replaceAfterMilliseconds and replaceGapMilliseconds must be more than 0.")
+        }
+    }
+
+    /// Throws unless the settings about the bucket can work.
+    func checkBucket() throws(HoldfastError) {
+        guard cacheBytes ?? 1 > 0, bucketDelayMilliseconds > 0, bucketScrubBytesPerSecond > 0 else {
+            throw HoldfastError(
+                .invalidArgument,
+                "cacheBytes, bucketDelayMilliseconds and bucketScrubBytesPerSecond must be more than 0.")
         }
     }
 

@@ -49,7 +49,9 @@ enum ModelRequests {
                 return UploadList(uploads: uploads.map(UploadStatus.init))
             },
             .task(room) { (_, call) async throws(HoldfastError) in
-                if call.parts.chunks.sweeper.bell.isRecent { return PushRoom([]) { _ in false } }
+                if call.parts.chunks.sweeper.bell.isRecent || call.parts.chunks.cache.evicts {
+                    return PushRoom([]) { _ in false }
+                }
                 return PushRoom(await call.parts.clusterStatus().nodes, isQuorum: call.parts.state.now.members.isQuorum)
             },
             .task(publish) { (asked, call) async throws(HoldfastError) in try await make(asked, if: nil, call) },

@@ -26,6 +26,7 @@ final class NodeParts: Sendable {
     let site: SiteService
     let accessLog: AccessLog
     let backups: BackupService
+    let bucket: BucketService
     let events: EventLog
     let metricsText: @Sendable ([Condition]) -> String
     /// See `catchUp`.
@@ -42,7 +43,7 @@ final class NodeParts: Sendable {
         chunks: NodeChunks, integrity: IntegrityService, orphans: NodeOrphans, snapshots: SnapshotShelf,
         seal: FeatureSeal, versions: PeerVersions, space: SpaceWatch, diskUse: DiskUse, abuse: AbuseWatch,
         vitals: VitalsWatch, services: NodeServices,
-        site: SiteService, accessLog: AccessLog, backups: BackupService, events: EventLog,
+        site: SiteService, accessLog: AccessLog, backups: BackupService, bucket: BucketService, events: EventLog,
         metricsText: @escaping @Sendable ([Condition]) -> String
     ) {
         self.identity = identity
@@ -64,6 +65,7 @@ final class NodeParts: Sendable {
         self.site = site
         self.accessLog = accessLog
         self.backups = backups
+        self.bucket = bucket
         self.events = events
         self.metricsText = metricsText
     }

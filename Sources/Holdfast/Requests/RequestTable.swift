@@ -35,7 +35,7 @@ struct RequestTable: Sendable {
             + NodeRequests.handlers + PolicyRequests.handlers + VitalsRequests.handlers
             + SiteRequests.handlers + LinkRequests.handlers + ModelLogRequests.handlers + SpaceRequests.handlers
             + AuditRequests.handlers + AccessRequests.handlers + BackupRequests.handlers + ActingRequests.handlers
-            + ServingRequests.handlers + EventRequests.handlers + AutomationRequests.handlers
+            + ServingRequests.handlers + EventRequests.handlers + AutomationRequests.handlers + BucketRequests.handlers
     }
 
     /// The request with frames of this kind.

@@ -50,6 +50,16 @@ extension NodeChunks {
         copy.misled = { [self] (id) throws(HoldfastError) in
             if let base = bases[id] { _ = await self.base(base, checks: true) }
         }
+        copy.write = { [cache, write = copy.write] (id, bytes) throws(HoldfastError) in
+            // No row names an early chunk, so the bucket could not take it, and waiting would make no room.
+            if !isEarly {
+                try await cache.waitForRoom(for: bytes.readableBytes)
+            } else if try await !cache.takeRoom(for: bytes.readableBytes) {
+                throw HoldfastError(.resourceExhausted, "The cache has no room for chunks that are not published yet.")
+            }
+            defer { cache.wrote(bytes.readableBytes) }
+            try await write(id, bytes)
+        }
         let failure = Mutex<HoldfastError?>(nil)
         copy.failed = { (_, error) throws(HoldfastError) in
             if error.code == .resourceExhausted { throw error }
@@ -59,13 +69,13 @@ extension NodeChunks {
         if let error = failure.withLock({ $0 }) { throw error }
     }
 
-    /// Those that are not here, each once, in their order.
+    /// Those that are not safe here, each once, in their order.
     private func lacking(_ ids: [ChunkID]) async throws(HoldfastError) -> [ChunkID] {
         try await keeper.readers.run { [keeper] () throws(HoldfastError) in
             var seen: Set<ChunkID> = []
             var lacking: [ChunkID] = []
             for id in ids where seen.insert(id).inserted {
-                if try !keeper.holds(id) { lacking.append(id) }
+                if try !keeper.isSafe(id, since: nil) { lacking.append(id) }
             }
             return lacking
         }

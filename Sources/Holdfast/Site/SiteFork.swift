@@ -84,6 +84,13 @@ struct SiteFork: Sendable {
                 throw HoldfastError(opening: error, at: path)
             }
         }
+        // The fork reads evicted chunks from the bucket. It does not own it, so it changes nothing there.
+        if let secrets = chunks.keeper.commands.bucket?.secrets.hex {
+            try await BackupThreads.normal.run { [directory, path] in
+                let own = try BackupSecrets.read(directory.layout.backupSecrets).filter { $0.key == secrets }
+                try PrivateFile.replace(DataLayout(path).backupSecrets) { Array(buffer: try JSONForm.encode(own)) }
+            }
+        }
         result.revision = state.revision
         try await HoldfastNode.tryOut(path) { (node) throws(HoldfastError) in
             try await look(at: node, state, lineage, hash)

@@ -55,7 +55,7 @@ enum SnapshotUpgrade {
         }
         let rows = try Upgrade.convert(old, into: directory.work.rows)
         var batch = WriteBatch()
-        NewLineage.begin(lineage, member: node, leaps: true, into: &batch)
+        try NewLineage.begin(lineage, member: node, leaps: true, rows: rows, into: &batch)
         try rows.write(batch)
         try rows.flush()
         try file.forEachChunk { id, chunk in

@@ -54,6 +54,13 @@ struct ServeCommand: AsyncParsableCommand {
     var encrypt = false
     @Option(help: ArgumentHelp("How models lie on disk: raw (default), or packed to save space.", valueName: "form"))
     var chunkForm: String?
+    @Option(
+        help: ArgumentHelp("With a bucket: how much of the models this disk keeps, such as 500GB.", valueName: "size"))
+    var cacheBytes: String?
+    @Option(help: ArgumentHelp("How long a new version waits for the bucket.", valueName: "n", visibility: .hidden))
+    var bucketDelayMilliseconds: String?
+    @Option(help: ArgumentHelp("How fast the regular check reads the bucket.", valueName: "n", visibility: .hidden))
+    var bucketScrubBytesPerSecond: String?
     @Flag(help: "Suspend tokens that act as if they were stolen.")
     var autoSuspend = false
     @Option(
@@ -160,6 +167,9 @@ struct ServeCommand: AsyncParsableCommand {
         flags[.encrypt] = encrypt ? "true" : nil
         flags[.keyFile] = keyFile
         flags[.chunkForm] = chunkForm
+        flags[.cacheBytes] = cacheBytes
+        flags[.bucketDelayMilliseconds] = bucketDelayMilliseconds
+        flags[.bucketScrubBytesPerSecond] = bucketScrubBytesPerSecond
         flags[.alertCommand] = alertCommand
         flags[.listen] = listen
         flags[.advertise] = advertise

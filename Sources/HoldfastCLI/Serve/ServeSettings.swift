@@ -15,6 +15,7 @@ struct ServeSettings {
         case spare, replaceAfterMilliseconds, replaceGapMilliseconds
         case alertCommand, joinToken, certificateMilliseconds, certificateNames
         case scrubMilliseconds, scrubBytesPerSecond, autoSuspend, chunkForm
+        case cacheBytes, bucketDelayMilliseconds, bucketScrubBytesPerSecond
         case slowLearningMilliseconds, slowSampleMilliseconds
         case featureVersionMax, logLevel
 
@@ -103,6 +104,9 @@ struct ServeSettings {
         try set(.scrubMilliseconds, &configuration.scrubMilliseconds)
         try set(.scrubBytesPerSecond, &configuration.scrubBytesPerSecond)
         configuration.chunkForm = try chunkForm() ?? .raw
+        configuration.cacheBytes = try number(.cacheBytes)
+        try set(.bucketDelayMilliseconds, &configuration.bucketDelayMilliseconds)
+        try set(.bucketScrubBytesPerSecond, &configuration.bucketScrubBytesPerSecond)
         if let text = values[.alertCommand]?.text, !text.isEmpty {
             let command = AlertCommand(text: text)
             configuration.onConditionChange = { try await command.send($0, of: $1) }

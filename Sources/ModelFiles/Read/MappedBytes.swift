@@ -51,6 +51,9 @@ package final class MappedBytes: Sendable {
             let descriptor = open(file.path, O_RDONLY | O_CLOEXEC | O_NOFOLLOW)
             guard descriptor >= 0 else { return nil }
             let opened = OpenModelFile(owning: descriptor, path: file.path)
+            // The lock lasts as long as the mapping, and keeps the chunk in the node's cache. Without it, the mapping
+            // would only outlive the file's name.
+            _ = flock(opened.descriptor, LOCK_SH | LOCK_NB)
             var status = stat()
             guard fstat(opened.descriptor, &status) == 0, Int(status.st_size) == file.bytes,
                 let place = UnsafeMutableRawPointer(bitPattern: region.address + UInt(offset)),

@@ -73,6 +73,7 @@ extension Command {
         case .automation: .cluster(.members)
         case .audit: .members
         case .backup(let command): command.access
+        case .bucket(_, let command): command.access
         case .complete, .lineage, .uploadExpire, .raiseFeatures, .site, .free: .members
         }
     }

@@ -28,6 +28,8 @@ package struct Applier: Sendable {
     package internal(set) var site = SiteRecord()
     /// Whether this site acts by itself.
     package internal(set) var automation = AutomationRecord()
+    /// The home of this site's chunks; nil if that is the disks alone.
+    package internal(set) var bucket: BucketRecord?
     /// Tokens and roles.
     package internal(set) var access = AccessTable()
     /// How far the other site has followed.
@@ -83,6 +85,7 @@ package struct Applier: Sendable {
         roster = try Roster(loading: rows)
         trust = try rows.value(Trust.self, at: RowKey.trust)
         automation = try rows.value(AutomationRecord.self, at: RowKey.automation) ?? AutomationRecord()
+        bucket = try BucketRecord.read(from: rows)
         lineage = try ModelReader.lineage(rows: rows)
         featureVersion = try ModelReader.featureVersion(rows: rows)
         completeness = try ModelReader.completeness(rows: rows)
@@ -326,6 +329,7 @@ package struct Applier: Sendable {
         case .site(let command): return try perform(command, &group)
         case .audit(let command): return try perform(command, &group)
         case .backup(let command): return try perform(command, &group)
+        case .bucket(let number, let command): return try perform(command, of: number, &group)
         case .automation(let reason): return pauseAutomation(reason, &group)
         case .openSession, .closeSession: preconditionFailure("sessions are handled before")
         }

@@ -62,6 +62,10 @@ package struct ApplyOutput: Sendable {
     package var models: [StoredVersion] = []
     /// The chunks of some freed versions may go.
     package var hasFreed = false
+    /// Some rows of the bucket are gone.
+    package var hasForgotten = false
+    /// Chunks that versions need may no longer count as being in the bucket.
+    package var hasDoubted = false
     /// What tokens have deleted, for `AbuseTally`.
     package var deletions: [(index: UInt64, token: TokenID, versions: UInt64, keys: UInt64)] = []
     /// What was added to the histories of models, for the node's log.
@@ -92,7 +96,7 @@ package struct ApplyOutput: Sendable {
         modelLog.removeAll()
         configurations.removeAll()
         compacted = nil
-        hasFreed = false
+        (hasFreed, hasForgotten, hasDoubted) = (false, false, false)
         rewound = nil
     }
 }

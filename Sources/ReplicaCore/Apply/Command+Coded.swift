@@ -31,6 +31,7 @@ extension Command: Coded {
         static let backup: UInt8 = 64
         static let automation: UInt8 = 72
         static let uploadAddWithBases: UInt8 = 73
+        static let bucket: UInt8 = 80
     }
 
     /// Whether a command that begins with this byte writes users' keys.
@@ -129,6 +130,10 @@ extension Command: Coded {
         case .automation(let reason):
             writer.byte(Tag.automation)
             writer.optionalText(reason)
+        case .bucket(let number, let command):
+            writer.byte(Tag.bucket)
+            writer.varint(number)
+            command.encode(into: &writer)
         case .site(let command):
             writer.byte(Tag.site)
             command.encode(into: &writer)
@@ -178,6 +183,7 @@ extension Command: Coded {
         case Tag.audit: return .audit(try .decode(from: &reader))
         case Tag.backup: return .backup(try .decode(from: &reader))
         case Tag.automation: return .automation(pausedFor: try reader.optionalText())
+        case Tag.bucket: return .bucket(try reader.varint(), try .decode(from: &reader))
         case Tag.site: return .site(try SiteCommand.decode(from: &reader))
         case let tag: throw .unknownTag(what: codedName, tag)
         }

@@ -73,6 +73,8 @@ package enum Command: Sendable, Hashable {
     case backup(BackupCommand)
     /// Pauses what this site does by itself, for this reason; nil resumes it. It needs `FeatureVersion.fourth`.
     case automation(pausedFor: String?)
+    /// About the bucket with this `BucketRecord.number`, or with 0 about a new one. It needs `FeatureVersion.fourth`.
+    case bucket(UInt64, BucketCommand)
 }
 
 extension Command {
@@ -93,6 +95,7 @@ extension Command {
             .deletion, .free, .alias:
             nil
         case .access(.found), .audit, .backup, .automation: .leader
+        case .bucket(_, let command): command.author
         case .policy(.endorse): .leader
         case .policy: nil
         case .access: nil

@@ -19,6 +19,8 @@ package struct ReplicatedState: Sendable {
     package var site = SiteRecord()
     /// Whether this site acts by itself.
     package var automation = AutomationRecord()
+    /// The home of this site's chunks; nil if that is the disks alone.
+    package var bucket: BucketRecord?
     /// Tokens and roles.
     package var access = AccessTable()
     /// Whether rows of a seed are staged here.
@@ -56,6 +58,7 @@ extension Applier {
         replicated.featureVersion = featureVersion
         replicated.site = site
         replicated.automation = automation
+        replicated.bucket = bucket
         replicated.access = access
         replicated.isSeeding = seed != nil
         replicated.publishedRevision = publishedRevision

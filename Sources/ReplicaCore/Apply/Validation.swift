@@ -44,6 +44,7 @@ extension Command {
             return lineage == .zero ? Refusal(.invalidArgument, "A cluster ID must not be zero.") : nil
         case .audit: return nil
         case .backup(let command): return command.refusal
+        case .bucket(_, let command): return command.refusal
         case .automation(let reason):
             guard let reason, reason.utf8.count > AutomationRecord.reasonBytesMax else { return nil }
             return Refusal(

@@ -140,26 +140,27 @@ package struct CompactionSweep: Sendable {
         _ rows: ErasedRows,
         into batch: inout WriteBatch
     ) throws(RowError) -> Bool {
+        let bucket = try BucketRecord.read(from: rows)
         while left > 0 {
-            // The next piece, copied: the scan ends before more rows are read.
-            var piece: (key: [UInt8], ids: [ChunkID], id: UploadID, number: UInt64)?
-            try rows.forEach(from: cursor, below: below) { row, value throws(RowError) in
-                guard let found = RowKey.decodeChunkList(row), let count = ChunkList.count(value) else {
-                    throw .corrupted("a chunk list")
-                }
-                piece = (Array(row), (0..<count).map { ChunkList.id(value, at: $0) }, found.id, found.number)
-                return false
-            }
-            guard let piece else { return true }
+            guard let piece = try ChunkList.Piece(from: cursor, below: below, in: rows) else { return true }
             left -= 1
             if try Pins.isLive(piece.id, piece.number, at: point, rows: rows) {
                 cursor = RowKey.chunkList(piece.id, piece.number, from: .max)
                 continue
             }
-            for chunk in piece.ids { batch.delete(RowKey.chunk(chunk, number: piece.number)) }
-            batch.delete(piece.key)
-            left -= piece.ids.count
+            let chunks = piece.chunks
+            left -= chunks.count
             cursor = piece.key + [0]
+            if let bucket {
+                // The piece tells whoever leads which rows to forget, so it stays until they are gone.
+                guard try bucket.unneeded(among: chunks, at: point, in: rows).isEmpty else {
+                    cursor = RowKey.chunkList(piece.id, piece.number, from: .max)
+                    continue
+                }
+                batch.delete(RowKey.wholeUpload(piece.id, number: piece.number, in: bucket.number))
+            }
+            for chunk in chunks { batch.delete(RowKey.chunk(chunk, number: piece.number)) }
+            batch.delete(piece.key)
         }
         return false
     }

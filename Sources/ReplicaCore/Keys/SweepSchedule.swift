@@ -18,7 +18,7 @@ package struct SweepSchedule: Sendable {
     /// A group was applied. It may have left rows that nobody can read any more.
     package mutating func applied(_ output: ApplyOutput) {
         for case .closed(let id) in output.uploads { closed.append(RowKey.chunkLists(of: id)) }
-        if output.compacted != nil || closed.count > Limits.openUploadsMax { needsPass = true }
+        if output.compacted != nil || output.hasForgotten || closed.count > Limits.openUploadsMax { needsPass = true }
         if needsPass { closed = [] }
     }
 

@@ -5,7 +5,11 @@ package enum NewLineage {
     /// the rows of one node. Keys, their history, the feed, models, uploads, the revision and the log index stay. With
     /// `leaps`, the next revision begins a new history. The old cluster may still run, and then the same number never
     /// means two different writes.
-    package static func begin(_ lineage: Lineage, member: UInt64, leaps: Bool, into batch: inout WriteBatch) {
+    package static func begin(
+        _ lineage: Lineage, member: UInt64, leaps: Bool, rows: borrowing some RowReader & ~Copyable,
+        into batch: inout WriteBatch
+    ) throws(RowError) {
+        try BucketRecord.disown(in: rows, into: &batch)
         SnapshotHead.dropLocalRows(into: &batch)
         for all in [RowKey.sessions, RowKey.completenesses, RowKey.membership] {
             batch.deleteRange(from: all.from, below: all.below)

@@ -85,6 +85,17 @@ package enum ModelReader {
         )
     }
 
+    /// Whether an alias names the version that an upload has brought.
+    package static func hasAlias<Rows: RowReader & ~Copyable>(
+        _ id: UploadID, number: UInt64, rows: borrowing Rows
+    ) throws(RowError) -> Bool {
+        guard let upload = try rows.value(UploadRecord.self, at: RowKey.upload(id)), upload.number == number,
+            upload.isPublished, let version = upload.version
+        else { return false }
+        return try !aliases(of: upload.name, at: AppliedState(loading: rows).revision, rows: rows).naming(version)
+            .isEmpty
+    }
+
     /// One open upload.
     package static func upload<Rows: RowReader & ~Copyable>(
         _ id: UploadID,

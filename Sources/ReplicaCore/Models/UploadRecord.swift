@@ -112,6 +112,32 @@ extension UploadRecord: Coded {
 enum ChunkList {
     static let format: UInt8 = 1
 
+    /// A piece with its row, copied.
+    struct Piece {
+        var key: [UInt8]
+        var id: UploadID
+        var number: UInt64
+        private var value: [UInt8]
+
+        var chunks: [ChunkID] {
+            value.withUnsafeBytes { row in (0..<(ChunkList.count(row) ?? 0)).map { ChunkList.id(row, at: $0) } }
+        }
+
+        /// The first piece in a range of rows; nil if there is none.
+        init?(from: [UInt8], below: [UInt8], in rows: ErasedRows) throws(RowError) {
+            var first: (key: [UInt8], id: UploadID, number: UInt64, value: [UInt8])?
+            try rows.forEach(from: from, below: below) { row, value throws(RowError) in
+                guard let found = RowKey.decodeChunkList(row), ChunkList.count(value) != nil else {
+                    throw .corrupted("a chunk list")
+                }
+                first = (Array(row), found.id, found.number, Array(value))
+                return false
+            }
+            guard let first else { return nil }
+            (key, id, number, value) = first
+        }
+    }
+
     static func encode(_ ids: ArraySlice<ChunkID>) -> [UInt8] {
         var row: [UInt8] = []
         row.reserveCapacity(1 + ids.count * Digest.byteCount)

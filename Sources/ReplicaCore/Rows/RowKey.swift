@@ -10,6 +10,8 @@ enum RowKey {
     private static let metaByte = UInt8(ascii: "m")
     private static let orphanByte = UInt8(ascii: "o")
     private static let orphanPinByte = UInt8(ascii: "O")
+    private static let objectByte = UInt8(ascii: "b")
+    private static let wholeUploadByte = UInt8(ascii: "B")
     private static let localByte = UInt8(ascii: "l")
 
     /// Bytes of the inverted revision that ends a version row's key.
@@ -183,6 +185,31 @@ enum RowKey {
     static func decodeChunk(_ row: UnsafeRawBufferPointer) -> (chunk: ChunkID, number: UInt64)? {
         guard row.count == 41, let chunk = ChunkID(UnsafeRawBufferPointer(rebasing: row[1..<33])) else { return nil }
         return (chunk, row.bigEndianWord(at: 33))
+    }
+
+    // MARK: the bucket
+
+    /// The `BucketRecord`; absent without a bucket.
+    static let bucket: [UInt8] = [metaByte, 80]
+
+    /// Says that the bucket with this number has a chunk.
+    static func object(of chunk: ChunkID, in bucket: UInt64) -> [UInt8] {
+        var row = numbered(objectByte, bucket)
+        chunk.append(to: &row)
+        return row
+    }
+
+    /// Says that it has all chunks of an upload.
+    static func wholeUpload(_ id: UploadID, number: UInt64, in bucket: UInt64) -> [UInt8] {
+        var row = numbered(wholeUploadByte, bucket)
+        id.append(to: &row)
+        row.appendBigEndian(number)
+        return row
+    }
+
+    /// All rows of these two kinds.
+    static func rows(ofBucket number: UInt64) -> [(from: [UInt8], below: [UInt8])] {
+        [objectByte, wholeUploadByte].map { (numbered($0, number), numbered($0, number + 1)) }
     }
 
     // MARK: the rest

@@ -210,6 +210,10 @@ extension Applier {
                 begun: group.time, lastActive: group.time, ranges: [])
             uploads.insert(record, at: uploads.firstIndex { $0.id > stage.upload } ?? uploads.count)
             write(record, &group)
+            // This upload may have been here before, and the bucket may have forgotten its chunks since.
+            if let bucket {
+                group.overlay.delete(RowKey.wholeUpload(record.id, number: record.number, in: bucket.number))
+            }
             group.output.uploads.append(.begun(record.info))
         }
         let outcome = try addToUpload(stage.upload, first: stage.first, ids: stage.ids, &group)

@@ -179,7 +179,7 @@ extension Command {
         case .put, .delete, .transaction, .compact, .uploadBegin, .uploadAdd, .uploadAbort, .publish, .deletion, .free,
             .alias:
             true
-        case .audit, .automation: false
+        case .audit, .automation, .bucket: false
         case .backup(let command): command.isWrite
         case .openSession, .closeSession, .lineage, .trust, .uploadExpire, .complete, .raiseFeatures, .site: false
         }

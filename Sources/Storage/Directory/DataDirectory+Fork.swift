@@ -30,7 +30,7 @@ extension DataDirectory {
                 version = try ModelReader.featureVersion(rows: copy)
                 var batch = WriteBatch()
                 // The revisions need not leap: only the drill ever sees them.
-                NewLineage.begin(lineage, member: identity.node, leaps: false, into: &batch)
+                try NewLineage.begin(lineage, member: identity.node, leaps: false, rows: copy, into: &batch)
                 try copy.write(batch)
                 try copy.flush()
                 try chunks.link(below: fork.chunks)

@@ -29,7 +29,7 @@ extension Store {
             let wish = RepositoryWish(location: location, isKeyNew: isKeyNew, isPaused: isPaused)
             _ = try await backupRepositories()
             hasBegun = true
-            let state = try await ClusterRepository(store: self, name: name ?? "").state(of: BackupRequests.add, wish)
+            let state = try await job(BackupRequests.add, wish, repository: name ?? "")
             hasBegun = false
             return try state.get()
         } catch {
@@ -91,25 +91,11 @@ struct ClusterRepository: BackupReader {
     let store: Store
     let name: String
 
-    /// Has the leader do a job, and asks for it until it ends. A new leader begins the job again.
+    /// Has the leader do a job on this repository.
     func work<Input, Answer>(
         _ request: Request<Job<Input>, JobState<Answer>>, _ input: Input, progress: Backups.Progress? = nil
     ) async throws(HoldfastError) -> Answer {
-        try await state(of: request, input, progress: progress).get()
-    }
-
-    /// The same, with the error of the work in the result. It throws only if the leader does not tell.
-    fileprivate func state<Input, Answer>(
-        of request: Request<Job<Input>, JobState<Answer>>, _ input: Input, progress: Backups.Progress? = nil
-    ) async throws(HoldfastError) -> Result<Answer, HoldfastError> {
-        let job = Job(id: Identifier(.random(in: 1 ... .max), .random(in: 0 ... .max)), repository: name, input: input)
-        while true {
-            let state = try await store.router.call(request, job, deadline: store.deadline)
-            if let failure = state.failure { return .failure(failure.error) }
-            if let answer = state.answer { return .success(answer) }
-            progress?(state.progress)
-            if Task.isCancelled { throw HoldfastError(wrapping: CancellationError()) }
-        }
+        try await store.job(request, input, repository: name, progress: progress).get()
     }
 
     func read(_ object: String, bytesMax: Int) async throws(HoldfastError) -> ByteBuffer {

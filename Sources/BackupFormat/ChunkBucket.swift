@@ -1,0 +1,127 @@
+package import HoldfastBase
+package import NIOCore
+package import ObjectStores
+package import ReplicaCore
+
+/// The bucket that is the home of a cluster's chunks, with its key. An object has the form of one in a packed backup.
+///
+/// ```
+/// chunks/PART CHUNK.GENERATION.RANDOM   PART and CHUNK are keyed hashes, of 16 and 32 hex digits
+/// owners/ERA.RANDOM.PROGRESS.SEAL       empty: a BucketClaim
+/// ```
+package struct ChunkBucket: Sendable {
+    package let vault: Vault
+
+    package init(_ vault: Vault) { self.vault = vault }
+
+    /// The bucket at a location. This touches neither disk nor network.
+    package init(_ location: BackupLocation) throws(HoldfastError) {
+        do throws(Refusal) {
+            let store = location.store(in: try Self.address(location.url), threads: .normal, isAwaited: true)
+            vault = Vault(store, key: try AgeKey(parsing: location.key ?? ""), threads: .normal)
+        } catch {
+            throw HoldfastError(error)
+        }
+    }
+
+    /// Throws unless the URL names a place in an S3 bucket, as it is now.
+    package static func address(_ url: String) throws(Refusal) -> S3Address {
+        guard url.hasPrefix("s3://"), case .s3(let address) = try StoreAddress(parsing: url) else {
+            throw Refusal(
+                .invalidArgument, "This is not the address of a bucket. Write s3://BUCKET/PREFIX?endpoint=URL.")
+        }
+        guard address.isPresent else {
+            throw Refusal(.invalidArgument, "The home of chunks cannot be a past state of a bucket. Leave as-of out.")
+        }
+        return address
+    }
+
+    // MARK: Chunks
+
+    package func name(of object: BucketObject) -> String {
+        prefix(of: BucketPart(of: object.chunk)) + vault.keyedName(of: object.chunk.bytes, count: 32)
+            + ".\(Self.hex(object.generation)).\(Self.hex(object.random))"
+    }
+
+    /// Puts a chunk, and returns its row once it has read the same bytes back. This is one attempt.
+    package func store(_ bytes: ByteBuffer, as object: BucketObject) async throws(HoldfastError) -> BucketRow {
+        let stored = try await vault.encrypted(try await vault.packed(bytes))
+        try await vault.put(name(of: object), stored)
+        do throws(HoldfastError) {
+            _ = try await read(object)
+        } catch {
+            guard error.code == .notFound else { throw error }
+            throw HoldfastError(.unavailable, "The bucket confirmed a write, but did not keep it. Check its server.")
+        }
+        return BucketRow(object, rawBytes: UInt64(bytes.readableBytes), storedBytes: UInt64(stored.readableBytes))
+    }
+
+    /// The raw bytes of an object, checked against its chunk's name.
+    ///
+    /// - Throws: `notFound` if the object is missing, damaged or archived.
+    package func read(_ object: BucketObject) async throws(HoldfastError) -> ByteBuffer {
+        let name = name(of: object)
+        var fault = "is damaged"
+        do throws(HoldfastError) {
+            if let stored = try await vault.download(name, bytesMax: BackupLimits.chunkBytesMax) {
+                if let bytes = await vault.unpacked(stored), await vault.threads.hash(bytes) == object.chunk {
+                    return bytes
+                }
+            } else {
+                fault = "is missing"
+            }
+        } catch {
+            if error.code == .preconditionFailed { throw HoldfastError(.notFound, "\(error.message) It is \(name).") }
+            guard error.code == .corrupted else { throw error }
+        }
+        throw HoldfastError(.notFound, "The object \(name) in the bucket \(fault).")
+    }
+
+    /// The objects of one part, or of all. Names of another form are not ours.
+    package func list(_ part: BucketPart?) async throws(HoldfastError) -> [ListedObject] {
+        try await vault.list(part.map(prefix) ?? "chunks/").compactMap { object in
+            let words = object.name.dropFirst("chunks/".count).split(separator: ".")
+            guard words.map(\.utf8.count) == [48, 16, 16], Hex.decode(words[0]) != nil,
+                let generation = UInt64(words[1], radix: 16), let random = UInt64(words[2], radix: 16)
+            else { return nil }
+            return ListedObject(
+                name: object.name, generation: generation, random: random,
+                readableBytes: object.isArchived ? nil : object.bytes)
+        }
+    }
+
+    private func prefix(of part: BucketPart) -> String {
+        "chunks/" + vault.keyedName(of: Array("part \(part.number)".utf8), count: 16)
+    }
+
+    // MARK: Claims
+
+    package func name(of claim: BucketClaim) -> String {
+        vault.sealed(name: "owners/" + [claim.era, claim.random, claim.progress].map { Self.hex($0) + "." }.joined())
+    }
+
+    /// The claims in the bucket. Throws `unauthenticated` if they were made with another key.
+    package func claims() async throws(HoldfastError) -> [BucketClaim] {
+        let names = try await vault.list("owners/").map(\.name)
+        let claims = names.filter(vault.isSealed).compactMap { name -> BucketClaim? in
+            let numbers = name.dropFirst("owners/".count).split(separator: ".").compactMap { UInt64($0, radix: 16) }
+            return numbers.count == 4 ? BucketClaim(era: numbers[0], random: numbers[1], progress: numbers[2]) : nil
+        }
+        guard claims.isEmpty, !names.isEmpty else { return claims }
+        throw HoldfastError(.unauthenticated, "The objects in the bucket were written with another key.")
+    }
+
+    package func put(_ claim: BucketClaim) async throws(HoldfastError) {
+        try await vault.putUntilAnswered(name(of: claim), ByteBuffer(), replacing: true)
+    }
+
+    /// Whether the place holds a repository of backups, or chunks.
+    package var isInUse: Bool {
+        get async throws(HoldfastError) {
+            if try await !vault.list(RepositoryHead.name).isEmpty { return true }
+            return try await !vault.list("chunks/").isEmpty
+        }
+    }
+
+    private static func hex(_ number: UInt64) -> String { String(Identifier(0, number).hex.suffix(16)) }
+}

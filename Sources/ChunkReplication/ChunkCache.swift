@@ -1,0 +1,199 @@
+package import HoldfastBase
+internal import Logging
+internal import NIOCore
+internal import ReplicaCore
+internal import Synchronization
+
+/// Keeps the chunks on a node's disk within `cacheBytes`, if the cluster has a bucket. It has no index: a look at the
+/// files lines up those that were not used for the longest time.
+///
+/// Invariants:
+/// 1. Only `ChunkKeeper.evict` decides whether a chunk may leave. A wrong figure here costs only time or space.
+/// 2. Nothing leaves while the bucket is down. New chunks then take the disk beyond the limit.
+/// 3. Every call that grants room is followed by one call of `wrote`.
+package final class ChunkCache: Sendable {
+    private struct State {
+        var look = CacheLook()
+        /// The bytes at the last look, less `ChunkFigures.growth`; nil before the first look. It is exact if no chunk
+        /// came or went during that look.
+        var base: (bytes: Int64, isExact: Bool)?
+        /// What the disk would hold.
+        var diskBytes = Int64.max
+        /// Bytes that are being written.
+        var incoming: Int64 = 0
+        /// When the last look ended, how long it took, and what a new one would depend on.
+        var looked: (end: NIODeadline, time: TimeAmount, stamp: [Int64]) = (.distantPast, .zero, [])
+        var hurried = NIODeadline.distantPast
+    }
+
+    private let keeper: ChunkKeeper
+    private let bucket: BucketReader
+    private let options: ChunkOptions
+    private let state = Mutex(State())
+    /// One task at a time evicts, so that no more chunks leave than needed.
+    private let turn = ByteBudget(bytes: 1)
+
+    init(keeper: ChunkKeeper, bucket: BucketReader, options: ChunkOptions) {
+        (self.keeper, self.bucket, self.options) = (keeper, bucket, options)
+    }
+
+    /// The bytes of all chunk files; nil if they are not known. Only a node with a bucket counts them by itself.
+    package var bytes: UInt64? { state.withLock { $0.base }.map { UInt64(clamping: $0.bytes + growth) } }
+    /// Whether the node makes room for new chunks now.
+    package var evicts: Bool {
+        guard options.cacheBytes != nil, let record = keeper.commands.bucket else { return false }
+        return record.takesChunks && record.trouble.isEmpty && bucket.plane?.works(record) == true  // Keeps (2).
+    }
+
+    private var growth: Int64 { keeper.counters.figures.growth }
+    private var limit: Int64 { min(Int64(options.cacheBytes ?? .max), state.withLock { $0.diskBytes }) }
+
+    // MARK: Room for a chunk
+
+    /// Waits until a chunk that the bucket lacks fits. It returns anyway if waiting does not help.
+    package func waitForRoom(for bytes: Int) async throws(HoldfastError) {
+        let (begun, commands) = (NIODeadline.now(), keeper.commands)
+        while evicts, NIODeadline.now() < begun + ChunkLimits.cacheWait {
+            let applied = commands.appliedIndex
+            // What waits for the bucket leaves soon, and then the versions with an alias can stay.
+            if try await reserve(bytes, takesAliased: { [limit] in $0 < limit / 8 }) { return }
+            guard state.withLock({ $0.look.waitingBytes + $0.incoming > 0 || $0.looked.stamp != stamp }) else { break }
+            await hurry()
+            if NIODeadline.now() > begun + .seconds(1) { bucket.plane?.suspect() }
+            // The wait ends with an error if nothing is applied. A write that has ended may have made room too.
+            try? await commands.waitApplied(applied + 1, deadline: .now() + .milliseconds(100))
+            if Task.isCancelled { throw HoldfastError(wrapping: CancellationError()) }
+        }
+        state.withLock { $0.incoming += Int64(bytes) }
+    }
+
+    /// Makes room for a chunk that need not be kept, and returns false if there is none at once.
+    package func takeRoom(for bytes: Int, isAliased: Bool = false) async throws(HoldfastError) -> Bool {
+        guard keeper.commands.bucket == nil else { return try await reserve(bytes) { _ in isAliased } }
+        state.withLock { $0.incoming += Int64(bytes) }
+        return true
+    }
+
+    /// The write that room was made for has ended.
+    package func wrote(_ bytes: Int) { state.withLock { $0.incoming -= Int64(bytes) } }
+
+    /// - Parameter takesAliased: gets the bytes that wait for the bucket.
+    private func reserve(_ bytes: Int, takesAliased: (Int64) -> Bool) async throws(HoldfastError) -> Bool {
+        try await turn.take(1)
+        defer { turn.give(1) }
+        var mayLook = state.withLock { $0.base != nil && $0.looked.time < ChunkLimits.quickLook }
+        while true {
+            // In this order, a write that ends meanwhile counts twice, and never not at all.
+            let (incoming, waiting) = state.withLock { ($0.incoming, $0.look.waitingBytes) }
+            guard let used = self.bytes else { return false }
+            if Int64(used) + incoming + Int64(bytes) <= limit { break }
+            guard evicts else { return false }
+            if try await evictNext(\.plain) { continue }
+            if exchange(&mayLook, with: false), isOutdated {
+                try await look()
+            } else {
+                guard takesAliased(waiting + incoming), try await evictNext(\.aliased) else { return false }
+            }
+        }
+        state.withLock { $0.incoming += Int64(bytes) }
+        return true
+    }
+
+    /// Tries the next victim of a list; false if it is empty.
+    private func evictNext(_ list: WritableKeyPath<CacheLook, [CacheLook.Victim]>) async throws(HoldfastError) -> Bool {
+        guard let victim = state.withLock({ $0.look[keyPath: list].popLast() }) else { return false }
+        let isGone = try await keeper.readers.run { [keeper, isPlain = list == \.plain] () throws(HoldfastError) in
+            var known: [UInt64: Bool] = [:]
+            if isPlain, try keeper.hasAlias(victim.id, known: &known) { return false }
+            return try keeper.evict(victim.id, lastUsed: victim.lastUsed)
+        }
+        if !isGone { state.withLock { $0.looked.stamp = [] } }
+        return true
+    }
+
+    /// Asks the leader to store what waits, without the usual delay.
+    private func hurry() async {
+        let inherited = state.withLock { state -> [ChunkID]? in
+            guard NIODeadline.now() > state.hurried + .milliseconds(250) else { return nil }
+            state.hurried = .now()
+            return state.look.inherited
+        }
+        if let inherited, let record = keeper.commands.bucket { await bucket.tell(.hurry(inherited), record) }
+    }
+
+    // MARK: Looking
+
+    /// Changes when a new look could find something else.
+    private var stamp: [Int64] {
+        let record = keeper.commands.bucket
+        return [growth] + [record?.number, record?.batches, record?.losses].map { Int64(truncatingIfNeeded: $0 ?? 0) }
+    }
+
+    private var isOutdated: Bool { state.withLock { $0.looked.stamp } != stamp }
+
+    /// Looks at all chunk files, one directory at a time, so that reads go on in between.
+    package func look() async throws(HoldfastError) {
+        let (begun, stamp, findsVictims) = (NIODeadline.now(), stamp, options.cacheBytes != nil)
+        let found = Mutex((look: CacheLook(), aliases: [UInt64: Bool]()))
+        var next = 0
+        while next < 256 {
+            if Task.isCancelled { throw HoldfastError(wrapping: CancellationError()) }
+            next = try await keeper.readers.run { [keeper, next] () throws(HoldfastError) in
+                var (next, end) = (next, NIODeadline.now() + .milliseconds(10))
+                var (look, aliases) = found.withLock { exchange(&$0, with: (CacheLook(), [:])) }
+                repeat {
+                    try look.add(beginningWith: UInt8(next), at: keeper, findsVictims: findsVictims, aliases: &aliases)
+                    next += 1
+                } while next < 256 && NIODeadline.now() < end
+                found.withLock { [look, aliases] in $0 = (look, aliases) }
+                return next
+            }
+        }
+        let (look, growth) = (found.withLock { $0.look }, growth)
+        state.withLock { state in
+            let isExact = growth == stamp[0] && state.incoming == 0
+            if isExact || state.base == nil { state.base = (look.bytes - growth, isExact) }
+            (state.look, state.looked) = (look, (.now(), .now() - begun, stamp))
+        }
+        await measureDisk()
+    }
+
+    /// Keeps the cache from filling a disk that is smaller than `cacheBytes`.
+    private func measureDisk() async {
+        let room = await keeper.readers.compute { [options] in
+            options.lookAtDisk()
+            return Int64(min(options.roomBytes(), 1 << 60))
+        }
+        let all = Int64(bytes ?? 0) + room
+        state.withLock { $0.diskBytes = all - min(ChunkLimits.cacheMarginBytes, all / 8) }
+    }
+
+    /// Trims the cache once a second, until the task is cancelled.
+    func run() async {
+        while !Task.isCancelled {
+            do throws(HoldfastError) {
+                if keeper.commands.bucket != nil { try await trim() }
+            } catch {
+                bucket.logger.warning("This node cannot trim its cache now.", metadata: ["error": "\(error)"])
+            }
+            // Cancellation ends the pause, and then the loop.
+            try? await Task.sleep(for: bytes == nil && options.cacheBytes != nil ? .milliseconds(100) : .seconds(1))
+        }
+    }
+
+    private func trim() async throws(HoldfastError) {
+        let (isExact, isShort, looked) = state.withLock {
+            ($0.base?.isExact == true, $0.look.plain.count < ChunkLimits.victimsMax / 16, $0.looked)
+        }
+        let isTight = evicts && Int64(bytes ?? 0) > limit - limit / 16
+        // Looks take a fifth of the time at most, and a fiftieth if nothing waits for them.
+        let isDue = isTight ? isShort && isOutdated || !isExact : !isExact
+        if bytes == nil || isDue && NIODeadline.now() > looked.end + looked.time * (isTight ? 4 : 50) {
+            try await look()
+        } else {
+            await measureDisk()
+        }
+        guard evicts, try await !reserve(0, takesAliased: { $0 == 0 }) else { return }
+        if state.withLock({ $0.look.waitingBytes > 0 }) { await hurry() }
+    }
+}

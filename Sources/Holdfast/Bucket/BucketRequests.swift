@@ -1,0 +1,76 @@
+internal import NIOCore
+internal import ReplicaCore
+
+/// Requests about the bucket. Each site has its own, so its own leader answers.
+enum BucketRequests {
+    static let status = Request(
+        "bucket.status", Nothing.self, answers: BucketAnswer.self, for: .cluster(.status), at: .leader)
+    // A bucket gets every model, and its owner deletes there. So these need everything.
+    static let set = job("bucket.set", BucketWish.self, answers: BucketSetup.self)
+    static let leave = job("bucket.leave", Nothing.self, answers: Nothing.self)
+    static let check = job("bucket.check", BucketCheckWish.self, answers: BucketCheck.self)
+
+    // Between nodes.
+
+    /// How is your cache?
+    static let node = Request("bucket.node", Nothing.self, answers: BucketReport.self, for: .members)
+    /// Fetch the secrets that the log names at this index, and see whether you can reach the bucket.
+    static let visit = Request("bucket.visit", LogPlace.self, answers: Nothing.self, for: .members)
+
+    static var handlers: [Handler] {
+        [
+            .task(status) { (_, call) async throws(HoldfastError) in
+                BucketAnswer(bucket: try await call.parts.bucket.status())
+            },
+            handler(set) { (wish, service) throws(HoldfastError) in try await service.set(wish) },
+            handler(leave) { (_, service) throws(HoldfastError) in
+                try await service.leave()
+                return Nothing()
+            },
+            handler(check) { (wish, service) throws(HoldfastError) in try await service.check(readsAll: wish.readsAll)
+            },
+            .task(node) { _, call in call.parts.bucket.report },
+            .task(visit) { (asked, call) async throws(HoldfastError) in
+                try await call.parts.bucket.visit(asked, deadline: call.deadline)
+                return Nothing()
+            },
+        ]
+    }
+
+    private static func job<Input, Answer>(
+        _ name: String, _ input: Input.Type, answers: Answer.Type
+    ) -> Request<Job<Input>, JobState<Answer>> {
+        Request(name, Job<Input>.self, answers: JobState<Answer>.self, for: .everything, at: .leader)
+    }
+
+    private static func handler<Input, Answer>(
+        _ request: Request<Job<Input>, JobState<Answer>>,
+        _ body: @escaping @Sendable (Input, BucketService) async throws(HoldfastError) -> Answer
+    ) -> Handler {
+        .task(request) { (job, call) async throws(HoldfastError) in
+            let (service, node) = (call.parts.bucket, call.parts.services)
+            try await node.answering { () throws(Refusal) in try node.requireLeader() }
+            let state: JobState<Answer> = try await service.jobs.ask(job.id, of: request.name) {
+                (_) throws(HoldfastError) in try await body(job.input, service)
+            }
+            // If the work failed because another node leads now, the caller goes on there.
+            if state.failure != nil { try await node.answering { () throws(Refusal) in try node.requireLeader() } }
+            return state
+        }
+    }
+}
+
+struct BucketWish: Codable, Sendable {
+    var location: BackupLocation
+    /// The key is only a proposal for a bucket that the cluster does not have yet.
+    var isKeyNew: Bool
+    var takesOver: Bool
+}
+
+struct BucketCheckWish: Codable, Sendable {
+    var readsAll: Bool
+}
+
+struct BucketAnswer: Codable, Sendable {
+    var bucket: BucketStatus?
+}

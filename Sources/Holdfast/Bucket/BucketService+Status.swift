@@ -1,0 +1,133 @@
+internal import ChunkReplication
+internal import NIOCore
+internal import ReplicaCore
+internal import Synchronization
+
+/// What a member says about its cache.
+struct BucketReport: Codable, Sendable {
+    var node: BucketStatus.Node
+    var roomBytes: UInt64
+    var packs: Bool
+    var isCopy: Bool?
+    var broughtBack: UInt64?
+}
+
+// What the cluster says about its bucket.
+extension BucketService {
+    /// What this node says of itself.
+    var report: BucketReport {
+        let (chunks, state) = (node.chunks, state.withLock { $0 })
+        let obstacle = node.state.bucket?.isLeaving == true ? state.obstacle : nil
+        return BucketReport(
+            node: BucketStatus.Node(
+                id: node.commands.node, answers: true, cacheBytes: chunks.cache.bytes,
+                cacheBytesMax: cacheBytes.map { UInt64($0) }, reads: chunks.figures.cacheReads,
+                bucketReads: chunks.figures.bucketReads, trouble: obstacle ?? readTrouble),
+            roomBytes: space.roomBytes, packs: chunks.keeper.form() == .packed, isCopy: state.isCopy,
+            broughtBack: state.broughtBack)
+    }
+
+    /// A restored cluster that has everything on its disks does not miss the key.
+    private var readTrouble: String? { node.state.bucket.flatMap { $0.isOwn || $0.objects > 0 ? link.trouble : nil } }
+
+    /// Nil if the member does not answer.
+    func report(of member: UInt64) async -> BucketReport? {
+        if member == node.commands.node { return report }
+        return try? await peers.ask(member, BucketRequests.node, Nothing(), deadline: .now() + .seconds(1))
+    }
+
+    /// The reports of the members that answer.
+    func reports() async -> [UInt64: BucketReport] {
+        await withTaskGroup(of: (UInt64, BucketReport?).self) { group in
+            for member in node.state.members.everyone { group.addTask { (member, await self.report(of: member)) } }
+            return await group.reduce(into: [:]) { $0[$1.0] = $1.1 }
+        }
+    }
+
+    /// Nil without a bucket.
+    func status() async throws(HoldfastError) -> BucketStatus? {
+        try await node.replica.barrier(deadline: .now() + .seconds(10))
+        guard node.state.bucket != nil else { return nil }
+        // A short command has not looked yet.
+        if node.chunks.cache.bytes == nil, node.state.members.everyone.count == 1 { try await node.chunks.cache.look() }
+        let (reports, waiting) = (await reports(), try await waitingBytes())
+        guard let record = node.state.bucket else { return nil }
+        return BucketStatus(
+            url: record.url, isOwn: record.isOwn, isLeaving: record.isLeaving, objects: record.objects,
+            bytes: record.rawBytes, storedBytes: record.storedBytes, waitingBytes: waiting,
+            delayMilliseconds: settings.delayMilliseconds, badObjects: record.doubted,
+            trouble: record.trouble.isEmpty ? nil : record.trouble,
+            listedMilliseconds: record.listedAt == 0 ? nil : record.listedAt,
+            readRoundSeconds: max(record.storedBytes, record.objects << 18) / settings.readBytesPerSecond,
+            nodes: node.state.members.everyone.map { reports[$0]?.node ?? BucketStatus.Node(id: $0, answers: false) })
+    }
+
+    /// The bytes of the chunks that the bucket lacks. After a limit, whole versions count without a look.
+    private func waitingBytes() async throws(HoldfastError) -> UInt64 {
+        let (keeper, open) = (node.chunks.keeper, node.state.uploads.all)
+        let uploads = try await keeper.readers.run { () throws(HoldfastError) in
+            try keeper.bucketRows { try $0.waitingUploads(open: open, in: $1) } ?? []
+        }
+        var (sum, seen) = (UInt64(0), Set<ChunkID>())
+        for upload in uploads {
+            guard seen.count < ChunkLimits.rowsPage * 4 else {
+                sum += min(upload.bytes, 1 << 44)
+                continue
+            }
+            var next: UInt64? = 0
+            while let first = next {
+                let page = try await keeper.readers.run { () throws(HoldfastError) in
+                    try keeper.rows {
+                        try ModelReader.chunks(
+                            of: upload.id, number: upload.number, from: first, limit: ChunkLimits.surveyPage, rows: $0)
+                    }
+                }
+                next = page.last.map { $0.ordinal + 1 }
+                let new = page.map(\.id).filter { seen.insert($0).inserted }
+                sum += try await keeper.readers.run { () throws(HoldfastError) in
+                    try keeper.bytesOutsideBucket(of: new, since: upload.revision)
+                }
+            }
+        }
+        return sum
+    }
+
+    /// What is wrong with the bucket. Only the leader speaks for the cluster.
+    var conditions: [Condition] {
+        guard let record = node.state.bucket else { return [] }
+        var found: [Condition] = []
+        func add(
+            _ kind: ConditionFacts.Kind, node: UInt64? = nil, _ text: String,
+            _ command: String = "holdfast bucket status"
+        ) {
+            found.append(Condition(kind, node: node, text, command))
+        }
+        if let trouble = readTrouble, record.trouble.isEmpty {
+            let own = node.commands.node
+            add(
+                .bucketUnavailable, node: own,
+                "Node \(own) cannot read the bucket, so it serves only cached models. \(trouble)")
+        }
+        guard node.leads else { return found }
+        if !record.trouble.isEmpty {
+            add(
+                .bucketUnavailable,
+                "The leader cannot store chunks in the bucket, so new ones fill the disks. \(record.trouble)")
+        }
+        if record.doubted > 0 {
+            add(
+                .bucketDamaged,
+                "Objects in the bucket are missing, damaged or archived: \(record.doubted). The leader stores again what "
+                    + "a node or the other site has.")
+        }
+        if record.isLeaving {
+            add(.bucketLeaving, "The cluster is leaving its bucket. Every node fetches all models.")
+        } else if !record.isOwn {
+            add(
+                .bucketReadOnly,
+                "This cluster was restored, recovered, copied or replaced, so it only reads its bucket. New models stay on "
+                    + "its disks.")
+        }
+        return found
+    }
+}

@@ -1,0 +1,205 @@
+internal import ChunkReplication
+internal import NIOCore
+internal import ReplicaCore
+internal import Storage
+internal import Synchronization
+
+/// A member's part in the cluster's bucket. It fetches the key, runs the `BucketKeeper`, and brings everything back
+/// when the cluster leaves.
+final class BucketService: Sendable {
+    struct State {
+        /// Whether this node's directory is a copy; nil until the cluster has a bucket.
+        var isCopy: Bool?
+        /// The generation of the last leaving for which everything was on this disk.
+        var broughtBack: UInt64?
+        /// Why some chunks have not come back.
+        var obstacle: String?
+    }
+
+    let node: NodeServices
+    let link: BucketLink
+    let peers: Peers
+    let backups: BackupService
+    let space: SpaceWatch
+    let settings: BucketSettings
+    let cacheBytes: Int?
+    let jobs = BackupJobs()
+    /// Held while somebody sets or leaves the bucket.
+    let changing = ByteBudget(bytes: 1)
+    let state = Mutex(State())
+
+    init(
+        node: NodeServices, link: BucketLink, peers: Peers, backups: BackupService, space: SpaceWatch,
+        configuration: NodeConfiguration
+    ) {
+        (self.node, self.link, self.peers, self.backups, self.space) = (node, link, peers, backups, space)
+        var settings = BucketSettings()
+        settings.delayMilliseconds = UInt64(configuration.bucketDelayMilliseconds)
+        settings.checkMilliseconds = UInt64(max(configuration.scrubMilliseconds, 1))
+        settings.readBytesPerSecond = UInt64(configuration.bucketScrubBytesPerSecond)
+        (self.settings, cacheBytes) = (settings, configuration.cacheBytes)
+    }
+
+    var keeper: BucketKeeper<BucketService> { BucketKeeper(at: self, settings: settings) }
+
+    /// Runs until the task is cancelled.
+    func run() async {
+        await withDiscardingTaskGroup { group in
+            group.addTask { await self.keeper.run() }
+            group.addTask { await self.keepBringingBack() }
+            group.addTask { while await self.node.sleeps(.seconds(1)) { self.jobs.review(leads: self.node.leads) } }
+            await keepLinked()
+        }
+        await jobs.stop()
+        await link.close()
+    }
+
+    private func keepLinked() async {
+        var secrets: Identifier?
+        repeat {
+            let record = node.state.bucket
+            if let old = exchange(&secrets, with: record?.secrets), old != secrets {
+                backups.pruneAt.withLock { $0 = $0 ?? .now() }
+                if record == nil { await link.close() }
+            }
+            guard let record else { continue }
+            do throws(HoldfastError) {
+                try await fetchSecrets(of: record)
+                await link.probe(record)
+                if record.isOwn { _ = try await settleOrigin() }
+            } catch {
+                node.log(.debug, "This node could not look after the bucket.", ["reason": error.message])
+            }
+        } while await node.sleeps(.milliseconds(500))
+    }
+
+    /// Asks the other members for the key and the credentials, unless this node has them.
+    func fetchSecrets(of record: BucketRecord) async throws(HoldfastError) {
+        if try await link.opened(record) == nil { _ = try await backups.secrets.fetch(record.secrets) }
+    }
+
+    // MARK: Copies
+
+    /// Whether this node's directory is a copy.
+    func isCopied(adopting: Bool = false) async throws(HoldfastError) -> Bool {
+        if !adopting, let known = state.withLock({ $0.isCopy }) { return known }
+        let origin = DirectoryOrigin(path: node.directory.layout.root + "/bucket-origin", owner: .zero)
+        let isCopy = try await origin.isCopy(adopting: adopting)
+        state.withLock { $0.isCopy = isCopy }
+        return isCopy
+    }
+
+    /// Whether a quorum runs on copies; nil if too few answer. If one member is an original, this node has only moved.
+    private func settleOrigin() async throws(HoldfastError) -> Bool? {
+        guard try await isCopied() else { return false }
+        let said = await reports().compactMapValues(\.isCopy)
+        if said.values.contains(false) { return try await isCopied(adopting: true) }
+        return node.state.members.isQuorum(Array(said.keys)) ? true : nil
+    }
+
+    // MARK: Leaving
+
+    private func keepBringingBack() async {
+        while await node.sleeps(.milliseconds(500)) {
+            guard let record = node.state.bucket, record.isLeaving, !node.commands.isQuarantined,
+                state.withLock({ $0.broughtBack != record.generation })
+            else { continue }
+            do throws(HoldfastError) {
+                try await bringBack(record)
+                state.withLock { ($0.broughtBack, $0.obstacle) = (record.generation, nil) }
+            } catch {
+                state.withLock { $0.obstacle = error.message + (error.details["object"].map { " " + $0 } ?? "") }
+                _ = await node.sleeps(.seconds(2))
+            }
+        }
+    }
+
+    /// Fetches every chunk that has a row and that something names. It goes on after a chunk that nobody has.
+    private func bringBack(_ record: BucketRecord) async throws(HoldfastError) {
+        let (keeper, fetcher) = (node.chunks.keeper, node.chunks.fetcher)
+        var (next, lost) = (ChunkID?.some(.zero), HoldfastError?.none)
+        while let first = next {
+            guard node.state.bucket?.isLeaving == true else { throw HoldfastError(ReplicaCore.Refusal.bucketChanged) }
+            let (named, last) = try await keeper.readers.run { () throws(HoldfastError) in
+                let page = try keeper.rows { try record.page(from: first, limit: ChunkLimits.ensureWindow, in: $0) }
+                var named: [ChunkID] = []
+                for row in page where try keeper.isNamed(row.object.chunk) { named.append(row.object.chunk) }
+                return (named, page.last?.object.chunk)
+            }
+            next = last?.successor
+            if let error = try await fetcher.ensure(named, from: []).error {
+                guard error.code == .notFound else { throw error }
+                lost = error
+            } else if lost == nil {
+                state.withLock { $0.obstacle = nil }
+            }
+        }
+        if let lost { throw lost }
+    }
+}
+
+extension BucketService: BucketServices {
+    func random() -> UInt64 { .random(in: 0 ... .max) }
+
+    func open(_ record: BucketRecord) async throws(ReplicaCore.Refusal) -> any OpenBucket {
+        // Rows that may be wrong decide nothing about objects.
+        guard !node.commands.isQuarantined else { throw .notLeader }
+        return try await node.refusing { () throws(HoldfastError) in
+            LeadersBucket(bucket: try await link.open(record), node: node)
+        }
+    }
+
+    func obtainable(_ chunks: [ChunkID]) async throws(ReplicaCore.Refusal) -> [ChunkID] {
+        try await node.refusing { () throws(HoldfastError) in try await node.chunks.fetcher.obtainable(chunks) }
+    }
+
+    func isHeld(_ chunk: ChunkID) -> Bool { node.chunks.isPinned(chunk) }
+
+    func isCopy(of record: BucketRecord) async throws(ReplicaCore.Refusal) -> Bool? {
+        try await node.refusing { () throws(HoldfastError) in try await settleOrigin() }
+    }
+
+    func hasEverything(_ member: UInt64, generation: UInt64) async -> Bool {
+        await report(of: member)?.broughtBack == generation
+    }
+}
+
+/// The bucket as `BucketKeeper` uses it: the bytes of chunks come from the members' disks.
+private struct LeadersBucket: OpenBucket {
+    let bucket: ChunkBucket
+    let node: NodeServices
+
+    func name(of object: BucketObject) -> String { bucket.name(of: object) }
+    func name(of claim: BucketClaim) -> String { bucket.name(of: claim) }
+
+    func claims() async throws(ReplicaCore.Refusal) -> [BucketClaim] { try await node.refusing(bucket.claims) }
+
+    func put(_ claim: BucketClaim) async throws(ReplicaCore.Refusal) {
+        try await node.refusing { () throws(HoldfastError) in try await bucket.put(claim) }
+    }
+
+    func store(_ object: BucketObject) async throws(ReplicaCore.Refusal) -> BucketRow? {
+        try await node.refusing { () throws(HoldfastError) in
+            guard let bytes = try await node.chunks.obtain(object.chunk) else { return nil }
+            return try await bucket.store(bytes, as: object)
+        }
+    }
+
+    func isWhole(_ object: BucketObject) async throws(ReplicaCore.Refusal) -> Bool {
+        do throws(ReplicaCore.Refusal) {
+            _ = try await node.refusing { () throws(HoldfastError) in try await bucket.read(object) }
+            return true
+        } catch {
+            guard error.code == .notFound else { throw error }
+            return false
+        }
+    }
+
+    func list(_ part: BucketPart?) async throws(ReplicaCore.Refusal) -> [ListedObject] {
+        try await node.refusing { () throws(HoldfastError) in try await bucket.list(part) }
+    }
+
+    func delete(_ names: [String]) async throws(ReplicaCore.Refusal) {
+        try await node.refusing { () throws(HoldfastError) in try await bucket.vault.delete(names) }
+    }
+}

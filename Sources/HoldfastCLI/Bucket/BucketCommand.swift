@@ -1,0 +1,215 @@
+internal import ArgumentParser
+internal import Holdfast
+
+/// `holdfast bucket`: an S3 bucket as the home of the models.
+struct BucketCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "bucket",
+        abstract: "Keep more models than one disk holds, in an S3 bucket.",
+        discussion: "Example:\n  holdfast bucket status",
+        subcommands: [SetVerb.self, Status.self, Check.self, Leave.self, TakeOver.self])
+
+    /// `bucket set URL`.
+    struct SetVerb: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "set",
+            abstract: "Move the models to a bucket. The disks become a cache.",
+            discussion: """
+                The URL names an empty prefix. The credentials are as for 'backup init'. To replace them, run this \
+                again. A node drops nothing until it has --cache-bytes.
+
+                The command prints the key once. Nobody can read the bucket without it.
+
+                Example:
+                  holdfast bucket set s3://models/cluster-1
+                """)
+
+        @Argument(help: "s3://BUCKET/PREFIX?endpoint=URL")
+        var url: String
+        @Option(help: BucketCommand.keyHelp, completion: .file())
+        var key: String?
+        @OptionGroup(title: "Global options")
+        var global: GlobalOptions
+
+        private struct Document: Encodable {
+            var url: String
+            var key: String?
+            var findings: [String]
+        }
+
+        func run() async throws {
+            guard url.hasPrefix("s3://") else {
+                throw Failure.usage("This is not the address of a bucket. Write s3://BUCKET/PREFIX?endpoint=URL.")
+            }
+            var location = try BucketCommand.location(url, key: key)
+            let newKey = key == nil ? BackupLocation.newKey() : nil
+            location.key = location.key ?? newKey
+            let setup: BucketSetup
+            do {
+                setup = try await global.withStore(showing: "bucket set") { [location] store, _ in
+                    try await store.setBucket(location, isKeyNew: newKey != nil)
+                }
+            } catch let error as HoldfastError where error.details[Store.mayHaveKeyDetail] != nil {
+                if let newKey {
+                    StandardError.text("The bucket may have been set with this key. Keep it for --key:\n  \(newKey)")
+                }
+                throw error
+            }
+            let document = Document(url: setup.url, key: setup.hasSentKey ? newKey : nil, findings: setup.findings)
+            if global.json { return StandardOutput.json(document) }
+            Report.print(["The bucket is set."] + setup.findings.map { "- " + $0 })
+            if let key = document.key {
+                Report.print([
+                    "", "This is the key. It is printed only now, and nobody can read the bucket without it.", "",
+                    "  " + key, "", "Save it in a file, and keep a copy away from the cluster.",
+                ])
+            }
+            Report.print(["", "See what the cluster does with it: holdfast bucket status"])
+        }
+    }
+
+    /// `bucket status`.
+    struct Status: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Show how much the bucket has, how much waits, and how the caches do.",
+            discussion: "Example:\n  holdfast bucket status")
+
+        @OptionGroup(title: "Global options")
+        var global: GlobalOptions
+
+        private struct Document: Encodable {
+            var bucket: BucketStatus?
+
+            func encode(to encoder: any Encoder) throws {
+                var object = encoder.singleValueContainer()
+                try object.encode(["bucket": bucket])
+            }
+        }
+
+        func run() async throws {
+            let status = try await global.withStore { try await $0.bucketStatus() }
+            if global.json { return StandardOutput.json(Document(bucket: status)) }
+            Report.print(status?.lines ?? ["The cluster has no bucket, so every node holds everything."])
+        }
+    }
+
+    /// `bucket check`.
+    struct Check: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Look for missing and damaged objects, and delete unused ones.",
+            discussion: """
+                The leader does the same every week. The status is 1 if an object is bad.
+
+                Example:
+                  holdfast bucket check --all
+                """)
+
+        @Flag(help: "Also read every object. Without it, only names and sizes are compared.")
+        var all = false
+        @OptionGroup(title: "Global options")
+        var global: GlobalOptions
+
+        func run() async throws {
+            let found = try await global.withStore(showing: "bucket check") { store, _ in
+                try await store.checkBucket(readingAll: all)
+            }
+            if global.json {
+                StandardOutput.json(found)
+            } else {
+                let checked = "\(all ? "Read" : "Listed") \(Report.count(found.objects, "object"))"
+                Report.print([
+                    "\(checked), and deleted \(found.deletedObjects) that nothing needed.",
+                    found.badObjects == 0
+                        ? "Nothing is wrong."
+                        : "FAILED: Missing, damaged or archived: \(found.badObjects). The leader stores again what a node "
+                            + "or the other site has. See what is left with: holdfast status",
+                ])
+            }
+            if found.badObjects > 0 { throw ExitCode(ExitStatus.failed) }
+        }
+    }
+
+    /// `bucket leave`.
+    struct Leave: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Bring all models back to every disk, and stop using the bucket.",
+            discussion: """
+                It refuses if the models do not fit on a node's disk. If you interrupt it, the nodes go on. To stay \
+                after all, run 'bucket set' again. The objects in the bucket are not deleted.
+
+                Example:
+                  holdfast bucket leave
+                """)
+
+        @OptionGroup(title: "Global options")
+        var global: GlobalOptions
+
+        /// How long the command waits for a node that gets no further.
+        private static let patience = Duration.seconds(20)
+
+        func run() async throws {
+            let url = try await global.withStore(showing: "bucket leave") { store, _ in
+                let url = try await store.bucketStatus()?.url
+                try await store.leaveBucket()
+                var (used, since) = ([UInt64?](), ContinuousClock.now)
+                while let status = try await store.bucketStatus() {
+                    guard status.isLeaving else {
+                        throw HoldfastError(.preconditionFailed, "Somebody has set the bucket again, so it stays.")
+                    }
+                    let now = status.nodes.map(\.cacheBytes)
+                    if exchange(&used, with: now) != now { since = .now }
+                    if let obstacle = status.obstacles.first, since.duration(to: .now) > Self.patience {
+                        throw HoldfastError(
+                            .unavailable, "The cluster has not left the bucket yet, and keeps trying. \(obstacle)")
+                    }
+                    try await Task.sleep(for: .milliseconds(250))
+                }
+                return url ?? ""
+            }
+            if global.json { return StandardOutput.json(["url": url]) }
+            Report.print([
+                "Every node has all models on its disk, and --cache-bytes no longer counts.",
+                "The objects are still in \(url). Delete them unless another cluster or a backup without models needs them.",
+            ])
+        }
+    }
+
+    /// `bucket take-over`.
+    struct TakeOver: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Let a restored, recovered or copied cluster write to its bucket.",
+            discussion: """
+                Do this only if the former cluster is gone for good. This cluster then deletes every object that it \
+                does not need, so the former one loses its models. A restored cluster needs the key and the credentials.
+
+                Example:
+                  holdfast bucket take-over --key bucket.key
+                """)
+
+        @Option(help: BucketCommand.keyHelp, completion: .file())
+        var key: String?
+        @OptionGroup(title: "Global options")
+        var global: GlobalOptions
+
+        func run() async throws {
+            let setup = try await global.withStore(showing: "bucket take-over") { store, _ in
+                guard let url = try await store.bucketStatus()?.url else {
+                    throw HoldfastError(
+                        .notFound, "The cluster has no bucket. Give it one with: holdfast bucket set URL")
+                }
+                return try await store.takeOverBucket(try BucketCommand.location(url, key: key))
+            }
+            if global.json { return StandardOutput.json(["url": setup.url]) }
+            Report.print(["This cluster owns \(setup.url) now."] + setup.findings.map { "- " + $0 })
+        }
+    }
+
+    private static let keyHelp = ArgumentHelp(
+        "The key that 'bucket set' has printed, or your own from age-keygen.", valueName: "file")
+
+    private static func location(_ url: String, key: String?) throws -> BackupLocation {
+        var options = try RepositoryOptions.parse([])
+        options.key = key
+        return try options.location(url)
+    }
+}

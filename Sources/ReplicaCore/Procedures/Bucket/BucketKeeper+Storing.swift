@@ -1,0 +1,111 @@
+// Moving chunks into the bucket.
+extension BucketKeeper {
+    /// Stores what has waited long enough, and everything if a cache is full. It tells the cluster while that fails.
+    func keepStoring() async {
+        var served: [UInt64] = []
+        let interval = min(settings.delayMilliseconds / 2, settings.lookMilliseconds)
+        await whileLeading("store chunks in the bucket", every: interval) { _, record in
+            [record.hurries]
+        } work: { record, failures throws(Refusal) in
+            guard !record.isLeaving else { return }
+            let hurries = [record.number, record.hurries]
+            do throws(Refusal) {
+                try await storeWaiting(record, isHurried: hurries != served)
+            } catch {
+                let isNews = failures > 0 && error.code != .notLeader && error != .bucketChanged
+                if isNews, node.state.bucket?.trouble.isEmpty == true {
+                    try await propose(.trouble(error.message), record)
+                }
+                throw error
+            }
+            served = hurries
+            if !record.trouble.isEmpty { try await propose(.trouble(""), record) }
+        }
+    }
+
+    private func storeWaiting(_ record: BucketRecord, isHurried: Bool) async throws(Refusal) {
+        let bucket = record.isOwn ? try await host.open(record) : nil
+        if let bucket { try await renewClaim(record, bucket) }
+        var hasStored = true
+        while exchange(&hasStored, with: false) {
+            let (open, now) = (node.state.uploads.all, node.clocks.timeOfDay / 1_000_000)
+            for upload in try await read(record, { try $0.waitingUploads(open: open, in: $1) }) {
+                // A time in the future comes from a wrong clock, and must not keep a version waiting.
+                guard isHurried || now < upload.time || now - upload.time >= settings.delayMilliseconds else {
+                    continue
+                }
+                if let bucket, try await store(upload, record, bucket) { hasStored = true }
+                try await markIfWhole(upload, record)
+            }
+        }
+    }
+
+    /// Stores the chunks of an upload that need it and that a member has. Returns whether there were any.
+    private func store(_ upload: LiveUpload, _ record: BucketRecord, _ bucket: any OpenBucket) async throws(Refusal)
+        -> Bool
+    {
+        var (next, hasStored) = (UInt64?.some(0), false)
+        while let first = next {
+            let lacking: [ChunkID]
+            (lacking, next) = try await self.lacking(in: upload, from: first, since: nil, record)
+            guard !lacking.isEmpty else { continue }
+            for chunks in try await host.obtainable(lacking).pieces(of: settings.batch) {
+                guard try await read(record, { try upload.isLive(in: $1) }) else { return hasStored }
+                let now = try await renewClaim(record, bucket)
+                // Keeps (1).
+                let objects = chunks.map { BucketObject(chunk: $0, generation: now.generation, random: host.random()) }
+                let (rows, failure) = await objects.gather(window: settings.window) { object throws(Refusal) in
+                    try await bucket.store(object)
+                }
+                if !rows.isEmpty {
+                    // If a listing has begun meanwhile, the command is refused, and the next pass stores them again.
+                    hasStored = true
+                    let isTaken = try await propose(.stored(batch: now.batches, rows), now)
+                    if isTaken { try await renewClaim(record, bucket) }
+                    if isTaken, failure == nil, !now.trouble.isEmpty { try await propose(.trouble(""), now) }
+                }
+                if let failure { throw failure }
+            }
+        }
+        return hasStored
+    }
+
+    /// Saves every later look at the chunks of this upload.
+    private func markIfWhole(_ upload: LiveUpload, _ record: BucketRecord) async throws(Refusal) {
+        guard let revision = upload.revision else { return }
+        let losses = try await read(record) { now, _ in now.losses }
+        var next: UInt64? = 0
+        while let first = next {
+            let page = try await lacking(in: upload, from: first, since: revision, record)
+            guard page.chunks.isEmpty else { return }
+            next = page.next
+        }
+        try await propose(.whole(upload.id, number: upload.number, losses: losses), record)
+    }
+
+    /// The chunks in one page of an upload's list whose rows do not count, and where the next page begins.
+    private func lacking(
+        in upload: LiveUpload, from first: UInt64, since revision: UInt64?, _ record: BucketRecord
+    ) async throws(Refusal) -> (chunks: [ChunkID], next: UInt64?) {
+        try await read(record) { now, rows in
+            let page = try ModelReader.chunks(
+                of: upload.id, number: upload.number, from: first, limit: Limits.bucketBatchMax * 4, rows: rows)
+            var (chunks, seen) = ([ChunkID](), Set<ChunkID>())
+            for (_, chunk) in page where seen.insert(chunk).inserted {
+                if try now.countingRow(of: chunk, since: revision, in: rows) == nil { chunks.append(chunk) }
+            }
+            return (chunks, page.last.map { $0.ordinal + 1 })
+        }
+    }
+
+    /// Confirms the cluster's claim, and makes it show the newest progress. Returns the newest record.
+    @discardableResult
+    private func renewClaim(_ record: BucketRecord, _ bucket: any OpenBucket) async throws(Refusal) -> BucketRecord {
+        let (now, claims) = try await confirm(record, bucket)
+        if claims.max() != now.ownClaim { try await bucket.put(now.ownClaim) }
+        // The highest claim that was listed stays, because the put may be lost.
+        let older = claims.sorted().dropLast()
+        if !older.isEmpty { try await bucket.delete(older.map { bucket.name(of: $0) }) }
+        return now
+    }
+}

@@ -1,0 +1,79 @@
+/// What `BucketKeeper` needs besides the services of a node.
+package protocol BucketServices: Sendable {
+    associatedtype Node: Services
+
+    var node: Node { get }
+    /// A number that nobody has drawn before.
+    func random() -> UInt64
+    /// The bucket of a record. Throws if this node lacks its key.
+    func open(_ record: BucketRecord) async throws(Refusal) -> any OpenBucket
+    /// Those of the chunks that some member has on its disk.
+    func obtainable(_ chunks: [ChunkID]) async throws(Refusal) -> [ChunkID]
+    /// Whether a reader at this node needs the chunk, whatever the rows say.
+    func isHeld(_ chunk: ChunkID) -> Bool
+    /// Whether this cluster runs on copies of another one's directories; nil if that is not known yet.
+    func isCopy(of record: BucketRecord) async throws(Refusal) -> Bool?
+    /// Whether a member has had every chunk on its disk since the leaving of this generation began.
+    func hasEverything(_ member: UInt64, generation: UInt64) async -> Bool
+}
+
+/// A bucket with its key. It may lose, repeat and delay any put and any deletion.
+package protocol OpenBucket: Sendable {
+    func name(of object: BucketObject) -> String
+    func name(of claim: BucketClaim) -> String
+    func claims() async throws(Refusal) -> [BucketClaim]
+    func put(_ claim: BucketClaim) async throws(Refusal)
+    /// Puts a chunk from some member's disk, and reads it back. Nil if no member gives the chunk.
+    func store(_ object: BucketObject) async throws(Refusal) -> BucketRow?
+    /// Reads an object. False if it is missing, damaged or archived.
+    func isWhole(_ object: BucketObject) async throws(Refusal) -> Bool
+    /// The objects of the chunks in one part, or of all chunks.
+    func list(_ part: BucketPart?) async throws(Refusal) -> [ListedObject]
+    func delete(_ names: [String]) async throws(Refusal)
+}
+
+/// The chunks that begin with the same twelve bits. The names of their objects begin alike too, so a listing and the
+/// rows can be compared part by part.
+package struct BucketPart: Sendable, Hashable {
+    package static let all = (0..<4_096).map(BucketPart.init)
+
+    package let number: UInt64
+
+    private init(_ number: Int) { self.number = UInt64(number) }
+    package init(of chunk: ChunkID) { number = chunk.word0 >> 52 }
+
+    var first: ChunkID { ChunkID(number << 52, 0, 0, 0) }
+    var last: ChunkID { ChunkID(number << 52 | .max >> 12, .max, .max, .max) }
+}
+
+/// One line of a listing.
+package struct ListedObject: Sendable {
+    package var name: String
+    package var generation: UInt64
+    package var random: UInt64
+    /// Nil if it is archived.
+    package var readableBytes: UInt64?
+
+    package init(name: String, generation: UInt64, random: UInt64, readableBytes: UInt64?) {
+        (self.name, self.generation, self.random, self.readableBytes) = (name, generation, random, readableBytes)
+    }
+}
+
+/// The pace of a `BucketKeeper`. No decision about an object depends on it.
+package struct BucketSettings: Sendable {
+    /// How long a version waits before it is stored, unless a cache is full.
+    package var delayMilliseconds: UInt64 = 600_000
+    /// How often the bucket is listed, and how long after one reading of all objects the next begins.
+    package var checkMilliseconds: UInt64 = 7 * 86_400_000
+    package var readBytesPerSecond: UInt64 = 4 << 20
+    /// How often the leader sees whether the state asks for work, and how often it looks without a reason.
+    package var tickMilliseconds: UInt64 = 100
+    package var lookMilliseconds: UInt64 = 30_000
+    /// Up to so many objects, one listing covers all parts.
+    package var listedAtOnceMax: UInt64 = 200_000
+    /// Objects under way at once, and objects in one `stored` command.
+    package var window = 8
+    package var batch = 32
+
+    package init() {}
+}
