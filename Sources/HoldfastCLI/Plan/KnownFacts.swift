@@ -25,6 +25,10 @@ struct KnownFacts: Equatable {
     var drillsFailed: Int?
     /// How long a test restore takes.
     var drillSeconds: Double?
+    /// Whether a bucket holds the models.
+    var hasBucket = false
+    /// The largest cache of a node; nil if one has no limit.
+    var cacheBytes: UInt64?
 
     /// Takes the repository that has the newest backup. A schedule that does not run protects nothing.
     mutating func take(_ repositories: [BackupRepository]) {
@@ -56,6 +60,17 @@ struct KnownFacts: Equatable {
                 let site = try await store.siteStatus()
                 facts.hasStandby = [.primary, .standby].contains(site.role) && !site.peer.isEmpty && !site.isReplaced
                 facts.standbyLagSeconds = site.recoveryPointSeconds
+                do throws(HoldfastError) {
+                    if let bucket = try await store.bucketStatus(), !bucket.isLeaving {
+                        let limits = bucket.nodes.filter(\.answers).map(\.cacheBytesMax)
+                        (facts.hasBucket, facts.cacheBytes) = (
+                            true, limits.contains(nil) ? nil : limits.compactMap(\.self).max()
+                        )
+                    }
+                } catch {
+                    // A node of an earlier release has no bucket, and does not know the question.
+                    guard error.code == .incompatible || error.code == .permissionDenied else { throw error }
+                }
                 do throws(HoldfastError) {
                     facts.take(try await store.backupRepositories())
                 } catch {

@@ -42,6 +42,7 @@ extension PlanDocument {
         table.add(["quorum lost", PlanUnits.probability(protection.quorumLost)])
         table.add(["newest writes lost", PlanUnits.probability(protection.newestWritesLost)])
         table.add(["all disks lost", PlanUnits.probability(protection.allDisksLost)])
+        if let bucket = setup.bucket { table.add(["bucket or its key lost", PlanUnits.probability(bucket.loss)]) }
         table.add(["data lost for good, also by mistake", dataLost])
         return table.lines
     }
@@ -107,6 +108,11 @@ extension PlanDocument {
         }
         if ([protection] + changes.map(\.protection)).contains(where: { $0.backupFails == nil }) {
             lines.append("Without a test restore (--drills-passed), nobody knows whether a backup helps.")
+        }
+        if setup.bucket != nil {
+            lines.append(
+                "Each node keeps \(PlanUnits.bytes(setup.nodeBytes)). The bucket is no backup, and its outages are not counted."
+            )
         }
         if setup.hasStandby, setup.standbyLagSeconds == nil {
             lines.append("Read the recovery point at the standby, and give it with --standby-lag.")

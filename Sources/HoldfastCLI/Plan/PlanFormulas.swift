@@ -19,7 +19,7 @@ struct PlanFormulas {
         return [
             "Disks. \"a or b\" means a + b - a × b.",
             "  λ = -ln(1 - disk failures) = \(rates.map(text).joined(separator: ", ")) a year",
-            "  copy = \(PlanUnits.bytes(setup.bytes)) / (0.7 × \(Units.rate(setup.bytesPerSecond))) "
+            "  copy = \(PlanUnits.bytes(setup.nodeBytes)) / (0.7 × \(Units.rate(setup.bytesPerSecond))) "
                 + "= \(span(setup.copySeconds))",
             "  μ = 1 / max(repair \(span(setup.repairSeconds)), copy) = \(repairs) a year",
             "  T(k) = t(0) + … + t(k-1) is the mean time until k disks are gone at once.",
@@ -45,11 +45,16 @@ struct PlanFormulas {
             ? "1, because there are no backups"
             : result.backupFails == nil ? "unknown, because there was no drill" : "\(drills) = \(fails)"
         let standby = text(setup.hasStandby ? setup.standbyFails : 1)
+        let lost =
+            setup.bucket.map {
+                ("(all disks lost or bucket loss)", "(\(text(result.allDisksLost)) or \(text($0.loss)))")
+            }
+            ?? ("all disks lost", text(result.allDisksLost))
         return [
             "Data",
             "  backup fails = \(backup)",
-            "  data lost = ((all disks lost × standby fails) or mistakes) × backup fails",
-            "    = ((\(text(result.allDisksLost)) × \(standby)) or \(text(setup.mistakes))) × \(fails) "
+            "  data lost = ((\(lost.0) × standby fails) or mistakes) × backup fails",
+            "    = ((\(lost.1) × \(standby)) or \(text(setup.mistakes))) × \(fails) "
                 + "= \(result.dataLost.map(text) ?? "unknown")",
         ]
     }
@@ -88,13 +93,17 @@ struct PlanFormulas {
     }
 
     private var cost: [String] {
-        let (machines, size) = (setup.nodes * setup.sites, text(setup.bytes / 1e12))
+        let (machines, size) = (setup.nodes * setup.sites, text(setup.nodeBytes / 1e12))
         let backups = text(setup.hasBackups ? setup.backupBytes / 1e12 : 0)
+        let inBuckets = "+ \(text(setup.bucketBytes / 1e12)) TB"
+        let (stored, paid) =
+            setup.bucket.map { ("\(inBuckets) in buckets ", "\(inBuckets) × \(text($0.price)) ") } ?? ("", "")
         return [
             "Storage and cost",
-            "  storage = \(machines) × \(size) TB + \(backups) TB of backups = \(PlanUnits.bytes(result.storageBytes))",
+            "  storage = \(machines) × \(size) TB \(stored)+ \(backups) TB of backups "
+                + "= \(PlanUnits.bytes(result.storageBytes))",
             "  cost = \(machines) × (\(text(setup.nodePrice)) + \(size) TB × \(text(setup.diskPrice))) "
-                + "+ \(backups) TB × \(text(setup.backupPrice)) = \(text(result.monthlyCost)) a month",
+                + "\(paid)+ \(backups) TB × \(text(setup.backupPrice)) = \(text(result.monthlyCost)) a month",
         ]
     }
 }

@@ -51,8 +51,18 @@ struct PlanOptions: ParsableArguments {
     var drillsFailed: String?
     @Option(parsing: .unconditional, help: ArgumentHelp("How long a test restore takes.", valueName: "time"))
     var drillTakes: String?
-    @Option(parsing: .unconditional, help: ArgumentHelp("The size of the data on one node.", valueName: "size"))
+    @Option(parsing: .unconditional, help: ArgumentHelp("The size of the data, counted once.", valueName: "size"))
     var size: String?
+    @Flag(inversion: .prefixedNo, exclusivity: .exclusive, help: "Whether a bucket holds the models.")
+    var bucket: Bool?
+    @Option(parsing: .unconditional, help: ArgumentHelp("With a bucket: what one node keeps.", valueName: "size"))
+    var cacheBytes: String?
+    @Option(
+        parsing: .unconditional,
+        help: ArgumentHelp("How likely the bucket or its key is lost in a year.", valueName: "percent"))
+    var bucketLoss: String?
+    @Option(parsing: .unconditional, help: ArgumentHelp("The monthly price of 1 TB in the bucket.", valueName: "price"))
+    var bucketPrice: String?
     @Option(
         parsing: .unconditional,
         help: ArgumentHelp(
@@ -86,7 +96,7 @@ extension PlanOptions {
             try inputs.choose(option, kind, given, known: known, assumed: assumed, matters: hasBackups)
         }
         let (passed, failed) = (backups.drillsPassed.map { Double($0) }, backups.drillsFailed.map { Double($0) })
-        let setup = try PlanSetup(
+        var setup = try PlanSetup(
             diskFailures: disks,
             repairSeconds: inputs.choose("repair", .time, repair, assumed: 86_400),
             stopEverySeconds: inputs.choose("stop-every", .time, stopEvery, assumed: 720 * 3_600),
@@ -108,7 +118,26 @@ extension PlanOptions {
             nodePrice: inputs.choose("node-price", .price, nodePrice, assumed: 100),
             diskPrice: inputs.choose("disk-price", .price, diskPrice, assumed: 50),
             backupPrice: inputs.choose("backup-price", .price, backupPrice, assumed: 10))
+        setup.bucket = try bucket(with: known, bytes: bytes, &inputs)
         return (setup, inputs.all)
+    }
+
+    private func bucket(with known: KnownFacts, bytes: Double, _ inputs: inout PlanInputs) throws(Failure)
+        -> PlanSetup.Bucket?
+    {
+        let isDescribed = cacheBytes != nil || bucketLoss != nil || bucketPrice != nil
+        guard bucket != false || !isDescribed else {
+            throw .usage("Give either --no-bucket, or --cache-bytes, --bucket-loss and --bucket-price, not both.")
+        }
+        guard bucket ?? (isDescribed || known.hasBucket) else { return nil }
+        inputs.note("bucket", "", bucket != nil || isDescribed ? .given : .cluster)
+        // A node without a limit keeps everything.
+        let assumed = known.hasBucket ? bytes : min(bytes, 1e12)
+        return try PlanSetup.Bucket(
+            cacheBytes: inputs.choose(
+                "cache-bytes", .size, cacheBytes, known: known.cacheBytes.map { Double($0) }, assumed: assumed),
+            loss: inputs.choose("bucket-loss", .share, bucketLoss, assumed: 0.001),
+            price: inputs.choose("bucket-price", .price, bucketPrice, assumed: 20))
     }
 
     private func disks(with known: KnownFacts, _ inputs: inout PlanInputs) throws(Failure) -> [Double] {

@@ -39,7 +39,7 @@ struct PlanSetup: Encodable, Equatable {
     /// How long a restore takes.
     var drillSeconds: Double
 
-    /// The size of the data on one node.
+    /// The size of the data, counted once.
     var bytes: Double
     /// The slowest of disk, network and backup target.
     var bytesPerSecond: Double
@@ -49,6 +49,17 @@ struct PlanSetup: Encodable, Equatable {
     var diskPrice: Double
     /// The monthly price of a terabyte of backups.
     var backupPrice: Double
+    /// Nil if every node holds everything. Each site has its own.
+    var bucket: Bucket?
+
+    struct Bucket: Encodable, Equatable {
+        /// The most that one node keeps of the models.
+        var cacheBytes: Double
+        /// The probability that the bucket or its key is lost within a year.
+        var loss: Double
+        /// The monthly price of a terabyte.
+        var price: Double
+    }
 }
 
 extension PlanSetup {
@@ -60,8 +71,12 @@ extension PlanSetup {
     var hasBackups: Bool { backupIntervalSeconds != nil || archiveIntervalSeconds != nil }
     /// For each voter, the lost disks a year.
     var diskRates: [Double] { diskFailures.map(Reliability.expected(probability:)) }
-    /// The time to copy all data to one node.
-    var copySeconds: Double { Reliability.copySeconds(bytes: bytes, bytesPerSecond: bytesPerSecond) }
+    /// The size of the data on one node. With a bucket, that is its cache, and 150 bytes of rows for each 4 MiB.
+    var nodeBytes: Double { bucket.map { min($0.cacheBytes, bytes) + bytes * 150 / 4_194_304 } ?? bytes }
+    /// The size of the data in the buckets of all sites, before packing.
+    var bucketBytes: Double { bucket == nil ? 0 : bytes * Double(sites) }
+    /// The time to copy all data of one node.
+    var copySeconds: Double { Reliability.copySeconds(bytes: nodeBytes, bytesPerSecond: bytesPerSecond) }
     /// The repair time that counts: no repair is faster than the copy of the data.
     var effectiveRepairSeconds: Double { max(repairSeconds, copySeconds) }
 

@@ -24,7 +24,7 @@ struct Protection: Encodable {
     var recoveries: [Recovery]
     /// The time until a stopped node works again, or another node in its place.
     var nodeRecoverySeconds: Double
-    /// The bytes on all nodes of all sites, and in the backups.
+    /// The bytes on all nodes and in the buckets of all sites, and in the backups.
     var storageBytes: Double
     /// The price of nodes and storage.
     var monthlyCost: Double
@@ -44,7 +44,9 @@ struct Protection: Encodable {
         newestWritesLost = max(allDisksLost, lost(Reliability.quorum(of: nodes), share: share))
 
         // Replicas and a standby copy a mistake, so only a backup helps against it.
-        let atMost = Reliability.either(allDisksLost * (setup.hasStandby ? setup.standbyFails : 1), setup.mistakes)
+        // The disks have the names, and the bucket has the bytes. So the site needs both.
+        let siteLost = setup.bucket.map { [allDisksLost] in Reliability.either(allDisksLost, $0.loss) } ?? allDisksLost
+        let atMost = Reliability.either(siteLost * (setup.hasStandby ? setup.standbyFails : 1), setup.mistakes)
         dataLostAtMost = atMost
         backupFails =
             setup.hasBackups ? Reliability.nextDrillFails(passed: setup.drillsPassed, failed: setup.drillsFailed) : 1
@@ -65,8 +67,9 @@ struct Protection: Encodable {
 
         let machines = Double(nodes * setup.sites)
         let backupBytes = setup.hasBackups ? setup.backupBytes : 0
-        storageBytes = machines * setup.bytes + backupBytes
-        let perMachine = setup.nodePrice + setup.bytes / 1e12 * setup.diskPrice
-        monthlyCost = machines * perMachine + backupBytes / 1e12 * setup.backupPrice
+        storageBytes = machines * setup.nodeBytes + setup.bucketBytes + backupBytes
+        let perMachine = setup.nodePrice + setup.nodeBytes / 1e12 * setup.diskPrice
+        let bucketCost = setup.bucketBytes / 1e12 * (setup.bucket?.price ?? 0)
+        monthlyCost = machines * perMachine + bucketCost + backupBytes / 1e12 * setup.backupPrice
     }
 }
