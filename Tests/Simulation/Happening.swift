@@ -35,6 +35,8 @@ enum Happening {
     /// An earlier state of a node's disk is put back.
     case setBack(NodeID)
     case weatherEnds(FaultKind, UInt64)
+    /// A put or a deletion reaches the bucket late.
+    case bucket(() -> Void)
     case operate
     case calm
     case verdict
@@ -98,6 +100,7 @@ enum Happening {
         case .resume: 29
         case .setBack: 30
         case .alarm: 31
+        case .bucket: 32
         }
     }
 }

@@ -16,7 +16,7 @@ extension Process {
     /// Which chunks of an open upload are here.
     func have(_ upload: UploadID, _ ticket: Ticket) {
         guard let info = openUpload(upload) else { return world.answer(ticket, .notNamed, from: id) }
-        let here = list(upload, info.number, from: 0, limit: .max).map { node.chunks.holds($0.id) }
+        let here = list(upload, info.number, from: 0, limit: .max).map { isSafe($0.id, since: nil) }
         world.answer(ticket, .have(here), from: id)
     }
 
@@ -70,7 +70,7 @@ extension Process {
         guard let info = openUpload(upload) else { return nil }
         var missing: UInt64 = 0
         let chunks = list(upload, info.number, from: 0, limit: .max)
-        for chunk in chunks where !node.chunks.holds(chunk.id) {
+        for chunk in chunks where !isSafe(chunk.id, since: nil) {
             missing += 1
             fetch(chunk.id)
         }
@@ -132,6 +132,7 @@ extension Process {
 
     func fetch(_ chunk: ChunkID) {
         guard !fetching.contains(chunk) else { return }
+        if canRead(chunk), world.bucket?.dice.chance(perMille: 500) == true { return write(chunk, for: nil) }
         let others = raft.confState.members.filter { $0 != id }
         guard !others.isEmpty else { return }
         world.send(.chunkAsk(chunk), id, world.dice.pick(others))
@@ -155,6 +156,7 @@ extension Process {
             leader.propose(Envelope(time: 0, command: command).encoded(), .nobody)
         }
         sweepChunks()
+        careForBucket()
     }
 
     private var keptModels: [StoredVersion] {
@@ -163,8 +165,10 @@ extension Process {
 
     /// The chunks that published versions name, and this node lacks.
     func missingChunks() -> [ChunkID] {
-        keptModels.flatMap { list($0.record.upload, $0.record.uploadNumber, from: 0, limit: .max) }
-            .map(\.id).filter { !node.chunks.holds($0) }
+        keptModels.flatMap { model in
+            list(model.record.upload, model.record.uploadNumber, from: 0, limit: .max).map(\.id)
+                .filter { !isSafe($0, since: model.publishedRevision) }
+        }
     }
 
     /// Marks what nothing names; it is looked at again immediately before it goes.
@@ -189,7 +193,7 @@ extension Process {
 
     // MARK: rows
 
-    private func isNamed(_ chunk: ChunkID) -> Bool {
+    func isNamed(_ chunk: ChunkID) -> Bool {
         read(false) { rows throws(RowError) in try Pins.isPinned(chunk, at: applier.readPoint, rows: rows) }
     }
 
@@ -208,7 +212,7 @@ extension Process {
         read([]) { rows throws(RowError) in try ModelReader.list(at: applier.readPoint, rows: rows) }
     }
 
-    private func read<Value>(_ otherwise: Value, _ body: (borrowing SimulatedRows) throws(RowError) -> Value) -> Value {
+    func read<Value>(_ otherwise: Value, _ body: (borrowing SimulatedRows) throws(RowError) -> Value) -> Value {
         do throws(RowError) {
             return try body(rows)
         } catch {

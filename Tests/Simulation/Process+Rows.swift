@@ -47,7 +47,10 @@ extension Process {
             .applied(
                 Engine.Applied(
                     state: applier.replicated, outcomes: output.outcomes, configurations: output.configurations)))
+        let isNewest = world.bucket.map { appliedIndex > $0.newest.index } == true
+        if isNewest { world.bucket?.newest = (appliedIndex, rows) }
         noteChunks(output)
+        if isNewest, output.hasForgotten { world.checkHolders(of: world.newestMembers) }
         for outcome in output.configurations { world.checkConfigured(outcome, self) }
         sweep.applied(output)
         sweepStep()

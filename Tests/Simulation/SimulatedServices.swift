@@ -57,7 +57,13 @@ final class SimulatedServices: MemberServices, @unchecked Sendable {
         if ended == nil, world.dice.chance(perMille: 50) { _ = await sleeps(.microseconds(world.dice.below(20_000))) }
         guard ended == nil else { throw .stopping }
         do {
-            return try body(process.rows)
+            let value = try body(process.rows)
+            // The answer may be old when it arrives.
+            if let bucket = world.bucket, !world.isCalm, bucket.dice.chance(perMille: 30) {
+                _ = await sleeps(.microseconds(bucket.dice.below(1_500_000)))
+                guard ended == nil else { throw Refusal.stopping }
+            }
+            return value
         } catch let refusal as Refusal {
             throw refusal
         } catch QueryError.refused(let refusal) {

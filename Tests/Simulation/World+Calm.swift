@@ -76,11 +76,12 @@ extension World {
             }
             for model in process.models() where model.record.state != .freed {
                 for chunk in process.list(model.record.upload, model.record.uploadNumber, from: 0, limit: .max)
-                where !node(process.id).chunks.holds(chunk.id) {
+                where !process.isSafe(chunk.id, since: model.publishedRevision) {
                     return "node \(process.id) lacks chunk \(chunk.id.word3) of \(model.name)@\(model.version)"
                 }
             }
         }
+        if let objection = self.objection(ofBucketAt: leader) { return objection }
         return checks.committed.last == last ? nil : "of \(last) entries \(checks.committed.last) are committed"
     }
 }

@@ -152,7 +152,7 @@ extension World {
         if hasSpares, members.everyone.contains(where: { $0 != node.id && !self.node($0).isSound }) { return false }
         let left = nodes.filter { $0.id != node.id && $0.isSound }.map(\.id)
         guard members.isQuorum(left), isSettled(members) || areAQuorumAnywhere(left, members) else { return false }
-        return checks.published.survives(without: node.id, members) { self.node($0).chunks.holds($1) }
+        return checks.published.survives(without: node.id, members) { self.holds($1, at: $0) }
     }
 
     /// Whether a leader says that the members are these, and stay so.

@@ -21,7 +21,9 @@ extension World {
         for node in nodes where node.id != survivor.id && !node.isGone { lose(node) }
         crash(survivor, restartAfter: nil)
         do {
+            if let backup = bucket?.backup, own.chance(perMille: 500) { try restore(survivor, from: backup) }
             try refound(survivor)
+            try inheritBucket(survivor)
         } catch {
             fail("node \(survivor.id) cannot be recovered: \(error)")
         }
@@ -29,6 +31,20 @@ extension World {
         survivor.isSetBack = true
         schedule(.start(survivor.id, survivor.life), after: own.between(6_000_000, 9_000_000))
         return true
+    }
+
+    /// Gives a node these rows, and an empty log behind them.
+    func replaceDisk(of node: SimulatedNode, with rows: SimulatedRows) throws {
+        let state = try AppliedState(loading: rows)
+        (node.disk, node.durable, node.durableRows, node.inFlight) = (
+            SimulatedDisk(), DurableLog(), rows, (.max, false)
+        )
+        try LogStore.format(
+            directory: "", identity: node.id, options: logOptions(node),
+            after: EntryID(term: state.term, index: state.index), hardState: HardState(term: state.term))
+        node.disk.complete()
+        node.durable.reset(to: state.index, state.term)
+        node.durable.wrote(HardState(term: state.term), [])
     }
 
     /// Every cluster of the product raises its features and names its history soon after the first start.

@@ -19,6 +19,8 @@ package final class World {
     let faultsMax: Int
     /// Whether spares replace the lost voters, instead of an operator.
     let hasSpares: Bool
+    /// Nil if the disks alone hold the chunks.
+    let bucket: SimulatedBucket?
     /// When a leader first proposed each spare as a voter.
     var firstChosen: [NodeID: Instant] = [:]
     let teller: ((String) -> Void)?
@@ -63,7 +65,11 @@ package final class World {
     var recoveredThrough: [UInt64] = []
 
     /// Makes the world of a seed; `teller` gets its story, line by line.
-    package init(seed: UInt64, faultsMax: Int = .max, hasSpares: Bool = false, teller: ((String) -> Void)? = nil) {
+    package init(
+        seed: UInt64, faultsMax: Int = .max, hasSpares: Bool = false, hasBucket: Bool = false,
+        teller: ((String) -> Void)? = nil
+    ) {
+        bucket = hasBucket ? SimulatedBucket(seed: seed) : nil
         self.seed = seed
         self.faultsMax = faultsMax
         self.hasSpares = hasSpares
@@ -74,6 +80,7 @@ package final class World {
         var dice = Dice(seed: seed)
         var climate = Climate(&dice)
         if hasSpares { climate.prepareForSpares(seed: seed, isQuiet: faultsMax == 0) }
+        if hasBucket { climate.prepareForBucket(seed: seed) }
         self.climate = climate
         faultDice = dice.split()
         self.dice = dice.split()
@@ -88,7 +95,9 @@ package final class World {
     }
 
     /// Makes one of two sites, whose time, customers and calm are those of the pair.
-    init(_ place: Int, of sites: TwoSites, climate: Climate, seed: UInt64, teller: ((String) -> Void)?) {
+    init(_ place: Int, of sites: TwoSites, climate: Climate, seed: UInt64, hasBucket: Bool, teller: ((String) -> Void)?)
+    {
+        bucket = hasBucket ? SimulatedBucket(seed: seed) : nil
         self.seed = seed
         self.climate = climate
         self.teller = teller
@@ -173,6 +182,7 @@ package final class World {
             let node = node(id)
             if node.process == nil, node.life == life, !node.isGone { start(node) }
         case .fault: strike()
+        case .bucket(let land): land()
         case .setBack(let id): setBack(node(id))
         case .weatherEnds(let kind, let number): endWeather(kind, number)
         case .operate: if hasSpares { keepSpares() } else { operate() }

@@ -13,6 +13,8 @@ struct Options {
     var hasSites = false
     /// Spares replace the lost voters.
     var hasSpares = false
+    /// Each site may keep its chunks in a bucket.
+    var hasBucket = false
     /// Run seeds in this process, up to the first that fails.
     var isWorker = false
 
@@ -24,6 +26,7 @@ struct Options {
             case "--trace": tells = true
             case "--sites": hasSites = true
             case "--spares": hasSpares = true
+            case "--bucket": hasBucket = true
             case "--worker": isWorker = true
             case "--seeds": seeds = Self.number(name, &rest)
             case "--from": from = Self.number(name, &rest)
@@ -43,7 +46,7 @@ struct Options {
 
     private static func fail(_ message: String) -> Never {
         say(
-            "\(message)\nusage: simulate [--sites | --spares] --seeds N [--from S] [--minutes M] | [--sites | --spares] --only SEED [--faults-max K] [--trace]"
+            "\(message)\nusage: simulate [--sites | --spares] [--bucket] --seeds N [--from S] [--minutes M] | [--sites | --spares] [--bucket] --only SEED [--faults-max K] [--trace]"
         )
         exit(64)
     }

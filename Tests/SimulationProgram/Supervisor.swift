@@ -8,7 +8,10 @@ struct Supervisor {
     private let options: Options
 
     /// What makes a child run the same kind of world.
-    private var kind: [String] { options.hasSites ? ["--sites"] : options.hasSpares ? ["--spares"] : [] }
+    private var kind: [String] {
+        (options.hasSites ? ["--sites"] : options.hasSpares ? ["--spares"] : [])
+            + (options.hasBucket ? ["--bucket"] : [])
+    }
 
     init(_ options: Options) { self.options = options }
 

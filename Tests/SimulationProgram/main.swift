@@ -28,16 +28,22 @@ func run(_ seed: UInt64, _ options: Options, teller: ((String) -> Void)? = nil) 
         "seed=\(seed) events=\(events) faults=\(faults) outcome=\(violation == nil ? "ok" : "fail")"
     }
     if options.hasSites {
-        let sites = TwoSites(seed: seed, faultsMax: options.faultsMax, teller: teller)
+        let sites = TwoSites(seed: seed, faultsMax: options.faultsMax, hasBuckets: options.hasBucket, teller: teller)
         let violation = sites.run()
         return Result(
             line: line(sites.events, sites.faults, violation) + " seeds=\(sites.tally.seeds)", violation: violation,
             hash: sites.traceHash,
             tally: sites.tally)
     }
-    let world = World(seed: seed, faultsMax: options.faultsMax, hasSpares: options.hasSpares, teller: teller)
+    let world = World(
+        seed: seed, faultsMax: options.faultsMax, hasSpares: options.hasSpares, hasBucket: options.hasBucket,
+        teller: teller)
     let violation = world.run()
-    return Result(line: line(world.events, world.faults, violation), violation: violation, hash: world.traceHash)
+    let bucket = world.bucketTally.map {
+        " puts=\($0.puts) deletions=\($0.deletions) evictions=\($0.evictions) take-overs=\($0.takeOvers)"
+    }
+    return Result(
+        line: line(world.events, world.faults, violation) + (bucket ?? ""), violation: violation, hash: world.traceHash)
 }
 
 /// Runs one seed, perhaps with fewer faults and with its story; status 1 if it fails.

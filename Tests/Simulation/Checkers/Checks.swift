@@ -145,10 +145,13 @@ extension World {
         checkHolders(process)
     }
 
-    /// Every published version is on a quorum of the newest configuration.
+    /// Every published version is on a quorum of the newest configuration, or in the bucket.
     private func checkHolders(_ process: Process) {
-        guard let members = checks.configurations.newest ?? process.applier.members as Members? else { return }
-        report(checks.published.check(members) { node, chunk in self.node(node).chunks.holds(chunk) })
+        checkHolders(of: checks.configurations.newest ?? process.applier.members)
+    }
+
+    func checkHolders(of members: Members) {
+        report(checks.published.check(members) { node, chunk in holds(chunk, at: node) })
     }
 
     /// A restart finds all that was durable.

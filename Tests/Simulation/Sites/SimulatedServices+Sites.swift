@@ -108,7 +108,7 @@ extension SimulatedServices: SiteServices {
         let epoch = state.site.epoch
         for _ in 0..<Self.gatherTries {
             guard leads, state.site.epoch == epoch else { break }
-            let lacking = chunks.filter { !process.node.chunks.holds($0) }
+            let lacking = chunks.filter { !process.isSafe($0, since: nil) }
             if lacking.isEmpty { return }
             for chunk in lacking {
                 if sites.dice.chance(perMille: 500) { process.fetch(chunk) } else { askForChunk(chunk) }
@@ -121,7 +121,7 @@ extension SimulatedServices: SiteServices {
     private func askForChunk(_ chunk: ChunkID) {
         let (call, own) = (nextCall(), own)
         send(to: sites.anyNode(of: 1 - own.place), call, { "chunk \(chunk.word3)?" }) { there in
-            guard there.process.node.chunks.holds(chunk) else { return }
+            guard there.process.canRead(chunk) else { return }
             there.send(to: own, call, { "chunk \(chunk.word3)" }) { here in
                 let process = here.process
                 if !process.node.chunks.holds(chunk), !process.fetching.contains(chunk) {

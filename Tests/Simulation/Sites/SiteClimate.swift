@@ -83,6 +83,16 @@ package struct SiteClimate: Sendable {
 }
 
 extension SiteClimate {
+    /// Models are pushed, and the roles change. No site is set back: its evicted chunks may be gone, and rightly so.
+    mutating func prepareForBuckets() {
+        pushers = 2
+        kinds.removeAll { $0 == .setBack }
+        if !kinds.contains(.force), !kinds.contains(.switchover) { kinds += [.force, .switchover] }
+        for place in clusters.indices {
+            (clusters[place].hasModels, clusters[place].careGap) = (true, min(clusters[place].careGap, 1_000_000))
+        }
+    }
+
     /// The program's settings, with little of everything at once: ranges and shipments are small, so that there are many of them.
     var settings: SiteSettings {
         var settings = SiteSettings()

@@ -58,7 +58,7 @@ package final class TwoSites {
     private var isOver = false
 
     /// Makes the two sites of a seed; `teller` gets their story, line by line.
-    package init(seed: UInt64, faultsMax: Int = .max, teller: ((String) -> Void)? = nil) {
+    package init(seed: UInt64, faultsMax: Int = .max, hasBuckets: Bool = false, teller: ((String) -> Void)? = nil) {
         self.seed = seed
         self.faultsMax = faultsMax
         self.teller = teller
@@ -66,6 +66,7 @@ package final class TwoSites {
         var climate = SiteClimate(&dice)
         var seedingDice = Dice(seed: mix(0x5EED_5EED, seed))
         climate.drawSeeding(&seedingDice)
+        if hasBuckets { climate.prepareForBuckets() }
         self.climate = climate
         self.seedingDice = seedingDice
         settings = climate.settings
@@ -76,7 +77,9 @@ package final class TwoSites {
             let name = Self.name(of: place)
             let teller = teller.map { teller in { (line: String) in teller("\(name) \(line)") } }
             worlds.append(
-                World(place, of: self, climate: climate.clusters[place], seed: mix(seed, UInt64(place)), teller: teller)
+                World(
+                    place, of: self, climate: climate.clusters[place], seed: mix(seed, UInt64(place)),
+                    hasBucket: hasBuckets && (place == 0 || seed % 4 != 0), teller: teller)
             )
         }
         for world in worlds {
