@@ -77,13 +77,18 @@ class Seaweed:
         usage = subprocess.run([weed, "server", "-h"], capture_output=True, text=True)
         unwanted = ["-s3.port.iceberg=0", "-s3.port.lance=0", "-master.telemetry=false"]
         options = [option for option in unwanted if option.split("=")[0] in (usage.stdout + usage.stderr).split()]
-        with open(self.directory / "log", "w") as log:
-            self.process = subprocess.Popen(
-                [weed, "server", "-s3", "-dir=.", "-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-s3.config=s3.json",
-                 "-master.peers=none", "-master.volumeSizeLimitMB=1024", "-volume.max=64", "-volume.minFreeSpace=0",
-                 *options, *(f"-{name}={port}" for name, port in ports.items())],
-                cwd=self.directory, stdin=subprocess.DEVNULL, stdout=log, stderr=log,
-                env={**os.environ, "WEED_MASTER_VOLUME_GROWTH_COPY_1": "1"})
+        self.command = [
+            weed, "server", "-s3", "-dir=.", "-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-s3.config=s3.json",
+            "-master.peers=none", "-master.volumeSizeLimitMB=1024", "-volume.max=64", "-volume.minFreeSpace=0",
+            *options, *(f"-{name}={port}" for name, port in ports.items())]
+        self.start()
+
+    def start(self):
+        """Starts the server, or starts it again with its data."""
+        ports = self.ports
+        with open(self.directory / "log", "a") as log:
+            self.process = subprocess.Popen(self.command, cwd=self.directory, stdin=subprocess.DEVNULL, stdout=log,
+                                            stderr=log, env={**os.environ, "WEED_MASTER_VOLUME_GROWTH_COPY_1": "1"})
         try:
             filer = f"http://127.0.0.1:{ports['filer.port']}"
             self.wait_for(f"{filer}/buckets/{self.bucket}/", "POST", {201, 409})
@@ -99,9 +104,12 @@ class Seaweed:
         return f"s3://{self.bucket}/{prefix}".rstrip("/") + f"?endpoint=http://127.0.0.1:{self.port}"
 
     def stop(self):
+        self.kill()
+        shutil.rmtree(self.directory, ignore_errors=True)
+
+    def kill(self):
         self.process.kill()
         self.process.wait()
-        shutil.rmtree(self.directory, ignore_errors=True)
         for port in self.ports.values():  # A killed server leaves its sockets behind.
             for path in pathlib.Path("/tmp").glob(f"seaweedfs-*-{port}.sock"):
                 path.unlink(missing_ok=True)

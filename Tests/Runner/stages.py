@@ -121,6 +121,7 @@ LONG = [
             packages=("age", "zstd")),
     outside("everyday", "ordinary folders, text, disks and mishaps", "Tests/Everyday/run", "--seed", "1",
             phase=Phase.ALONE, packages=("age", "openssl", "strace", "util-linux-extra", "zstd")),
+    outside("bucket", "a bucket as the home of chunks", "Tests/Bucket/run", "--seed", "1", phase=Phase.ALONE),
     outside("gateways", "the real clients of the Hub, S3 and OCI", "Tests/Gateways/run", phase=Phase.ALONE,
             packages=("curl", "openssl", "python3-venv")),
     outside("followers", "followed directories, and the Python package", "Tests/Followers/run", phase=Phase.ALONE,
