@@ -13,6 +13,12 @@ extension SiteAnswer {
             grant: view.record.switchover?.grant, branches: view.record.branches,
             otherSite: view.record.peer?.site)
         guard bytesMax > 0, relation == .prefix, SiteLink.follows(poll, view.record, own) else { return }
+        // The rows may be newer than the view, and may have lost that part of the feed. The next poll then says so.
+        do throws(RowError) {
+            guard try AppliedState(loading: rows).feedFloor <= poll.position.revision + 1 else { return }
+        } catch {
+            throw .rows(error)
+        }
         let shipped = try SiteFeed.entries(
             from: poll.position.revision + 1, entriesMax: Limits.shipmentEntriesMax,
             bytesMax: Int(min(bytesMax, UInt64(Limits.sitePollBytesMax))), at: ReadPoint(view.state), rows: rows)
