@@ -6,14 +6,13 @@ internal import ReplicaCore
 /// Reads chunks from the bucket, and tells the cluster about objects that are not whole.
 struct BucketReader: Sendable {
     let keeper: ChunkKeeper
-    let plane: (any BucketPlane)?
     let logger: Logger
 
     /// The checked bytes of a chunk; nil if it has no row. It also tries an object that is doubted.
     ///
     /// - Throws: as `BucketPlane.read`.
     func read(_ id: ChunkID) async throws(HoldfastError) -> ByteBuffer? {
-        guard let plane, let (row, record) = try await keeper.object(of: id) else { return nil }
+        guard let plane = keeper.bucket, let (row, record) = try await keeper.object(of: id) else { return nil }
         do throws(HoldfastError) {
             return try await plane.read(row, of: record)
         } catch {

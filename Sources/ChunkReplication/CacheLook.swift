@@ -15,6 +15,7 @@ struct CacheLook: Sendable {
     var waitingBytes: Int64 = 0
     /// Some of those whose objects are inherited. The leader stores these only if it is asked.
     var inherited: [ChunkID] = []
+    var hasUnnamed = false
     /// The chunks that leave first, and those of versions with an alias. The next to leave stands last.
     var plain: [Victim] = []
     var aliased: [Victim] = []
@@ -42,6 +43,8 @@ struct CacheLook: Sendable {
             } else if try keeper.isNamed(id) {
                 waitingBytes += Int64(use.bytes)
                 if row?.isDoubted == false, inherited.count < Limits.bucketBatchMax { inherited.append(id) }
+            } else {
+                hasUnnamed = true
             }
         }
         if first == .max || max(plain.count, aliased.count) > 2 * ChunkLimits.victimsMax { sort() }

@@ -42,8 +42,11 @@ package final class ChunkCache: Sendable {
     /// Whether the node makes room for new chunks now.
     package var evicts: Bool {
         guard options.cacheBytes != nil, let record = keeper.commands.bucket else { return false }
-        return record.takesChunks && record.trouble.isEmpty && bucket.plane?.works(record) == true  // Keeps (2).
+        return record.takesChunks && record.trouble.isEmpty && keeper.bucket?.works(record) == true  // Keeps (2).
     }
+
+    /// Whether the last look has found files that nothing names. Each look says so once.
+    func takeUnnamed() -> Bool { state.withLock { exchange(&$0.look.hasUnnamed, with: false) } }
 
     private var growth: Int64 { keeper.counters.figures.growth }
     private var limit: Int64 { min(Int64(options.cacheBytes ?? .max), state.withLock { $0.diskBytes }) }
@@ -59,7 +62,7 @@ package final class ChunkCache: Sendable {
             if try await reserve(bytes, takesAliased: { [limit] in $0 < limit / 8 }) { return }
             guard state.withLock({ $0.look.waitingBytes + $0.incoming > 0 || $0.looked.stamp != stamp }) else { break }
             await hurry()
-            if NIODeadline.now() > begun + .seconds(1) { bucket.plane?.suspect() }
+            if NIODeadline.now() > begun + .seconds(1) { keeper.bucket?.suspect() }
             // The wait ends with an error if nothing is applied. A write that has ended may have made room too.
             try? await commands.waitApplied(applied + 1, deadline: .now() + .milliseconds(100))
             if Task.isCancelled { throw HoldfastError(wrapping: CancellationError()) }
@@ -102,12 +105,12 @@ package final class ChunkCache: Sendable {
     /// Tries the next victim of a list; false if it is empty.
     private func evictNext(_ list: WritableKeyPath<CacheLook, [CacheLook.Victim]>) async throws(HoldfastError) -> Bool {
         guard let victim = state.withLock({ $0.look[keyPath: list].popLast() }) else { return false }
-        let isGone = try await keeper.readers.run { [keeper, isPlain = list == \.plain] () throws(HoldfastError) in
+        let wasRight = try await keeper.readers.run { [keeper, isPlain = list == \.plain] () throws(HoldfastError) in
             var known: [UInt64: Bool] = [:]
             if isPlain, try keeper.hasAlias(victim.id, known: &known) { return false }
             return try keeper.evict(victim.id, lastUsed: victim.lastUsed)
         }
-        if !isGone { state.withLock { $0.looked.stamp = [] } }
+        if !wasRight { state.withLock { $0.looked.stamp = [] } }
         return true
     }
 
@@ -187,7 +190,9 @@ package final class ChunkCache: Sendable {
         }
         let isTight = evicts && Int64(bytes ?? 0) > limit - limit / 16
         // Looks take a fifth of the time at most, and a fiftieth if nothing waits for them.
-        let isDue = isTight ? isShort && isOutdated || !isExact : !isExact
+        // Nothing tells when a mapping ends.
+        let isStuck = evicts && Int64(bytes ?? 0) > limit && NIODeadline.now() > looked.end + .seconds(5)
+        let isDue = !isExact || isStuck || isTight && isShort && isOutdated
         if bytes == nil || isDue && NIODeadline.now() > looked.end + looked.time * (isTight ? 4 : 50) {
             try await look()
         } else {

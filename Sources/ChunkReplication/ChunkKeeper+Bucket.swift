@@ -10,6 +10,15 @@ extension ChunkKeeper {
         try holds(id) ? true : countingRow(of: id, since: revision) != nil
     }
 
+    /// Whether a client need not send the chunk. While the bucket is down it must, because the leader may have to read
+    /// the chunk before it publishes. Blocks.
+    package func isPresent(_ id: ChunkID) throws(HoldfastError) -> Bool {
+        if try holds(id) { return true }
+        guard let record = commands.bucket, let bucket, try countingRow(of: id, since: nil) != nil else { return false }
+        bucket.suspect()
+        return bucket.works(record)
+    }
+
     /// The chunk's row, if it may take the place of a file. Blocks.
     func countingRow(of id: ChunkID, since revision: UInt64?) throws(HoldfastError) -> BucketRow? {
         try bucketRows { try $0.countingRow(of: id, since: revision, in: $1) }

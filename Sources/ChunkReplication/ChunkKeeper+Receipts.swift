@@ -4,7 +4,7 @@ internal import ReplicaCore
 // This node's reports on the chunks of open uploads. The node looks at every file each time, because a file that was
 // there a moment ago may be gone.
 extension ChunkKeeper {
-    /// Which chunks of the open upload from `first` on are safe here; ordinals that are not named count as absent. Blocks.
+    /// Which chunks of the open upload from `first` on need not be sent; ordinals that are not named count as absent. Blocks.
     func have(_ upload: UploadID, first: UInt64, count: Int) throws(HoldfastError) -> ChunkBitmap {
         guard count >= 0, count <= ChunkLimits.haveMax else {
             throw HoldfastError(.invalidArgument, "Ask for at most \(ChunkLimits.haveMax) chunks at a time.")
@@ -14,7 +14,7 @@ extension ChunkKeeper {
         var answer = ChunkBitmap(count: count)
         for chunk in try chunks(of: upload, number: number, from: first, limit: count) {
             guard chunk.ordinal - first < UInt64(count) else { break }
-            if try isSafe(chunk.id, since: nil) { answer[Int(chunk.ordinal - first)] = true }
+            if try isPresent(chunk.id) { answer[Int(chunk.ordinal - first)] = true }
         }
         return answer
     }

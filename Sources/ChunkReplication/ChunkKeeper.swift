@@ -44,11 +44,14 @@ package final class ChunkKeeper: Sendable {
     /// See `ChunkOptions`.
     let roomRefusal: @Sendable (Int) -> HoldfastError?
     package let form: @Sendable () -> ChunkForm?
+    let bucket: (any BucketPlane)?
 
     init(
         store: ChunkStore, commands: any CommandPlane, writers: Int, readers: Int,
-        roomRefusal: @escaping @Sendable (Int) -> HoldfastError?, form: @escaping @Sendable () -> ChunkForm?
+        roomRefusal: @escaping @Sendable (Int) -> HoldfastError?, form: @escaping @Sendable () -> ChunkForm?,
+        bucket: (any BucketPlane)? = nil
     ) {
+        self.bucket = bucket
         self.roomRefusal = roomRefusal
         self.form = form
         self.store = store
@@ -346,7 +349,7 @@ package final class ChunkKeeper: Sendable {
     }
 
     /// Unlinks a chunk that the bucket has, unless it was used after `time`, or somebody writes or maps it. Returns
-    /// whether it did. Blocks. Keeps (2).
+    /// false if a new look at the files would know better. Blocks. Keeps (2).
     func evict(_ id: ChunkID, lastUsed time: Int) throws(HoldfastError) -> Bool {
         try stripe(of: id).writing.withLock { (writing) throws(HoldfastError) in
             // After a crash the rows are older than the files. They may name an object that is long gone.
@@ -354,11 +357,11 @@ package final class ChunkKeeper: Sendable {
             guard writing[id] == nil, try countingRow(of: id, since: nil) != nil,
                 let use = try Self.asking({ () throws(ChunkError) in try store.use(of: id) }), use.time == time
             else { return false }
-            guard try Self.asking({ () throws(ChunkError) in try store.removeUnlessMapped(id) }) else {
+            if try Self.asking({ () throws(ChunkError) in try store.removeUnlessMapped(id) }) {
+                counters.count { $0.evictedBytes += UInt64(use.bytes) }
+            } else {
                 store.noteUse(of: id)
-                return false
             }
-            counters.count { $0.evictedBytes += UInt64(use.bytes) }
             return true
         }
     }

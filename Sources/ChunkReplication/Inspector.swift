@@ -138,7 +138,10 @@ package final class Inspector: Sendable {
     }
 
     private func run(_ subject: Subject, _ time: UInt64, _ holders: [UInt64]) async {
-        let chunks = VerifiedChunks(Source(inspector: self, subject: subject, holders: holders))
+        // A receipt may rest on the bucket, and another member may have the file.
+        let rest = keeper.commands.bucket == nil ? [] : keeper.commands.members.everyone
+        let others = rest.filter { $0 != keeper.commands.node && !holders.contains($0) }
+        let chunks = VerifiedChunks(Source(inspector: self, subject: subject, holders: holders + others))
         let result = await Result.of { () async throws(HoldfastError) in try await inspect(subject, time, chunks) }
         jobs.withLock { jobs in
             jobs[subject]?.result = result

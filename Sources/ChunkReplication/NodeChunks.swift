@@ -21,6 +21,7 @@ package final class NodeChunks: Sendable {
     package let inspector: Inspector
     let watch: CompletenessWatch
     let coldReads = Mutex<[ChunkID: Task<Result<ByteBuffer?, HoldfastError>, Never>]>([:])
+    private let mayHaveFreed = Atomic(false)
     private let nest = TaskNest()
     private let background = Mutex<Task<Void, Never>?>(nil)
 
@@ -32,9 +33,9 @@ package final class NodeChunks: Sendable {
         self.commands = commands
         keeper = ChunkKeeper(
             store: store, commands: commands, writers: options.writerThreads, readers: options.readerThreads,
-            roomRefusal: options.roomRefusal, form: options.form)
+            roomRefusal: options.roomRefusal, form: options.form, bucket: options.bucket)
         if !options.hasLocalReaders { keeper.direct.withLock { $0 = DirectWriter() } }
-        let bucket = BucketReader(keeper: keeper, plane: options.bucket, logger: logger)
+        let bucket = BucketReader(keeper: keeper, logger: logger)
         cache = ChunkCache(keeper: keeper, bucket: bucket, options: options)
         sweeper = Sweeper(keeper: keeper, commands: commands, options: options, logger: logger, cache: cache)
         fetcher = Fetcher(
@@ -77,7 +78,7 @@ package final class NodeChunks: Sendable {
 
     /// Sweeps now, if something that was applied since the start may have freed chunks.
     package func sweepIfDue() async throws(HoldfastError) {
-        guard sweeper.bell.mayHaveFreed.exchange(false, ordering: .relaxed) else { return }
+        guard mayHaveFreed.exchange(false, ordering: .relaxed) else { return }
         while try await sweeper.sweep().chunks == ChunkLimits.sweepMax {}
     }
 
@@ -87,8 +88,13 @@ package final class NodeChunks: Sendable {
     /// claims a publish that was not looked at. Never blocks.
     package func applied(_ output: ApplyOutput, _ state: ReplicatedState) {
         if output.hasFreed || !output.models.isEmpty || output.compacted != nil || !output.uploads.isEmpty {
-            sweeper.bell.mayHaveFreed.store(true, ordering: .relaxed)
+            mayHaveFreed.store(true, ordering: .relaxed)
         }
+        let published = Set(output.models.map(\.record.upload))
+        let isAborted = output.uploads.contains {
+            if case .closed(let id) = $0 { !published.contains(id) } else { false }
+        }
+        if isAborted || output.rewound != nil { sweeper.bell.mayHaveFreed.store(true, ordering: .relaxed) }
         if output.hasFreed { sweeper.bell.ring() }
         watch.applied(output, state)
     }

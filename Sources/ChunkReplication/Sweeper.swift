@@ -33,7 +33,7 @@ package struct Sweeper: Sendable {
         fileprivate let answered = Atomic(0)
         /// The last revision that freed a version and that a full disk has waited for.
         let awaited = Atomic<UInt64>(0)
-        /// Something was applied since the last sweep that may have left chunks without a name.
+        /// Something other than a publish was applied since the last sweep, and may have left chunks without a name.
         let mayHaveFreed = Atomic(false)
         private let settled = Mutex(NIODeadline.distantPast)
 
@@ -59,7 +59,9 @@ package struct Sweeper: Sendable {
             if options.isFull() { await makeRoom(for: 0) }
             if commands.bucket != nil {
                 let hasReason = bell.mayHaveFreed.exchange(false, ordering: .relaxed) || bell.isRinging
-                guard hasReason || options.isFull() || options.uptime() >= idleUntil else { continue }
+                guard hasReason || cache.takeUnnamed() || options.isFull() || options.uptime() >= idleUntil else {
+                    continue
+                }
             }
             idleUntil = 0
             do throws(HoldfastError) {

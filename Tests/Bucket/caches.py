@@ -1,6 +1,8 @@
 """Setting a bucket, living with caches, and leaving again."""
 
+import fcntl
 import hashlib
+import os
 
 from conditions import condition, seldom
 from full_disks import ballast, fill, with_fillable_disks
@@ -36,12 +38,13 @@ def a_running_cluster_moves_its_chunks_packed_and_encrypted(world):
     site("plan", says="bucket or its key lost")
     site("bucket", "set", home.liar.url("other"), status="failure", says="Leave it first")
     for place in (site.nodes[0].directory / "rows", site.nodes[0].directory / "log"):
-        expect(not any(home.key.read_bytes().strip() in data for data in files_in(place).values()), "the log has the key")
+        key = home.key.read_bytes().strip()
+        expect(not any(key in data for data in files_in(place).values()), "the log has the key")
 
 
 @test
 def a_place_that_does_not_fit_is_refused(world):
-    """Another cluster's prefix, a repository, a directory, wrong credentials, and a store that lies or deletes nothing."""
+    """A used prefix, a directory, wrong credentials, and a store that lies or deletes nothing."""
     first, site = world.site(), world.site()
     home, repository = Home(first), world.bucket()
     first.publish("m@1")
@@ -65,7 +68,7 @@ def a_place_that_does_not_fit_is_refused(world):
 
 @test
 def a_model_larger_than_the_cache_is_pushed_and_read_through_every_door(world):
-    """The cache keeps its limit and the version with an alias. Pulls, gateways, followers and tensors need only the bucket."""
+    """The cache keeps its limit and the version with an alias. No reader needs the model on a disk."""
     limit = 9 * MEGABYTE
     site, weights = world.site(3, serve=["--cache-bytes", "9MB"]), Weights(world, 10)
     home = Home(site)
@@ -82,13 +85,15 @@ def a_model_larger_than_the_cache_is_pushed_and_read_through_every_door(world):
     files = files_in(directory)
     expect(site.pull("team/large@1") == files, "a pull gave other bytes")
     door = node_door(site, site.nodes[1])
-    expect(door.get("/team/large/resolve/1/model.safetensors").body == files["model.safetensors"], "the Hub gave other bytes")
+    answer = door.get("/team/large/resolve/1/model.safetensors")
+    expect(answer.body == files["model.safetensors"], "the Hub gave other bytes")
     followed = world.path("followed")
     site("model", "follow", "team/large@latest", followed, "--once")
     expect(files_in(followed / "current") == files, "a follower has other bytes")
     for number in (0, 5):
         out = world.path("tensor")
-        world("tensor", "read", "team/large@1", f"layer.{number:02}.weight", "--out", out, "--local", site.nodes[0].directory)
+        world("tensor", "read", "team/large@1", f"layer.{number:02}.weight", "--out", out,
+              "--local", site.nodes[0].directory)
         expect(out.read_bytes() == weights.tensors[number], "a tensor has other bytes")
     site("model", "copy", "team/large@1", "team/copy@1")
     site("model", "verify", "team/copy@1")
@@ -121,6 +126,26 @@ def the_least_recently_read_version_leaves_first(world):
     here = {file.parent.name + file.name for file in node.directory.glob("chunks/??/*")}
     same([sum(hashlib.sha256(data).hexdigest() in here for data in files.values()) for files in (old, new)], [2, 0],
          "the numbers of cached chunks are")
+
+
+@test
+def mapped_chunks_stay_and_hold_up_no_push(world):
+    """They fill the whole cache, and leave when the mapping ends. The test takes the lock that a mapping has."""
+    site = world.site(settings={"cacheBytes": 3 * MEGABYTE})
+    site.publish("mapped@1", files=4, size=MEGABYTE)
+    files = [open(file, "rb") for file in site.nodes[0].directory.glob("chunks/??/*")]  # noqa: SIM115
+    for file in files:
+        fcntl.flock(file, fcntl.LOCK_SH)
+    Home(site)
+    stored(site)
+    # If each chunk waited in vain for room, this would take longer than the test waits for a command.
+    for number in range(5):
+        site.publish(f"other@{number}")
+    expect(all(os.path.exists(file.name) for file in files), "a mapped chunk has left")
+    for file in files:
+        file.close()
+    within(site, 3 * MEGABYTE)
+    site.holds(site.state)
 
 
 @test
@@ -178,4 +203,7 @@ def leaving_brings_everything_back_if_it_fits(world):
     site.holds(site.state)
     Home(site, home.liar, "second")
     within(site, 3 * MEGABYTE)
+    # No node may take its work for the first bucket for this one.
+    site("bucket", "leave")
+    expect(all(cached(node) > 9 * MEGABYTE for node in site.nodes), "a node lacks chunks after the second bucket")
     site.holds(site.state)

@@ -23,7 +23,7 @@ def with_small_cache(site):
 
 
 def leaves_the_bucket_alone(copy, home, original):
-    """The copy deletes, pushes and is asked to check. The original stands still, so every change would be the copy's."""
+    """The copy deletes and pushes. The original stands still, so every change would be the copy's."""
     original.nodes[0].kill()
     since = len(home.liar.requests)
     condition(copy, "bucket-read-only")
@@ -63,7 +63,7 @@ def original_with_models(world):
 
 @test
 def a_restored_cluster_needs_no_bucket_and_takes_it_over_only_when_told(world):
-    """The backup and its drill read evicted models past the cache. The restored version outlives its deleted objects."""
+    """The backup reads evicted models past the cache. A restored version outlives its deleted objects."""
     site, home = original_with_models(world)
     site.publish("mistake@1", files=2, size=MEGABYTE)
     count, place = stored(site)["objects"], world.folder()
@@ -101,11 +101,27 @@ def a_backup_without_models_comes_back_with_the_bucket_and_its_key(world):
 
 
 @test
+def what_a_damaged_backup_lacks_stays_in_the_bucket(world):
+    """The listing after the take-over does not take its object for a stray."""
+    site, home = original_with_models(world)
+    site.publish("small@1", files=2, size=50_000)
+    stored(site)
+    place = world.folder()
+    site.adopt(place)
+    site.back_up()
+    place.write(place.holding(site.state.models["small@1"]["0.bin"])[0], None)
+    copy = with_small_cache(Site.restore(world, place, "--allow-missing"))
+    copy.written = site.state
+    takes_over(copy, home, site, "--key", home.key)
+
+
+@test
 def a_recovered_cluster_only_reads_until_it_takes_over(world):
     """The recovery counts evicted models as whole."""
     site, home = original_with_models(world)
     node = copy_of(site)
-    said = world("cluster", "recover", "--from-survivors", "--data", node.directory, "--listen", node.endpoint, "--yes").text
+    said = world("cluster", "recover", "--from-survivors", "--data", node.directory, "--listen", node.endpoint,
+                 "--yes").text
     expect("m@1" not in said, said)
     copy = with_small_cache(start(world, node, site))
     leaves_the_bucket_alone(copy, home, site)

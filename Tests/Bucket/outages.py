@@ -1,10 +1,10 @@
 """A bucket that is down, lies, or has lost something."""
 
 from conditions import condition, no_condition, seldom
-from homes import MEGABYTE, QUICK, Home, cached, drop_cache, status, stored, within
+from homes import MEGABYTE, QUICK, Home, drop_cache, status, stored, within
 from sites import follow
-from weights import await_standby
-from world import eventually, expect, same, test
+from weights import Weights, await_standby
+from world import eventually, expect, files_in, same, test
 
 
 @test
@@ -59,12 +59,61 @@ def a_bucket_that_hangs_or_seems_empty_loses_nothing(world):
 
 
 @test
+def a_push_that_shares_evicted_chunks_works_in_an_outage(world):
+    """The leader must read the shared header. No node knows of the outage when the push begins."""
+    site, weights = world.site(3, settings=QUICK), Weights(world, 1)
+    home = Home(site)
+    site("model", "push", "base@1", weights.save())
+    stored(site)
+    for node in site.nodes:
+        drop_cache(site, node)
+    home.liar.hook = lambda request: "denied"
+    tuned = weights.step().save()
+    site("model", "push", "tuned@1", tuned)
+    expect(site.pull("tuned@1") == files_in(tuned), "the fine-tune has other bytes")
+
+
+@test
+def an_emptied_bucket_is_filled_again_from_the_caches(world):
+    """After `bucket set`, no cache drops a chunk because of an object that is gone."""
+    site = world.site(settings=QUICK)
+    home = Home(site)
+    site.publish("m@1", files=6, size=MEGABYTE)
+    count, node = stored(site)["objects"], site.nodes[0]
+    node.kill()
+    home.liar.objects.clear()
+    node.start(site.program, arguments=["--cache-bytes", "2MB"])
+    condition(site, "bucket-unavailable", says="holdfast bucket set")
+    site("bucket", "set", home.url)
+    within(site, 2 * MEGABYTE)
+    eventually("the bucket had everything again", lambda: len(home.names) >= count)
+    site.holds(site.state)
+
+
+@test
+def a_stray_that_cannot_be_deleted_voids_no_upload(world):
+    """The listing fails again and again, and keeps its generation."""
+    site = world.site(settings=QUICK | {"scrubMilliseconds": 500})
+    home = Home(site)
+    stray = f"home/chunks/{'0' * 48}.{1:016x}.{1:016x}"
+    home.liar.hook = lambda request: "denied" if stray in request.names else None
+    home.liar.change({stray: b"locked"})
+    for number in (1, 2):
+        eventually("the listing had failed", lambda number=number: sum(
+            stray in each.names for each in home.changes()) > 2 * number)
+        site.publish(f"m@{number}")
+        stored(site)
+    same(len({name.split(".")[1] for name in home.names if name != stray}), 1, "the number of generations is")
+
+
+@test
 def a_put_counts_only_if_it_is_read_back(world):
     """A store that loses, cuts or changes what it has confirmed gets each chunk again, under another name."""
     site = world.site(settings=QUICK | {"cacheBytes": MEGABYTE})
     home = Home(site)
     faults = iter(["lose", "cut", "flip", "store-then-hang-up"])
-    home.liar.hook = lambda request: next(faults, None) if request.method == "PUT" and "chunks/" in request.name else None
+    home.liar.hook = lambda request: (
+        next(faults, None) if request.method == "PUT" and "chunks/" in request.name else None)
     site.publish("m@1", files=4, size=MEGABYTE)
     stored(site)
     names = [each.name for each in home.changes() if each.method == "PUT" and "chunks/" in each.name]
@@ -148,4 +197,4 @@ def two_sites_with_small_caches_mend_each_other_and_fail_over(world):
     standby.written = primary.written
     standby.publish("m@3", files=5, size=MEGABYTE)
     standby.holds(standby.state)
-    expect(cached(standby.nodes[0]) <= 3 * MEGABYTE and status(standby)["isOwn"], "the new primary does not use its bucket")
+    within(standby, 3 * MEGABYTE)

@@ -11,7 +11,7 @@ CACHE, VERSIONS = 12 * MEGABYTE, 8
 
 @test
 def three_nodes_store_ten_times_their_cache(world):
-    """Nodes and the bucket are killed in the middle of pushes. Every acknowledged version is then pulled and compared."""
+    """Nodes and the bucket are killed in the middle of pushes. Every version is then pulled and compared."""
     with Seaweed() as seaweed:
         world.environment |= seaweed.environment
         site = world.site(3, settings=QUICK | {"cacheBytes": CACHE, "scrubMilliseconds": 4000})
@@ -26,7 +26,8 @@ def three_nodes_store_ten_times_their_cache(world):
             files |= {f"{each}.bin": world.random.randbytes(MEGABYTE) for each in range(6)}
             for name, data in files.items():
                 (directory / name).write_bytes(data)
-            before, victim = status(site)["objects"], site.leader() if number % 4 == 1 else world.random.choice(site.nodes)
+            before = status(site)["objects"]
+            victim = site.leader() if number % 4 == 1 else world.random.choice(site.nodes)
             push = site.begin("model", "push", version, directory)
             eventually("the push was under way", lambda push=push, before=before: push.process.poll() is not None
                        or status(site)["objects"] > before)

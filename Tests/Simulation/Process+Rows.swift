@@ -48,7 +48,7 @@ extension Process {
                 Engine.Applied(
                     state: applier.replicated, outcomes: output.outcomes, configurations: output.configurations)))
         let isNewest = world.bucket.map { appliedIndex > $0.newest.index } == true
-        if isNewest { world.bucket?.newest = (appliedIndex, rows) }
+        if isNewest { world.bucket?.take(rows, record: applier.bucket, at: appliedIndex) }
         noteChunks(output)
         if isNewest, output.hasForgotten { world.checkHolders(of: world.newestMembers) }
         for outcome in output.configurations { world.checkConfigured(outcome, self) }

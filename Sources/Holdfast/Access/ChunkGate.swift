@@ -134,11 +134,11 @@ struct ChunkGate: Sendable {
     private func bitmap(of asked: [(place: Int, id: ChunkID)], count: Int) async throws(HoldfastError) -> ChunkAnswer {
         let known = try await known(asked.map(\.id))
         let visible = asked.filter { known.contains($0.id) }
-        var bitmap = ChunkBitmap(count: count)
-        for (chunk, size) in zip(visible, try await keeper.sizes(of: visible.map(\.id), since: nil)) {
-            bitmap[chunk.place] = size != nil
+        return try await keeper.readers.run { () throws(HoldfastError) in
+            var bitmap = ChunkBitmap(count: count)
+            for chunk in visible { bitmap[chunk.place] = try keeper.isPresent(chunk.id) }
+            return .bitmap(bitmap)
         }
-        return .bitmap(bitmap)
     }
 
     // MARK: Pushing

@@ -205,6 +205,10 @@ final class BackupService: Sendable {
         let (stored, used) = (
             try await secrets.all().keys, entries.withLock { Set($0.values.map(\.settings.secrets.hex)) }
         )
+        // Until this node has the bucket's newest secrets, older ones may be the only copy of its key.
+        if let own = node.state.bucket?.secrets.hex, !stored.contains(own) {
+            return pruneAt.withLock { if $0 == due { $0 = .now() + .seconds(60) } }
+        }
         guard pruneAt.withLock({ $0 == due && exchange(&$0, with: nil) != nil }) else { return }
         let unused = stored.filter { !used.contains($0) && $0 != node.state.bucket?.secrets.hex }
         if !unused.isEmpty { try await secrets.change { for id in unused { $0[id] = nil } } }

@@ -45,7 +45,6 @@ struct Restoration: Sendable {
                 let head = try SnapshotHead(loading: rows)
                 let versions = try BackupDraft.versions(at: head.state, rows: rows).map(\.0)
                 let time = try FeedReader.time(of: head.state.revision, rows: rows) ?? 0
-                try Self.releaseObjects(of: contents, at: head.state, in: rows)
                 var batch = WriteBatch()
                 try NewLineage.begin(lineage, member: options.node, leaps: true, rows: rows, into: &batch)
                 NewLineage.keepTokens(of: try AccessTable(at: ReadPoint(head.state), rows: rows), into: &batch)
@@ -54,7 +53,10 @@ struct Restoration: Sendable {
                 }
                 try rows.write(batch)
                 try rows.flush()
-                return (head: head, versions: versions, published: published, time: time, path: rows.path)
+                return (
+                    head: head, versions: versions, published: published, time: time, path: rows.path,
+                    hasBucket: try BucketRecord.read(from: rows) != nil
+                )
             }
         }
         var result = RestoreResult(
@@ -81,6 +83,7 @@ struct Restoration: Sendable {
         }
         guard !options.isForJoining else { return result }
         try await threads.run { [request] in
+            if found.hasBucket { try Self.releaseObjects(inRowsAt: found.path, of: directory.chunks) }
             try directory.format(request, rows: found.path) { layout, identity in
                 try NodeKeys.found(layout, as: identity.node)
                 // The rows hold entries of that term, so the log must not know an older one.
@@ -191,15 +194,17 @@ struct Restoration: Sendable {
         }
     }
 
-    /// Makes the versions that the backup holds independent of the bucket. Those that it leaves out keep their objects.
-    private static func releaseObjects(of contents: BackupContents, at state: AppliedState, in rows: RowStore) throws {
+    /// Makes the restored chunks independent of the bucket. Those that the backup lacks keep their objects. Blocks.
+    private static func releaseObjects(inRowsAt path: String, of chunks: ChunkStore) throws {
+        let rows = try RowStore(path: path)
         guard var bucket = try BucketRecord.read(from: rows) else { return }
-        let saved = Set(contents.versions.filter { $0.list != nil }.map(\.upload))
-        for (record, _) in try ModelReader.kept(at: state, rows: rows) where saved.contains(record.uploadNumber) {
+        for (record, _) in try ModelReader.kept(at: AppliedState(loading: rows), rows: rows) {
             var batch = WriteBatch()
-            try bucket.release(record, in: rows, into: &batch)
+            try bucket.release(
+                try ModelReader.chunks(of: record, rows: rows).filter(chunks.contains), in: rows, into: &batch)
             try rows.write(batch)
         }
+        try rows.flush()
     }
 
     // MARK: Chunks

@@ -9,6 +9,8 @@ final class BucketLink: BucketPlane {
         var opened: (secrets: Identifier, bucket: ChunkBucket)?
         var trouble: String?
         var isSuspected = false
+        /// The bucket may have lost its objects while this node was away.
+        var hasShownClaims = false
     }
 
     /// The file of `BackupSecrets`.
@@ -21,7 +23,7 @@ final class BucketLink: BucketPlane {
     var trouble: String? { state.withLock { $0.trouble } }
 
     func works(_ record: BucketRecord) -> Bool {
-        state.withLock { $0.opened?.secrets == record.secrets && $0.trouble == nil }
+        state.withLock { $0.opened?.secrets == record.secrets && $0.hasShownClaims && $0.trouble == nil }
     }
 
     func suspect() { state.withLock { $0.isSuspected = true } }
@@ -76,7 +78,7 @@ final class BucketLink: BucketPlane {
         guard isSuspected || !works(record) || !record.trouble.isEmpty else { return }
         do throws(HoldfastError) {
             try await requireClaims(in: try await open(record))
-            state.withLock { $0.trouble = nil }
+            state.withLock { ($0.trouble, $0.hasShownClaims) = (nil, true) }
         } catch {
             state.withLock { $0.trouble = error.message }
         }

@@ -14,8 +14,8 @@ enum BucketRequests {
 
     /// How is your cache?
     static let node = Request("bucket.node", Nothing.self, answers: BucketReport.self, for: .members)
-    /// Fetch the secrets that the log names at this index, and see whether you can reach the bucket.
-    static let visit = Request("bucket.visit", LogPlace.self, answers: Nothing.self, for: .members)
+    /// Fetch these secrets, and see whether you can reach the bucket.
+    static let visit = Request("bucket.visit", SecretsName.self, answers: Nothing.self, for: .members)
 
     static var handlers: [Handler] {
         [
@@ -31,7 +31,7 @@ enum BucketRequests {
             },
             .task(node) { _, call in call.parts.bucket.report },
             .task(visit) { (asked, call) async throws(HoldfastError) in
-                try await call.parts.bucket.visit(asked, deadline: call.deadline)
+                try await call.parts.bucket.visit(asked)
                 return Nothing()
             },
         ]
@@ -65,6 +65,10 @@ struct BucketWish: Codable, Sendable {
     /// The key is only a proposal for a bucket that the cluster does not have yet.
     var isKeyNew: Bool
     var takesOver: Bool
+}
+
+struct SecretsName: Codable, Sendable {
+    var id: Identifier
 }
 
 struct BucketCheckWish: Codable, Sendable {

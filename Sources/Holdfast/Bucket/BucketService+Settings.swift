@@ -20,39 +20,55 @@ extension BucketService {
         let (claim, findings) = try await location.withVaults { (vault, other, address) throws(HoldfastError) in
             let bucket = ChunkBucket(vault)
             let highest = try await requireFit(bucket, at: location.url, for: old)
+            let standing = try await standing(of: old, at: location.url, highest: highest)
             // A copy only reads, so it must not try the store out.
-            guard old?.isOwn != false || wish.takesOver else { return (BucketClaim?.none, [String]()) }
-            if let old, old.isOwn, let highest, highest > old.ownClaim,
-                (highest.era, highest.random) != (old.era, old.claim)
-            {
-                throw HoldfastError(
-                    .preconditionFailed, "Another cluster has taken \(location.url) over. Try again in a minute.")
-            }
+            guard standing != .copy || wish.takesOver else { return (BucketClaim?.none, [String]()) }
             let probe = try await vault.probe(beside: other, at: address, holdsChunks: true)
             guard probe.deletes else {
                 throw HoldfastError(
                     .permissionDenied,
                     "\(address) allows no deletions, so it would only grow. Allow them, and try again.")
             }
-            if let old, old.isOwn {
-                if highest == nil { try await bucket.put(old.ownClaim) }
-                return (nil, probe.findings)
-            }
+            if standing == .owner { return (nil, probe.findings) }
             let claim = BucketClaim(era: max(highest?.era ?? 0, old?.era ?? 0) + 1, random: random())
             try await mayLeaveKey(isKeyUnknown) { () throws(HoldfastError) in try await bucket.put(claim) }
             return (claim, probe.findings)
         }
         let secrets = Identifier(random() | 1, random())
-        // The secrets are durable before the record names them.
-        backups.pruneAt.withLock { $0 = .now() + .seconds(30) }
+        var warnings: [String] = []
         try await mayLeaveKey(isKeyUnknown) { () throws(HoldfastError) in
+            // The members have the secrets before the record names them.
+            keepNewSecrets()
             try await backups.secrets.change { $0[secrets.hex] = location }
+            warnings = await findingsOfMembers(secrets)
             if claim != nil { _ = try await isCopied(adopting: true) }
             try await propose(.set(url: location.url, secrets: secrets, claim: claim), of: old)
         }
-        return BucketSetup(
-            url: location.url, hasSentKey: isKeyUnknown, findings: findings + (await findingsOfMembers()))
+        return BucketSetup(url: location.url, hasSentKey: isKeyUnknown, findings: findings + warnings)
     }
+
+    private enum Standing {
+        case owner
+        /// Somebody else may be the owner.
+        case copy
+        /// The place has no claim of this cluster yet, or has lost it, or is an older copy of the bucket.
+        case needsClaim
+    }
+
+    private func standing(of old: BucketRecord?, at url: String, highest: BucketClaim?) async throws(HoldfastError)
+        -> Standing
+    {
+        guard old != nil else { return .needsClaim }
+        // Read after the claims, because the keeper may have renewed them.
+        let now = try record()
+        guard now.isOwn, try await settleOrigin() != true else { return .copy }
+        guard let highest, highest.era >= now.era else { return .needsClaim }
+        guard highest <= now.ownClaim, highest.random == now.claim else { return .copy }
+        return url == now.url || highest == now.ownClaim ? .owner : .needsClaim
+    }
+
+    /// Keeps secrets that no record names yet from being pruned.
+    private func keepNewSecrets() { backups.pruneAt.withLock { $0 = .now() + .seconds(60) } }
 
     /// The location of a wish, with the key and the credentials that the cluster has already.
     private func complete(_ wish: BucketWish, for old: BucketRecord?) async throws(HoldfastError) -> BackupLocation {
@@ -131,27 +147,27 @@ extension BucketService {
     }
 
     /// Has every member fetch the secrets and look at the bucket.
-    private func findingsOfMembers() async -> [String] {
-        let asked = LogPlace(index: node.state.applied.index)
-        var findings: [String] = []
-        for member in node.state.members.everyone where member != node.commands.node {
+    private func findingsOfMembers(_ secrets: Identifier) async -> [String] {
+        let findings = Mutex<[UInt64: String]>([:])
+        let others = node.state.members.everyone.filter { $0 != node.commands.node }
+        await forEach(others, window: others.count) { [self] member in
             do throws(HoldfastError) {
-                _ = try await peers.ask(member, BucketRequests.visit, asked, deadline: .now() + .seconds(5))
+                _ = try await peers.ask(
+                    member, BucketRequests.visit, SecretsName(id: secrets), deadline: .now() + .seconds(5))
             } catch {
-                findings.append("WARNING: Node \(member) cannot use it now. \(error.message)")
+                findings.withLock { $0[member] = "WARNING: Node \(member) cannot use it now. \(error.message)" }
             }
         }
-        return findings
+        return findings.withLock { $0.sorted { $0.key < $1.key }.map(\.value) }
     }
 
     /// Answers `bucket.visit`.
-    func visit(_ asked: LogPlace, deadline: NIODeadline) async throws(HoldfastError) {
-        try await node.commands.waitApplied(asked.index, deadline: deadline)
-        let record = try record()
-        try await fetchSecrets(of: record)
-        _ = try await link.open(record).claims()
-        if record.isOwn {
-            _ = try await node.answering { () throws(ReplicaCore.Refusal) in try await isCopy(of: record) }
+    func visit(_ asked: SecretsName) async throws(HoldfastError) {
+        keepNewSecrets()
+        guard let location = try await backups.secrets.fetch(asked.id) else {
+            throw HoldfastError(.unavailable, "It could not fetch the key from the leader, and will try again.")
+        }
+        _ = try await location.withVaults { (vault, _, _) throws(HoldfastError) in try await ChunkBucket(vault).claims()
         }
     }
 

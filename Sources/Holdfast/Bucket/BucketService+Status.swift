@@ -9,7 +9,7 @@ struct BucketReport: Codable, Sendable {
     var roomBytes: UInt64
     var packs: Bool
     var isCopy: Bool?
-    var broughtBack: UInt64?
+    var broughtBack: [UInt64]?
 }
 
 // What the cluster says about its bucket.

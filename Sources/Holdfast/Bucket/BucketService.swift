@@ -10,8 +10,8 @@ final class BucketService: Sendable {
     struct State {
         /// Whether this node's directory is a copy; nil until the cluster has a bucket.
         var isCopy: Bool?
-        /// The generation of the last leaving for which everything was on this disk.
-        var broughtBack: UInt64?
+        /// The last `BucketRecord.leaving` for which everything was on this disk.
+        var broughtBack: [UInt64]?
         /// Why some chunks have not come back.
         var obstacle: String?
     }
@@ -90,7 +90,7 @@ final class BucketService: Sendable {
     }
 
     /// Whether a quorum runs on copies; nil if too few answer. If one member is an original, this node has only moved.
-    private func settleOrigin() async throws(HoldfastError) -> Bool? {
+    func settleOrigin() async throws(HoldfastError) -> Bool? {
         guard try await isCopied() else { return false }
         let said = await reports().compactMapValues(\.isCopy)
         if said.values.contains(false) { return try await isCopied(adopting: true) }
@@ -102,11 +102,11 @@ final class BucketService: Sendable {
     private func keepBringingBack() async {
         while await node.sleeps(.milliseconds(500)) {
             guard let record = node.state.bucket, record.isLeaving, !node.commands.isQuarantined,
-                state.withLock({ $0.broughtBack != record.generation })
+                state.withLock({ $0.broughtBack != record.leaving })
             else { continue }
             do throws(HoldfastError) {
                 try await bringBack(record)
-                state.withLock { ($0.broughtBack, $0.obstacle) = (record.generation, nil) }
+                state.withLock { ($0.broughtBack, $0.obstacle) = (record.leaving, nil) }
             } catch {
                 state.withLock { $0.obstacle = error.message + (error.details["object"].map { " " + $0 } ?? "") }
                 _ = await node.sleeps(.seconds(2))
@@ -119,7 +119,9 @@ final class BucketService: Sendable {
         let (keeper, fetcher) = (node.chunks.keeper, node.chunks.fetcher)
         var (next, lost) = (ChunkID?.some(.zero), HoldfastError?.none)
         while let first = next {
-            guard node.state.bucket?.isLeaving == true else { throw HoldfastError(ReplicaCore.Refusal.bucketChanged) }
+            guard node.state.bucket?.leaving == record.leaving else {
+                throw HoldfastError(ReplicaCore.Refusal.bucketChanged)
+            }
             let (named, last) = try await keeper.readers.run { () throws(HoldfastError) in
                 let page = try keeper.rows { try record.page(from: first, limit: ChunkLimits.ensureWindow, in: $0) }
                 var named: [ChunkID] = []
@@ -159,8 +161,8 @@ extension BucketService: BucketServices {
         try await node.refusing { () throws(HoldfastError) in try await settleOrigin() }
     }
 
-    func hasEverything(_ member: UInt64, generation: UInt64) async -> Bool {
-        await report(of: member)?.broughtBack == generation
+    func hasEverything(_ member: UInt64, leaving: [UInt64]) async -> Bool {
+        await report(of: member)?.broughtBack == leaving
     }
 }
 

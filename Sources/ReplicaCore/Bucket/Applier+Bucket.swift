@@ -42,10 +42,13 @@ extension Applier {
             let isTakeOver = claim != nil && !record.isOwn
             if let claim {
                 guard claim.era > record.era else { return false }
+                if record.generation > 0 {
+                    // The objects so far are inherited. Some may be gone, so a listing is due.
+                    if record.isOwn { record.disown(at: state.revision) }
+                    record.listedAt = 0
+                }
                 (record.isOwn, record.claim, record.generation) = (true, claim.random, claim.era << 32)
             }
-            // The former owner may have deleted objects, so a listing is due.
-            if isTakeOver { record.listedAt = 0 }
             (record.url, record.secrets, record.isLeaving) = (url, secrets, false)
             record.hurries += 1
             group.action = AuditAction(isTakeOver ? "bucket.take-over" : "bucket.set", url)

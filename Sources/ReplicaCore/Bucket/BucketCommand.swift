@@ -1,7 +1,7 @@
 /// What changes the `BucketRecord` and its rows. `Command.bucket` says which bucket it is about.
 package enum BucketCommand: Sendable, Hashable {
-    /// Names the bucket, or replaces its address and secrets. With a claim of a later era, the cluster owns it.
-    /// It also ends a leaving.
+    /// Names the bucket, or replaces its address and secrets. With a claim of a later era, the cluster owns it,
+    /// and all objects so far count as inherited. It also ends a leaving.
     case set(url: String, secrets: Identifier, claim: BucketClaim?)
     /// The cluster with this claim has found that it is a copy, or that another one has taken over.
     case disown(claim: UInt64)

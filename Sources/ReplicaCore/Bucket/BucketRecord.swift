@@ -38,6 +38,8 @@ package struct BucketRecord: Sendable, Hashable {
     package var era: UInt64 { generation >> 32 }
     /// Whether the leader stores chunks there, and the nodes may drop theirs.
     package var takesChunks: Bool { isOwn && !isLeaving }
+    /// Tells this leaving from every other one, also of an earlier bucket; nil unless the cluster is leaving.
+    package var leaving: [UInt64]? { isLeaving ? [number, generation] : nil }
     /// The claim that the bucket should show.
     package var ownClaim: BucketClaim { BucketClaim(era: era, random: claim, progress: batches + losses) }
 
@@ -101,17 +103,14 @@ package struct BucketRow: Sendable, Hashable {
 extension BucketRecord: Coded {
     package static var codedName: String { "record of the bucket" }
 
-    private static var numbers: [WritableKeyPath<BucketRecord, UInt64>] {
-        [
-            \.number, \.claim, \.generation, \.inheritedThrough, \.batches, \.losses, \.hurries, \.objects, \.rawBytes,
-            \.storedBytes, \.doubted, \.listedAt, \.readAt,
-        ]
-    }
-
     package func encode(into writer: inout ByteWriter) {
+        writer.varint(number)
         writer.text(url)
         writer.identifier(secrets)
-        for number in Self.numbers { writer.varint(self[keyPath: number]) }
+        for number in [claim, generation, listedAt, readAt, inheritedThrough, batches, losses, hurries] {
+            writer.varint(number)
+        }
+        for sum in [objects, rawBytes, storedBytes, doubted] { writer.varint(sum) }
         writer.bool(isOwn)
         writer.bool(isLeaving)
         writer.text(trouble)
@@ -120,9 +119,13 @@ extension BucketRecord: Coded {
 
     package static func decode(from reader: inout ByteReader) throws(DecodeError) -> BucketRecord {
         var record = BucketRecord(
-            number: 0, url: try reader.text(), secrets: try reader.identifier(), claim: 0, generation: 0, listedAt: 0,
-            readAt: 0)
-        for number in numbers { record[keyPath: number] = try reader.varint() }
+            number: try reader.varint(), url: try reader.text(), secrets: try reader.identifier(),
+            claim: try reader.varint(), generation: try reader.varint(), listedAt: try reader.varint(),
+            readAt: try reader.varint())
+        (record.inheritedThrough, record.batches) = (try reader.varint(), try reader.varint())
+        (record.losses, record.hurries) = (try reader.varint(), try reader.varint())
+        (record.objects, record.rawBytes) = (try reader.varint(), try reader.varint())
+        (record.storedBytes, record.doubted) = (try reader.varint(), try reader.varint())
         (record.isOwn, record.isLeaving) = (try reader.bool(), try reader.bool())
         (record.trouble, record.readFrom) = (try reader.text(), try reader.digest())
         return record

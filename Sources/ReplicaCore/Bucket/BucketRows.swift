@@ -106,7 +106,7 @@ extension BucketRecord {
             var cursor = cursor
             while let piece = try ChunkList.Piece(from: cursor, below: RowKey.chunkLists.below, in: rows) {
                 guard try Pins.isLive(piece.id, piece.number, at: point, rows: rows) else {
-                    return (try unneeded(among: piece.chunks, at: point, in: rows), piece.key + [0])
+                    return (try unneeded(among: piece.chunks(in: rows), at: point, in: rows), piece.key + [0])
                 }
                 cursor = RowKey.chunkList(piece.id, piece.number, from: .max)
             }
@@ -114,15 +114,13 @@ extension BucketRecord {
         }
     }
 
-    /// Drops the rows of a version that a restore writes to the disk. The restored cluster must not rely on these
+    /// Drops the rows of chunks that a restore has written to the disk. The restored cluster must not rely on these
     /// objects: the cluster that was saved may have deleted them. Write the batch before the next call.
     package mutating func release(
-        _ version: ModelRecord, in rows: borrowing some RowReader & ~Copyable, into batch: inout WriteBatch
+        _ chunks: [ChunkID], in rows: borrowing some RowReader & ~Copyable, into batch: inout WriteBatch
     ) throws(RowError) {
-        let chunks = try ModelReader.chunks(
-            of: version.upload, number: version.uploadNumber, from: 0, limit: .max, rows: rows)
         var marks: Set<[UInt8]> = []
-        for chunk in Set(chunks.map(\.id)) {
+        for chunk in Set(chunks) {
             guard let row = try row(of: chunk, in: rows) else { continue }
             subtract(row)
             batch.delete(RowKey.object(of: chunk, in: number))

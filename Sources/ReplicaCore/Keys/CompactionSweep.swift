@@ -148,7 +148,7 @@ package struct CompactionSweep: Sendable {
                 cursor = RowKey.chunkList(piece.id, piece.number, from: .max)
                 continue
             }
-            let chunks = piece.chunks
+            let chunks = try piece.chunks(in: rows)
             left -= chunks.count
             cursor = piece.key + [0]
             if let bucket {

@@ -112,29 +112,31 @@ extension UploadRecord: Coded {
 enum ChunkList {
     static let format: UInt8 = 1
 
-    /// A piece with its row, copied.
+    /// A piece, by its key.
     struct Piece {
         var key: [UInt8]
         var id: UploadID
         var number: UInt64
-        private var value: [UInt8]
-
-        var chunks: [ChunkID] {
-            value.withUnsafeBytes { row in (0..<(ChunkList.count(row) ?? 0)).map { ChunkList.id(row, at: $0) } }
-        }
 
         /// The first piece in a range of rows; nil if there is none.
         init?(from: [UInt8], below: [UInt8], in rows: ErasedRows) throws(RowError) {
-            var first: (key: [UInt8], id: UploadID, number: UInt64, value: [UInt8])?
+            var first: (key: [UInt8], id: UploadID, number: UInt64)?
             try rows.forEach(from: from, below: below) { row, value throws(RowError) in
                 guard let found = RowKey.decodeChunkList(row), ChunkList.count(value) != nil else {
                     throw .corrupted("a chunk list")
                 }
-                first = (Array(row), found.id, found.number, Array(value))
+                first = (Array(row), found.id, found.number)
                 return false
             }
             guard let first else { return nil }
-            (key, id, number, value) = first
+            (key, id, number) = first
+        }
+
+        /// None if the piece was swept meanwhile.
+        func chunks(in rows: ErasedRows) throws(RowError) -> [ChunkID] {
+            (try rows.get(key) ?? []).withUnsafeBytes { row in
+                (0..<(ChunkList.count(row) ?? 0)).map { ChunkList.id(row, at: $0) }
+            }
         }
     }
 

@@ -90,7 +90,7 @@ extension Material {
         keepBack([material.ids[1]], in: cluster)
         #expect(try cluster.replica(3).store.remove(material.ids[1]))
         let read = await failure {
-            try await cluster.chunks(3).read(material.ids[1], deadline: .now() + .milliseconds(100))
+            try await cluster.chunks(3).read(material.ids[1], caches: true, deadline: .now() + .milliseconds(100))
         }
         #expect(read != nil)
         #expect(try cluster.chunks(3).completeness.through < revision)
@@ -160,7 +160,7 @@ extension Material {
         for node in cluster.nodes { #expect(try cluster.replica(node).store.remove(material.ids[0])) }
         let begun = ContinuousClock.now
         let error = await failure {
-            try await cluster.chunks(1).read(material.ids[0], deadline: .now() + .seconds(600))
+            try await cluster.chunks(1).read(material.ids[0], caches: true, deadline: .now() + .seconds(600))
         }
         #expect(error?.code == .notFound && error?.message.contains("No node of this cluster has chunk") == true)
         #expect(ContinuousClock.now - begun < .seconds(300), "it did not wait for the deadline")

@@ -63,6 +63,7 @@ import Transport
             "node-suspected", "node-slow", "link-slow", "cluster-slow", "disk-filling", "memory-high",
             "open-files-high",
             "token-ending", "short-token-ending", "automation-paused",
+            "bucket-unavailable", "bucket-damaged", "bucket-read-only", "bucket-leaving",
         ]
         let expected = Set(ConditionFacts.Kind.allCases.map(\.rawValue)).subtracting(passedOn)
         #expect(Set(found.map(\.id)) == expected)

@@ -22,10 +22,10 @@ struct BucketHost: BucketServices, @unchecked Sendable {
     func isHeld(_ chunk: ChunkID) -> Bool { false }
     func isCopy(of record: BucketRecord) -> Bool? { false }
 
-    func hasEverything(_ member: UInt64, generation: UInt64) async -> Bool {
+    func hasEverything(_ member: UInt64, leaving: [UInt64]) async -> Bool {
         let answer = try? await node.ask(member, patience: .milliseconds(500)) { there throws(Refusal) in
             guard there.ended == nil, let record = there.state.bucket else { return false }
-            return record.isLeaving && record.generation == generation && there.process.evictedChunks().isEmpty
+            return record.leaving == leaving && there.process.evictedChunks().isEmpty
         }
         return answer == true
     }

@@ -20,8 +20,8 @@ final class SimulatedBucket {
     let isLeft: Bool
     /// False from a recovery or a restore until the operator takes the bucket over.
     var mayChange = true
-    /// The rows of the highest applied index.
-    var newest: (index: UInt64, rows: SimulatedRows) = (0, SimulatedRows())
+    /// The highest applied index, with its record and the names of the objects that have rows.
+    private(set) var newest: (index: UInt64, record: BucketRecord?, names: [ChunkID: String]) = (0, nil, [:])
     /// Older rows, from which the cluster may be restored.
     var backup: SimulatedRows?
     var tally = BucketTally()
@@ -47,6 +47,19 @@ final class SimulatedBucket {
 
     func has(_ object: BucketObject, in record: BucketRecord) -> Bool {
         places[record.url]?.objects[Self.name(of: object)] != nil
+    }
+
+    func take(_ rows: SimulatedRows, record: BucketRecord?, at index: UInt64) {
+        newest.index = index
+        guard exchange(&newest.record, with: record) != record else { return }
+        let page = (try? record?.page(from: .zero, limit: .max, in: rows)) ?? []
+        newest.names = Dictionary(uniqueKeysWithValues: page.map { ($0.object.chunk, Self.name(of: $0.object)) })
+    }
+
+    /// Whether the newest rows lead to an object with the chunk.
+    func has(_ chunk: ChunkID) -> Bool {
+        guard let url = newest.record?.url, let name = newest.names[chunk] else { return false }
+        return places[url]?.objects[name] != nil
     }
 
     /// Whether these rows lead to an object with the chunk.
@@ -75,7 +88,7 @@ extension World {
 
     /// Whether a node has a chunk on its disk, or could read it from the bucket once it has applied everything.
     func holds(_ chunk: ChunkID, at id: UInt64) -> Bool {
-        node(id).chunks.holds(chunk) || bucket.map { $0.has(chunk, by: $0.newest.rows) } == true
+        node(id).chunks.holds(chunk) || bucket?.has(chunk) == true
     }
 
     /// Why the bucket is not at rest: in the end it has every kept version, and nothing else.
@@ -110,7 +123,7 @@ extension World {
                 of: version.upload, number: version.uploadNumber, from: 0, limit: .max, rows: rows)
             for chunk in list { node.chunks.insert(chunk.id) }
             var batch = WriteBatch()
-            try record?.release(version, in: rows, into: &batch)
+            try record?.release(list.map(\.id), in: rows, into: &batch)
             try rows.write(batch)
         }
         try replaceDisk(of: node, with: rows)
@@ -122,7 +135,8 @@ extension World {
         guard let bucket else { return }
         let (rows, state) = (node.durableRows, try AppliedState(loading: node.durableRows))
         let record = try BucketRecord.read(from: rows)
-        (bucket.mayChange, bucket.newest, bucket.backup) = (false, (state.index, rows), nil)
+        (bucket.mayChange, bucket.backup) = (false, nil)
+        bucket.take(rows, record: record, at: state.index)
         checks.published = PublishedChunks()
         for model in try ModelReader.list(at: ReadPoint(state), rows: rows) where model.record.state != .freed {
             let chunks = try ModelReader.chunks(

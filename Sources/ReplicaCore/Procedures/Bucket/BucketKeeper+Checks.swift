@@ -10,10 +10,32 @@ package struct BucketFindings: Sendable {
 
 // Comparing the bucket with the rows.
 extension BucketKeeper {
+    /// A listing that is under way.
+    private struct Listing {
+        /// The record after the generation had risen.
+        var begun: BucketRecord
+        /// The parts that are left; nil stands for all chunks.
+        var parts: ArraySlice<BucketPart?>
+        var findings = BucketFindings()
+    }
+
     func keepListing() async {
+        // It goes on after a failure. A new generation at each try would void every batch that is on its way.
+        var listing: Listing?
         await whileLeading("list the bucket", every: min(settings.checkMilliseconds, settings.lookMilliseconds)) {
             record, _ throws(Refusal) in
-            if record.takesChunks, isDue(since: record.listedAt) { try await list(record) }
+            guard record.takesChunks, isDue(since: record.listedAt) else { return listing = nil }
+            let isCurrent =
+                listing.map { ($0.begun.number, $0.begun.era, $0.begun.url) == (record.number, record.era, record.url) }
+                == true
+            var own = if isCurrent, let listing { listing } else { try await beginListing(record) }
+            do throws(Refusal) {
+                try await finish(&own)
+                listing = nil
+            } catch {
+                listing = own
+                throw error
+            }
         }
     }
 
@@ -32,18 +54,28 @@ extension BucketKeeper {
 
     /// Lists the bucket. It doubts the rows whose objects are not there, deletes old objects without a row, and forgets
     /// the rows that nothing names.
-    @discardableResult
     package func list(_ record: BucketRecord) async throws(Refusal) -> BucketFindings {
-        let bucket = try await host.open(record)
-        try await confirm(record, bucket)
+        var listing = try await beginListing(record)
+        try await finish(&listing)
+        return listing.findings
+    }
+
+    private func beginListing(_ record: BucketRecord) async throws(Refusal) -> Listing {
+        try await confirm(record, try await host.open(record))
         guard try await propose(.raise, record) else { throw .bucketChanged }
         let begun = try await read(record) { now, _ in now }
-        var findings = BucketFindings()
-        for part in begun.objects > settings.listedAtOnceMax ? BucketPart.all.map(Optional.some) : [nil] {
-            try await compare(part, of: bucket, begun, &findings)
+        let parts = begun.objects > settings.listedAtOnceMax ? BucketPart.all.map(Optional.some) : [nil]
+        return Listing(begun: begun, parts: parts[...])
+    }
+
+    private func finish(_ listing: inout Listing) async throws(Refusal) {
+        // The credentials may be newer than the listing.
+        let bucket = try await host.open(try await read(listing.begun) { now, _ in now })
+        while let part = listing.parts.first {
+            try await compare(part, of: bucket, listing.begun, &listing.findings)
+            listing.parts.removeFirst()
         }
-        try await propose(.listed, record)
-        return findings
+        try await propose(.listed, listing.begun)
     }
 
     /// Only objects of generations before that of `begun` are judged. The others may be on their way to a row.
@@ -91,7 +123,9 @@ extension BucketKeeper {
         let bucket = try await host.open(record)
         var (next, noted) = (ChunkID?.some(isPaced ? record.readFrom : .zero), node.now)
         while let first = next {
-            guard node.leads, node.state.bucket?.takesChunks == true else { throw .bucketChanged }
+            guard node.leads, let now = node.state.bucket, now.takesChunks, now.secrets == record.secrets else {
+                throw .bucketChanged
+            }
             let page = try await read(record) { [limit = isPaced ? 1 : settings.batch] in
                 try $0.page(from: first, limit: limit, in: $1)
             }

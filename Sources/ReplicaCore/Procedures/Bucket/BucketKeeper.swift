@@ -82,7 +82,7 @@ package struct BucketKeeper<Host: BucketServices>: Sendable {
         try await node.barrier(patience: .seconds(10))
         let now = try await read(record) { now, _ in now }
         guard node.leads else { throw .notLeader }
-        guard now.takesChunks, now.era == record.era else { throw .bucketChanged }
+        guard now.takesChunks, now.era == record.era, now.url == record.url else { throw .bucketChanged }
         guard let highest = claims.max(), highest.era >= now.era else { throw .claimMissing }
         guard let isCopy = try await host.isCopy(of: now) else {
             throw Refusal(.unavailable, "The leader's directory was moved or copied, and too few other nodes answer.")
@@ -104,7 +104,7 @@ package struct BucketKeeper<Host: BucketServices>: Sendable {
         await whileLeading("clear the bucket", every: settings.lookMilliseconds * 2) { state, record in
             [state.applied.freedFloor, record.isLeaving ? milliseconds / (settings.tickMilliseconds * 5) : 0]
         } work: { record, _ throws(Refusal) in
-            if record.isLeaving { return try await close(record) }
+            if let leaving = record.leaving { return try await close(record, leaving) }
             if exchange(&number, with: record.number) != record.number { doomed = [] }
             var cursor = RowKey.chunkLists.from
             try await delete(&doomed, record)
@@ -132,15 +132,15 @@ package struct BucketKeeper<Host: BucketServices>: Sendable {
     private func delete(_ doomed: inout [BucketObject], _ record: BucketRecord) async throws(Refusal) {
         if !record.isOwn { doomed = [] }
         guard !doomed.isEmpty else { return }
-        let bucket = try await host.open(record)
+        let bucket = try await host.open(try await read(record) { now, _ in now })
         try await confirm(record, bucket)
         try await bucket.delete(doomed.map { bucket.name(of: $0) })
         doomed = []
     }
 
-    private func close(_ record: BucketRecord) async throws(Refusal) {
+    private func close(_ record: BucketRecord, _ leaving: [UInt64]) async throws(Refusal) {
         let members = node.state.members.everyone
-        for member in members where await !host.hasEverything(member, generation: record.generation) { return }
+        for member in members where await !host.hasEverything(member, leaving: leaving) { return }
         guard try await propose(.close(generation: record.generation, nodes: members), record) else { return }
         node.log(.notice, "Every node has all models on its disk, so the cluster has left its bucket.", [:])
     }

@@ -13,8 +13,8 @@ package protocol BucketServices: Sendable {
     func isHeld(_ chunk: ChunkID) -> Bool
     /// Whether this cluster runs on copies of another one's directories; nil if that is not known yet.
     func isCopy(of record: BucketRecord) async throws(Refusal) -> Bool?
-    /// Whether a member has had every chunk on its disk since the leaving of this generation began.
-    func hasEverything(_ member: UInt64, generation: UInt64) async -> Bool
+    /// Whether a member has had every chunk on its disk since this `BucketRecord.leaving` began.
+    func hasEverything(_ member: UInt64, leaving: [UInt64]) async -> Bool
 }
 
 /// A bucket with its key. It may lose, repeat and delay any put and any deletion.
