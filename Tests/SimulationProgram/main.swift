@@ -40,7 +40,8 @@ func run(_ seed: UInt64, _ options: Options, teller: ((String) -> Void)? = nil) 
         teller: teller)
     let violation = world.run()
     let bucket = world.bucketTally.map {
-        " puts=\($0.puts) deletions=\($0.deletions) evictions=\($0.evictions) take-overs=\($0.takeOvers)"
+        " puts=\($0.puts) deletions=\($0.deletions) late=\($0.lateChanges) evictions=\($0.evictions) "
+            + "restores=\($0.restores) take-overs=\($0.takeOvers) leavings=\($0.leavings)"
     }
     return Result(
         line: line(world.events, world.faults, violation) + (bucket ?? ""), violation: violation, hash: world.traceHash)

@@ -33,6 +33,11 @@ struct Storm: Sendable {
     /// The shared run of two sites.
     static func ofSites(_ seed: UInt64) -> Storm { shared("sites \(seed)") { Storm(TwoSites(seed: seed)) } }
 
+    /// The shared run of one site with a bucket.
+    static func ofBucket(_ seed: UInt64) -> Storm {
+        shared("bucket \(seed)") { Storm(World(seed: seed, hasBucket: true)) }
+    }
+
     /// Each run has its own lock, so that a test waits only for the seed that it needs.
     private final class Run: Sendable {
         let storm = Mutex<Storm?>(nil)
