@@ -95,6 +95,7 @@ let package = Package(
         .executableTarget(name: "RaftBenchmark", dependencies: ["RaftCore"], path: "Tests/RaftBenchmark"),
         .executableTarget(
             name: "LogBenchmark", dependencies: ["Storage", "CRocksDB"], path: "Tests/LogBenchmark", exclude: ["run"]),
+        .executableTarget(name: "ManyChunks", dependencies: ["ReplicaCore", "Storage"], path: "Tests/ManyChunks"),
 
         // Names every public declaration of each release. It only has to compile.
         .target(
@@ -156,7 +157,7 @@ let package = Package(
             name: "EndToEndTests",
             dependencies: [
                 "HoldfastCLI", "Processes", "TestSupport", "Campaign", "SimulationProgram", "RaftBenchmark",
-                "LogBenchmark", "ReleasedAPI",
+                "LogBenchmark", "ManyChunks", "ReleasedAPI",
             ]),
         .testTarget(
             name: "RepairTests", dependencies: ["HoldfastCLI", "Processes", "Storage", "ReplicaCore", "TestSupport"]),
