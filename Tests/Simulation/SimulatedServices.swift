@@ -82,6 +82,10 @@ final class SimulatedServices: MemberServices, @unchecked Sendable {
 
     /// Proposes at this node what only a leader proposes, and everything else at whoever leads.
     func propose(_ command: Command, patience: Duration) async throws(Refusal) -> Outcome {
+        // The leader may stall between its look at the rows and its command, while a push names the chunks again.
+        if case .bucket(_, .forget) = command, !world.isCalm, let stall = world.bucket?.dice.pick([0, 0, 500, 3_000]) {
+            _ = await sleeps(.milliseconds(stall))
+        }
         guard ended == nil else { throw .stopping }
         guard let leader = leads ? process : world.leaderProcess(knownTo: process), leads || command.author != .leader
         else { throw .notLeader }

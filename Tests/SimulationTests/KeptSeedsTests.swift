@@ -23,6 +23,18 @@ struct KeptSeedsTests {
     }
 
     @Test(
+        "a cluster with a bucket that dies without a rule for deleting lives with it",
+        arguments: [
+            (1, "bucket-name-used-twice, bucket-owned-by-a-copy, bucket-takes-an-old-generation"),
+            (4, "bucket-deletes-this-generation"),
+            (5, "bucket-deletes-what-has-a-row, bucket-forgets-what-is-named, bucket-generation-never-rises"),
+        ] as [(UInt64, String)])
+    func keptBucket(_ seed: UInt64, _ mutations: String) {
+        let violation = Storm.ofBucket(seed).violation
+        #expect(violation == nil, "seed \(seed), see \(mutations)")
+    }
+
+    @Test(
         "two sites that die without a safety check live with it",
         arguments: [
             (1, "feed-before-admission-not-counted"),
