@@ -185,7 +185,11 @@ package final class NodeChunks: Sendable {
         }
         return try await keeper.readers.run { () throws(HoldfastError) in
             var answer = ChunkBitmap(count: ids.count)
-            for (place, id) in ids.enumerated() { answer[place] = try self.keeper.holds(id) }
+            for (place, id) in ids.enumerated() {
+                answer[place] = try self.keeper.holds(id)
+                // The asker turns to the bucket. If that is silent, its client comes here next, and must not wait again.
+                if !answer[place] { self.keeper.bucket?.suspect() }
+            }
             return answer
         }
     }

@@ -59,6 +59,31 @@ def a_bucket_that_hangs_or_seems_empty_loses_nothing(world):
 
 
 @test
+def a_cold_read_makes_the_other_nodes_try_the_bucket(world):
+    """Otherwise a client would wait for a silent bucket at each node in turn."""
+    site = world.site(3)
+    site.publish("m@1")
+    home = Home(site)
+    stored(site)
+
+    def empty_caches():
+        for node in site.nodes:
+            for file in node.directory.glob("chunks/??/*"):
+                file.unlink()
+
+    # After this, each node has seen the bucket work, and has no reason of its own to try it.
+    for node in site.nodes:
+        empty_caches()
+        site.pull("m@1", "--endpoint", node.endpoint)
+    empty_caches()
+    since = len(home.liar.requests)
+    home.liar.hook = lambda request: "silence"
+    site("model", "pull", "m@1", world.path("pulled"), "--timeout", 600, status="failure", says="only in the bucket")
+    methods = [request.method for request in home.liar.requests[since:]]
+    expect(methods.count("GET") <= 2, f"more than one node has waited for the object: {methods}")
+
+
+@test
 def a_push_that_shares_evicted_chunks_works_in_an_outage(world):
     """The leader must read the shared header. No node knows of the outage when the push begins."""
     site, weights = world.site(3, settings=QUICK), Weights(world, 1)

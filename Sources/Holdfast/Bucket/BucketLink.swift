@@ -11,11 +11,14 @@ final class BucketLink: BucketPlane {
         var isSuspected = false
         /// The bucket may have lost its objects while this node was away.
         var hasShownClaims = false
+        var probedSince: NIODeadline?
     }
 
     /// The file of `BackupSecrets`.
     private let secretsPath: String
     private let state = Mutex(State())
+    /// Held during a probe.
+    private let probing = ByteBudget(bytes: 1)
 
     init(secretsPath: String) { self.secretsPath = secretsPath }
 
@@ -56,7 +59,7 @@ final class BucketLink: BucketPlane {
         let fault: HoldfastError
         do throws(HoldfastError) {
             let bucket = try await open(record)
-            if let trouble { throw HoldfastError(.unavailable, trouble) }
+            try await requireNoTrouble()
             do throws(HoldfastError) {
                 return try await bucket.read(row.object)
             } catch {
@@ -76,12 +79,26 @@ final class BucketLink: BucketPlane {
     func probe(_ record: BucketRecord) async {
         let isSuspected = state.withLock { exchange(&$0.isSuspected, with: false) }
         guard isSuspected || !works(record) || !record.trouble.isEmpty else { return }
+        state.withLock { $0.probedSince = .now() }
+        // It fails only if the node stops.
+        guard (try? await probing.take(1)) != nil else { return }
         do throws(HoldfastError) {
             try await requireClaims(in: try await open(record))
             state.withLock { ($0.trouble, $0.hasShownClaims) = (nil, true) }
         } catch {
             state.withLock { $0.trouble = error.message }
         }
+        state.withLock { $0.probedSince = nil }
+        probing.give(1)
+    }
+
+    /// Waits for a probe that hangs, because that gives up sooner than a new read would.
+    private func requireNoTrouble() async throws(HoldfastError) {
+        if trouble == nil, let since = state.withLock({ $0.probedSince }), .now() > since + .seconds(1) {
+            try await probing.take(1)
+            probing.give(1)
+        }
+        if let trouble { throw HoldfastError(.unavailable, trouble) }
     }
 
     private func requireClaims(in bucket: ChunkBucket) async throws(HoldfastError) {
