@@ -31,7 +31,7 @@ package struct ChunkBucket: Sendable {
                 .invalidArgument, "This is not the address of a bucket. Write s3://BUCKET/PREFIX?endpoint=URL.")
         }
         guard address.isPresent else {
-            throw Refusal(.invalidArgument, "The home of chunks cannot be a past state of a bucket. Leave as-of out.")
+            throw Refusal(.invalidArgument, "Models cannot live in a past state of a bucket. Leave as-of out.")
         }
         return address
     }

@@ -32,12 +32,12 @@ package struct AgeKey: Sendable, Hashable, CustomStringConvertible, CustomReflec
         }
         guard words.count == 1, let word = words.first, word.hasPrefix(Self.prefix) else {
             throw Refusal(
-                .invalidArgument, "This is not a backup key. Use a file with one line that begins with \(Self.prefix)1."
+                .invalidArgument, "This is not a key. Use a file with one line that begins with \(Self.prefix)1."
             )
         }
         guard let secret = Bech32.decode(word, prefix: Self.prefix), secret.count == 32 else {
             throw Refusal(
-                .invalidArgument, "The backup key has a wrong or missing character. Compare it with your copy.")
+                .invalidArgument, "The key has a wrong or missing character. Compare it with your copy.")
         }
         self.init(secret: secret)
     }

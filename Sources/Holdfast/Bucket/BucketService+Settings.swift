@@ -216,7 +216,7 @@ extension BucketService {
 
     private func record() throws(HoldfastError) -> BucketRecord {
         if let record = node.state.bucket { return record }
-        throw HoldfastError(.notFound, "The cluster has no bucket. Give it one with: holdfast bucket set URL")
+        throw HoldfastError(.notFound, "The cluster has no bucket, so every node holds everything.")
     }
 
     private func propose(_ command: BucketCommand, of record: BucketRecord?) async throws(HoldfastError) {

@@ -195,7 +195,11 @@ struct BackupExtract: AsyncParsableCommand {
         if result.added == 0 {
             return [
                 "The cluster has \(source) already" + (source == target ? "." : ", as \(target).")
-                    + (ifAbsent || dryRun ? "" : " None of its bytes is missing.")
+                    + (ifAbsent
+                        ? ""
+                        : dryRun
+                            ? " This would send any bytes that it lacks."
+                            : " None of its bytes is missing now: any that it lacked came from the backup.")
             ]
         }
         if dryRun { return ["This would publish \(source) from backup \(result.backup) as a version of \(target)."] }

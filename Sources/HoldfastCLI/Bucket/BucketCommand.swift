@@ -118,7 +118,7 @@ struct BucketCommand: AsyncParsableCommand {
             } else {
                 let checked = "\(all ? "Read" : "Listed") \(Report.count(found.objects, "object"))"
                 Report.print([
-                    "\(checked), and deleted \(found.deletedObjects) that nothing needed.",
+                    "\(checked), and deleted \(found.deletedObjects) left over from freed versions or interrupted uploads.",
                     found.badObjects == 0
                         ? "Nothing is wrong."
                         : "FAILED: Missing, damaged or archived: \(found.badObjects). The leader stores again what a node "
@@ -195,7 +195,7 @@ struct BucketCommand: AsyncParsableCommand {
             let setup = try await global.withStore(showing: "bucket take-over") { store, _ in
                 guard let url = try await store.bucketStatus()?.url else {
                     throw HoldfastError(
-                        .notFound, "The cluster has no bucket. Give it one with: holdfast bucket set URL")
+                        .notFound, "The cluster has no bucket, so every node holds everything.")
                 }
                 return try await store.takeOverBucket(try BucketCommand.location(url, key: key))
             }

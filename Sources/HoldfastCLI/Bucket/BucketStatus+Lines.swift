@@ -8,7 +8,7 @@ extension BucketStatus {
             "stored   \(Units.bytes(bytes)) in \(Report.count(objects, "object")), which take \(Units.bytes(storedBytes))"
         )
         let delay = Units.span(seconds: delayMilliseconds / 1_000)
-        let when = isOwn && !isLeaving ? "; a version goes after \(delay), or when a cache is full" : ""
+        let when = isOwn && !isLeaving ? "; a version goes after \(delay), or when a cache needs the room" : ""
         lines.append("waiting  " + (waitingBytes == 0 ? "nothing" : Units.bytes(waitingBytes) + when))
         let listed = listedMilliseconds.map { "at \(Units.time(milliseconds: $0))" } ?? "not yet"
         lines.append("checked  \(listed); to read all takes \(Units.age(seconds: Double(readRoundSeconds)))")

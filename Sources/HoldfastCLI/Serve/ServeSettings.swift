@@ -153,7 +153,8 @@ struct ServeSettings {
                 name.rawValue.contains("Bytes") ? Units.bytes(in: value.text) : nil
             }
         guard let number = Int(value.text) ?? withUnit.flatMap({ Int(exactly: $0) }), number > 0 else {
-            throw .usage("\(value.origin) is '\(value.text)'. It must be a whole number of 1 or more.")
+            let size = name.rawValue.contains("Bytes") ? " A size may have a unit, as in 500MB or 1.5GB." : ""
+            throw .usage("\(value.origin) is '\(value.text)'. It must be a whole number of 1 or more.\(size)")
         }
         return number
     }
