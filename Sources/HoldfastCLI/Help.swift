@@ -18,7 +18,7 @@ enum Help {
     /// With the prompt after it, this fits a screen of 24 lines.
     private static var overview: String {
         let rare = [
-            "events", "automation", "node", "env", "audit", "snapshot", "plan", "bench", "completion", "pipe",
+            "bucket", "events", "automation", "node", "env", "audit", "snapshot", "plan", "bench", "completion", "pipe",
             "version",
         ]
         let verbs = VerbPath().children.filter { !rare.contains($0.name) }.map { verb in
