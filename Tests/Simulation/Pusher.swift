@@ -135,7 +135,12 @@ final class Pusher: Customer {
             if case .ask = stage { stage = .begin }
             return rest(100_000)
         case .have(let here):
-            guard case .ask = stage, here.count == chunks.count else { return rest(50_000) }
+            guard case .ask = stage else { return rest(50_000) }
+            guard here.count == chunks.count else {
+                // The node lags, or a restore has taken the names of the chunks back.
+                if world.isCalm, !world.recoveredThrough.isEmpty { stage = .add }
+                return rest(50_000)
+            }
             let missing = here.indices.filter { !here[$0] }
             stage = missing.isEmpty ? .publish : .send(missing)
         case .stored:
