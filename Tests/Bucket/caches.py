@@ -17,7 +17,7 @@ def a_running_cluster_moves_its_chunks_packed_and_encrypted(world):
     """Old chunks go at once, and new ones wait. The key is shown once. Without a limit, a node drops nothing."""
     site, weights = world.site(3), Weights(world)
     same(status(site), None, "the bucket is")
-    site("bucket", "leave", status="failure", says="holdfast bucket set URL")
+    site("bucket", "leave", status=3, says="has no bucket")
     directory = weights.save()
     site("model", "push", "m@1", directory)
     site.publish("text@1", content={"a.txt": b"a secret that anybody could read" * 10})

@@ -100,6 +100,10 @@ def command(kind, name, *fields): return record(name, tag(kind), *fields)
 def site_command(kind, name, *fields): return record(f"site, {name}", tag(40), tag(kind), *fields)
 
 
+def bucket_command(kind, name, *fields): return record(f"bucket, {name}", tag(80), varint("bucket", 7), tag(kind), *fields)
+
+
+bucket_object = record("object", chunk, varint("generation", 1), long("random"))
 drill = record("drill", varint("begun"), varint("milliseconds"), varint("node"), varint("revision"), string("failure"),
                varint("chunks"))
 token, pattern = fixed("token", b"Hostile1"), string("pattern", "unused/*")
@@ -152,6 +156,21 @@ COMMANDS = [
     command(64, "backup, note", tag(2), name, string("document", "{}")),
     command(64, "backup, unknown", tag(255)),
     command(72, "automation", tag(1), string("reason", "hostile")),
+    bucket_command(1, "set", varint("era", 1), varint("claim", 1), string("url", "nowhere"), fixed("secrets", UPLOAD)),
+    bucket_command(2, "disown", varint("claim", 1)),
+    bucket_command(3, "raise"),
+    bucket_command(4, "stored", varint("batch"), many(record(
+        "row", bucket_object, varint("raw bytes", 1), varint("stored bytes", 1), byte("doubted")))),
+    bucket_command(5, "whole", varint("number"), varint("losses"), upload),
+    bucket_command(6, "forget", many(chunk)),
+    bucket_command(7, "doubt", many(bucket_object)),
+    bucket_command(8, "hurry", many(chunk)),
+    bucket_command(9, "trouble", string("text", "t")),
+    bucket_command(10, "listed"),
+    bucket_command(11, "read", chunk),
+    bucket_command(12, "leave"),
+    bucket_command(13, "close", varint("generation", 1), many(node())),
+    bucket_command(255, "unknown"),
     command(38, "raise", word("feature version", 1)),
     *(command(kind, f"unknown, {kind}", varint("value")) for kind in (0, 15, 16, 39, 42, 127, 255)),
     site_command(1, "enroll", fixed("token", CHUNK), varint("expires")),
@@ -281,6 +300,14 @@ MESSAGES = [
     named("backup.node"),
     named("backup.secrets", id=UPLOAD.hex()),
     named("backup.visit", repository="hostile", index=1),
+    named("bucket.status"),
+    # A folder is no bucket.
+    job("bucket.set", isKeyNew=False, takesOver=False, location={
+        "url": "file:///proc/hostile", "key": "k", "credentials": {"accessKey": "a", "secretKey": "s"}}),
+    job("bucket.leave"),
+    job("bucket.check", readsAll=False),
+    named("bucket.node"),
+    named("bucket.visit", id=UPLOAD.hex()),
     named("cluster.status"),
     named("cluster.holdings"),
     named("cluster.members"),

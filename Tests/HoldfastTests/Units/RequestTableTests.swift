@@ -27,8 +27,8 @@ import Testing
         let names = RequestTable.handlers.filter { $0.access == .members }.map(\.name)
         #expect(
             Set(names) == [
-                "backup.node", "backup.visit", "cluster.forgetProgress", "cluster.move", "node.address", "node.compare",
-                "node.differs", "node.events",
+                "backup.node", "backup.visit", "bucket.node", "bucket.visit", "cluster.forgetProgress", "cluster.move",
+                "node.address", "node.compare", "node.differs", "node.events",
                 "node.feedHash", "node.forgetOrphans",
                 "node.look", "node.needs", "node.position", "node.probe", "node.reaches", "node.seal", "node.vitals",
             ])
@@ -177,7 +177,7 @@ import Testing
                 ActingRequests.settings, #"{"wantsKeys":true}"#,
                 #"{"authorities":["a"],"certificate":"c","hosts":["h"],"secretKey":"s","tokenID":"i"}"#),
         ]
-        let all = kept + (try keptOfSites()) + (try keptOfBackups())
+        let all = kept + (try keptOfSites()) + (try keptOfBackups()) + (try keptOfBuckets())
         #expect(Set(all) == Set(RequestTable.handlers.filter { $0.kind == .call }.map(\.name)))
     }
 
@@ -228,6 +228,31 @@ import Testing
             try same(BackupRequests.node, "{}", #"{"settings":{"listen":"h:1"}}"#),
             try same(BackupRequests.secrets, #"{"id":"ab"}"#, #"{"location":\#(location)}"#),
             try same(BackupRequests.visit, #"{"index":1,"repository":"main"}"#, "{}"),
+        ]
+    }
+
+    private func keptOfBuckets() throws -> [String] {
+        let id = Identifier(1, 2).hex
+        let node = #"{"answers":true,"bucketReads":1,"cacheBytes":3,"cacheBytesMax":4,"id":1,"reads":2,"trouble":"t"}"#
+        func job<Input, Answer>(_ request: Request<Input, Answer>, _ input: String, _ answer: String) throws -> String {
+            try same(
+                request, #"{"id":"\#(id)","input":\#(input),"repository":""}"#,
+                #"{"answer":\#(answer),"progress":{"bytes":3,"doneObjects":1,"isWaiting":false,"objects":2}}"#)
+        }
+        return [
+            try same(
+                BucketRequests.status, "{}",
+                #"{"bucket":{"badObjects":0,"bytes":9,"delayMilliseconds":5,"isLeaving":false,"isOwn":true,"listedMilliseconds":6,"nodes":[\#(node)],"objects":2,"readRoundSeconds":7,"storedBytes":8,"trouble":"t","url":"u","waitingBytes":1}}"#
+            ),
+            try job(
+                BucketRequests.set, #"{"isKeyNew":true,"location":{"key":"k","url":"u"},"takesOver":false}"#,
+                #"{"findings":["f"],"hasSentKey":true,"url":"u"}"#),
+            try job(BucketRequests.leave, "{}", "{}"),
+            try job(BucketRequests.check, #"{"readsAll":true}"#, #"{"badObjects":1,"deletedObjects":2,"objects":3}"#),
+            try same(
+                BucketRequests.node, "{}",
+                #"{"broughtBack":[1,2],"isCopy":false,"node":\#(node),"packs":false,"roomBytes":9}"#),
+            try same(BucketRequests.visit, #"{"id":"\#(id)"}"#, "{}"),
         ]
     }
 
