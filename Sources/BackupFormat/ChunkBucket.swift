@@ -39,8 +39,7 @@ package struct ChunkBucket: Sendable {
     // MARK: Chunks
 
     package func name(of object: BucketObject) -> String {
-        prefix(of: BucketPart(of: object.chunk)) + vault.keyedName(of: object.chunk.bytes, count: 32)
-            + ".\(Self.hex(object.generation)).\(Self.hex(object.random))"
+        prefix(of: object.chunk) + ".\(Self.hex(object.generation)).\(Self.hex(object.random))"
     }
 
     /// Puts a chunk, and returns its row once it has read the same bytes back. This is one attempt.
@@ -48,24 +47,34 @@ package struct ChunkBucket: Sendable {
         let stored = try await vault.encrypted(try await vault.packed(bytes))
         try await vault.put(name(of: object), stored)
         do throws(HoldfastError) {
-            _ = try await read(object)
+            return try await row(of: object)
         } catch {
             guard error.code == .notFound else { throw error }
             throw HoldfastError(.unavailable, "The bucket confirmed a write, but did not keep it. Check its server.")
         }
-        return BucketRow(object, rawBytes: UInt64(bytes.readableBytes), storedBytes: UInt64(stored.readableBytes))
     }
 
     /// The raw bytes of an object, checked against its chunk's name.
     ///
     /// - Throws: `notFound` if the object is missing, damaged or archived.
     package func read(_ object: BucketObject) async throws(HoldfastError) -> ByteBuffer {
+        try await fetch(object).bytes
+    }
+
+    /// Reads an object as `read` does, and returns its row.
+    package func row(of object: BucketObject) async throws(HoldfastError) -> BucketRow {
+        let (bytes, storedBytes) = try await fetch(object)
+        return BucketRow(object, rawBytes: UInt64(bytes.readableBytes), storedBytes: UInt64(storedBytes))
+    }
+
+    private func fetch(_ object: BucketObject) async throws(HoldfastError) -> (bytes: ByteBuffer, storedBytes: Int) {
         let name = name(of: object)
         var fault = "is damaged"
         do throws(HoldfastError) {
-            if let stored = try await vault.download(name, bytesMax: BackupLimits.chunkBytesMax) {
-                if let bytes = await vault.unpacked(stored), await vault.threads.hash(bytes) == object.chunk {
-                    return bytes
+            if let stored = try await vault.get(name, bytesMax: BackupLimits.chunkBytesMax) {
+                let plain = try await vault.decrypted(stored)
+                if let bytes = await vault.unpacked(plain), await vault.threads.hash(bytes) == object.chunk {
+                    return (bytes, stored.readableBytes)
                 }
             } else {
                 fault = "is missing"
@@ -77,9 +86,20 @@ package struct ChunkBucket: Sendable {
         throw HoldfastError(.notFound, "The object \(name) in the bucket \(fault).")
     }
 
-    /// The objects of one part, or of all. Names of another form are not ours.
+    /// The objects of one part, or of all.
     package func list(_ part: BucketPart?) async throws(HoldfastError) -> [ListedObject] {
-        try await vault.list(part.map(prefix) ?? "chunks/").compactMap { object in
+        try await list(below: part.map(prefix) ?? "chunks/")
+    }
+
+    package func objects(of chunk: ChunkID) async throws(HoldfastError) -> [BucketObject] {
+        try await list(below: prefix(of: chunk)).map {
+            BucketObject(chunk: chunk, generation: $0.generation, random: $0.random)
+        }
+    }
+
+    /// Names of another form are not ours.
+    private func list(below prefix: String) async throws(HoldfastError) -> [ListedObject] {
+        try await vault.list(prefix).compactMap { object in
             let words = object.name.dropFirst("chunks/".count).split(separator: ".")
             guard words.map(\.utf8.count) == [48, 16, 16], Hex.decode(words[0]) != nil,
                 let generation = UInt64(words[1], radix: 16), let random = UInt64(words[2], radix: 16)
@@ -92,6 +112,10 @@ package struct ChunkBucket: Sendable {
 
     private func prefix(of part: BucketPart) -> String {
         "chunks/" + vault.keyedName(of: Array("part \(part.number)".utf8), count: 16)
+    }
+
+    private func prefix(of chunk: ChunkID) -> String {
+        prefix(of: BucketPart(of: chunk)) + vault.keyedName(of: chunk.bytes, count: 32)
     }
 
     // MARK: Claims

@@ -185,6 +185,10 @@ package final class Vault: Sendable {
     /// The bytes of an object, decrypted; nil if there is none. Throws `corrupted` if the key does not open it.
     func download(_ storedName: String, bytesMax: Int) async throws(HoldfastError) -> ByteBuffer? {
         guard let bytes = try await get(storedName, bytesMax: bytesMax) else { return nil }
+        return try await decrypted(bytes)
+    }
+
+    func decrypted(_ bytes: ByteBuffer) async throws(HoldfastError) -> ByteBuffer {
         guard let key else { return bytes }
         return try await threads.run { try key.decrypt(bytes) }
     }

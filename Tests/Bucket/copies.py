@@ -101,6 +101,42 @@ def a_backup_without_models_comes_back_with_the_bucket_and_its_key(world):
 
 
 @test
+def what_was_stored_after_the_backup_is_found_in_the_bucket(world):
+    """The backup has no rows for a version that was waiting, and old rows for one whose chunks were stored anew. A
+    take-over deletes only the objects of the version that the backup does not know."""
+    site, place = world.site(), world.folder()
+    files = site.publish("twice@1")
+    home = Home(site)
+    stored(site)
+    site.publish("waiting@1", files=4, size=MEGABYTE)
+    site.adopt(place)
+    site.back_up("--exclude", "*")
+    saved = site.state
+    site.delete("twice@1")
+    eventually("the objects were deleted", lambda: not home.names)
+    site.publish("again@1", content=files)
+    # This ends the wait of new versions.
+    site("bucket", "set", home.url)
+    count = stored(site)["objects"]
+    site.publish("unknown@1")
+    site("bucket", "set", home.url)
+    stored(site)
+    site.nodes[0].kill()
+    world("backup", "restore", "--data", world.path("advised"), *place.options, says="holdfast bucket set")
+    reader = Site.restore(world, place)
+    since = len(home.liar.requests)
+    reader("bucket", "set", home.url, "--key", home.key, says="has found")
+    expect(reader.pull("waiting@1") == saved.models["waiting@1"], "the reader has other bytes")
+    same(home.changes(since), [], "the reader's changes are")
+    heir = Site.restore(world, place)
+    heir("bucket", "take-over", "--key", home.key)
+    eventually("only the unknown version had left", lambda: len(home.names) == count)
+    heir("bucket", "check", "--all")
+    no_condition(heir, "version-lost")
+    heir.holds(saved)
+
+
+@test
 def what_a_damaged_backup_lacks_stays_in_the_bucket(world):
     """The listing after the take-over does not take its object for a stray."""
     site, home = original_with_models(world)

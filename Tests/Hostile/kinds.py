@@ -104,6 +104,7 @@ def bucket_command(kind, name, *fields): return record(f"bucket, {name}", tag(80
 
 
 bucket_object = record("object", chunk, varint("generation", 1), long("random"))
+bucket_rows = many(record("row", bucket_object, varint("raw bytes", 1), varint("stored bytes", 1), byte("doubted")))
 drill = record("drill", varint("begun"), varint("milliseconds"), varint("node"), varint("revision"), string("failure"),
                varint("chunks"))
 token, pattern = fixed("token", b"Hostile1"), string("pattern", "unused/*")
@@ -159,8 +160,7 @@ COMMANDS = [
     bucket_command(1, "set", varint("era", 1), varint("claim", 1), string("url", "nowhere"), fixed("secrets", UPLOAD)),
     bucket_command(2, "disown", varint("claim", 1)),
     bucket_command(3, "raise"),
-    bucket_command(4, "stored", varint("batch"), many(record(
-        "row", bucket_object, varint("raw bytes", 1), varint("stored bytes", 1), byte("doubted")))),
+    bucket_command(4, "stored", varint("batch"), bucket_rows),
     bucket_command(5, "whole", varint("number"), varint("losses"), upload),
     bucket_command(6, "forget", many(chunk)),
     bucket_command(7, "doubt", many(bucket_object)),
@@ -170,6 +170,8 @@ COMMANDS = [
     bucket_command(11, "read", chunk),
     bucket_command(12, "leave"),
     bucket_command(13, "close", varint("generation", 1), many(node())),
+    bucket_command(14, "adopt", varint("losses"), bucket_rows),
+    bucket_command(15, "settle", varint("era", 1), varint("losses")),
     bucket_command(255, "unknown"),
     command(38, "raise", word("feature version", 1)),
     *(command(kind, f"unknown, {kind}", varint("value")) for kind in (0, 15, 16, 39, 42, 127, 255)),

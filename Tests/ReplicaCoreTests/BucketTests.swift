@@ -81,6 +81,27 @@ import Testing
         #expect(try site.bucketRecord.counts(site.bucketRows[0], since: nil))
     }
 
+    @Test func `inherited objects get rows only until the cluster has settled`() throws {
+        var site = try stored()
+        let (old, later) = (try site.bucketRows, ChunkID(9, 0, 0, 0))
+        let found = try site.newRows(of: [chunks[0], chunks[1], later], random: 2)
+        try site.publish("n", upload: UploadID(2, 2), chunks: [later])
+        #expect(try site.bucket(.adopt(losses: 0, found)).refusal == .bucketChanged)
+        try site.bucket(.set(url: "s3://b", secrets: .zero, claim: BucketClaim(era: 2, random: 8)))
+        try site.bucket(.doubt([old[1].object]))
+        #expect(try site.bucket(.adopt(losses: 0, found)).refusal == .bucketChanged)
+        #expect(try site.bucket(.adopt(losses: 1, try site.newRows(of: [later]))).refusal == .bucketChanged)
+        try site.bucket(.adopt(losses: 1, found))
+        #expect(try site.bucketRows.map(\.object.random) == [1, 2, 1, 2] && site.bucketRecord.doubted == 0)
+        #expect(try !site.bucketRecord.counts(site.bucketRows[3], since: nil))
+        for (era, losses) in [(1, 1), (2, 0)] as [(UInt64, UInt64)] {
+            #expect(try site.bucket(.settle(era: era, losses: losses)).refusal == .bucketChanged)
+        }
+        try site.bucket(.settle(era: 2, losses: 1))
+        #expect(try site.bucket(.adopt(losses: 1, found)).refusal == .bucketChanged)
+        try site.checkGroupings(seed: 3)
+    }
+
     @Test func `the cluster leaves when every member has everything, and the next bucket begins empty`() throws {
         var site = try stored()
         try site.bucket(.leave)

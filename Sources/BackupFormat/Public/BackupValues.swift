@@ -345,6 +345,8 @@ public struct RestoreResult: Codable, Sendable {
     public var unsavedVersions: [String] = []
     /// Versions of which the repository has lost parts.
     public var damagedVersions: [String] = []
+    /// The address of the cluster's bucket, which may have the versions that the backup lacks; nil without one.
+    public var bucket: String?
     /// The only versions that a drill had room for; nil for all.
     package var keptVersions: [String]?
 

@@ -55,7 +55,7 @@ struct Restoration: Sendable {
                 try rows.flush()
                 return (
                     head: head, versions: versions, published: published, time: time, path: rows.path,
-                    hasBucket: try BucketRecord.read(from: rows) != nil
+                    bucket: try BucketRecord.read(from: rows)?.url
                 )
             }
         }
@@ -63,7 +63,7 @@ struct Restoration: Sendable {
             backup: BackupSummary(plan.base), cluster: request.cluster, clusterID: lineage.hex,
             revision: found.head.state.revision, hash: found.head.state.feedHash.hex, lastWriteMilliseconds: found.time,
             shortfall: plan.shortfall, isProtected: plan.claim != nil)
-        result.warning = plan.warning(at: result.revision)
+        (result.warning, result.bucket) = (plan.warning(at: result.revision), found.bucket)
         // An older build can open a directory from before feature version 4, but never meets that of a drill.
         let packs = options.chunkForm == .packed && (isDrill || found.head.featureVersion >= FeatureVersion.fourth)
         try await fetch(found.versions, contents, into: directory, isDrill: isDrill, packs: packs, &result)
@@ -83,7 +83,7 @@ struct Restoration: Sendable {
         }
         guard !options.isForJoining else { return result }
         try await threads.run { [request] in
-            if found.hasBucket { try Self.releaseObjects(inRowsAt: found.path, of: directory.chunks) }
+            if found.bucket != nil { try Self.releaseObjects(inRowsAt: found.path, of: directory.chunks) }
             try directory.format(request, rows: found.path) { layout, identity in
                 try NodeKeys.found(layout, as: identity.node)
                 // The rows hold entries of that term, so the log must not know an older one.

@@ -44,7 +44,16 @@ extension BucketService {
             if claim != nil { _ = try await isCopied(adopting: true) }
             try await propose(.set(url: location.url, secrets: secrets, claim: claim), of: old)
         }
+        if old != nil, case let count = try await adopt(), count > 0 {
+            warnings.append("The cluster has found \(count) objects that the former owner stored for its versions.")
+        }
         return BucketSetup(url: location.url, hasSentKey: isKeyUnknown, findings: findings + warnings)
+    }
+
+    private func adopt() async throws(HoldfastError) -> Int {
+        try await node.replica.barrier(deadline: .now() + .seconds(10))
+        let record = try record()
+        return try await node.answering { () throws(ReplicaCore.Refusal) in try await keeper.adopt(record) }
     }
 
     private enum Standing {
@@ -175,6 +184,8 @@ extension BucketService {
     func leave() async throws(HoldfastError) {
         try await changing.take(1)
         defer { changing.give(1) }
+        // Only chunks with rows come back.
+        _ = try await adopt()
         guard let status = try await status(), let record = node.state.bucket, !record.isLeaving else {
             return _ = try record()
         }

@@ -83,7 +83,7 @@ final class BucketService: Sendable {
     /// Whether this node's directory is a copy.
     func isCopied(adopting: Bool = false) async throws(HoldfastError) -> Bool {
         if !adopting, let known = state.withLock({ $0.isCopy }) { return known }
-        let origin = DirectoryOrigin(path: node.directory.layout.root + "/bucket-origin", owner: .zero)
+        let origin = DirectoryOrigin(path: node.directory.layout.bucketOrigin, owner: .zero)
         let isCopy = try await origin.isCopy(adopting: adopting)
         state.withLock { $0.isCopy = isCopy }
         return isCopy
@@ -187,14 +187,17 @@ private struct LeadersBucket: OpenBucket {
         }
     }
 
-    func isWhole(_ object: BucketObject) async throws(ReplicaCore.Refusal) -> Bool {
+    func row(of object: BucketObject) async throws(ReplicaCore.Refusal) -> BucketRow? {
         do throws(ReplicaCore.Refusal) {
-            _ = try await node.refusing { () throws(HoldfastError) in try await bucket.read(object) }
-            return true
+            return try await node.refusing { () throws(HoldfastError) in try await bucket.row(of: object) }
         } catch {
             guard error.code == .notFound else { throw error }
-            return false
+            return nil
         }
+    }
+
+    func objects(of chunk: ChunkID) async throws(ReplicaCore.Refusal) -> [BucketObject] {
+        try await node.refusing { () throws(HoldfastError) in try await bucket.objects(of: chunk) }
     }
 
     func list(_ part: BucketPart?) async throws(ReplicaCore.Refusal) -> [ListedObject] {

@@ -72,17 +72,25 @@ struct BackupRestore: AsyncParsableCommand {
                     "The repository took no write, so nothing kept others from deleting what was being read.")
             }
             for case let text? in [result.warning, result.shortfall] { StandardError.line("WARNING: \(text)") }
-            SnapshotCommand.warn(result.excludedVersions, "These versions were left out of the backup. Push them again")
-            SnapshotCommand.warn(result.unsavedVersions, "No backup has saved these versions. Push them again")
-            SnapshotCommand.warn(
-                result.damagedVersions, "The repository has lost parts of these versions. Push them again")
-            advise(on: result.unsavedVersions + result.damagedVersions + result.excludedVersions)
+            let remedy = result.bucket == nil ? ". Push them again" : ""
+            SnapshotCommand.warn(result.excludedVersions, "These versions were left out of the backup" + remedy)
+            SnapshotCommand.warn(result.unsavedVersions, "No backup has saved these versions" + remedy)
+            SnapshotCommand.warn(result.damagedVersions, "The repository has lost parts of these versions" + remedy)
+            advise(on: result.unsavedVersions + result.damagedVersions + result.excludedVersions, bucket: result.bucket)
         }
     }
 
     /// Says what versions without bytes hold up, and how to end that.
-    private func advise(on lacking: [String]) {
+    private func advise(on lacking: [String], bucket: String?) {
         guard let first = lacking.first, let at = first.lastIndex(of: "@"), !forJoining else { return }
+        if let bucket {
+            return StandardError.text(
+                """
+                The cluster's bucket may have them, so do not delete them. When the node runs, give it the bucket's \
+                key, with the credentials in the environment. Then 'holdfast status' names what is still missing.
+                  holdfast bucket set '\(bucket)' --key FILE
+                """)
+        }
         StandardError.text(
             """
             Until you have pushed or deleted each of them, the node is not complete, no backup has all models, and \

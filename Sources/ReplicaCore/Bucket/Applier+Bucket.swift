@@ -3,7 +3,8 @@
 // Invariants:
 // 1. A row goes only if nothing names its chunk, or if a row with a newer object takes its place.
 // 2. An object gets a row at most once, and only in its own generation. So an object that has lost its row, and an
-//    object of an older generation without a row, may be deleted at any time.
+//    object of an older generation without a row, may be deleted at any time. The exception: an inherited object may
+//    get a row while the record is adopting.
 // 3. While an upload is marked as whole, the row of each of its chunks counts.
 extension Applier {
     mutating func perform(
@@ -98,6 +99,19 @@ extension Applier {
                 return false
             }
             (group.output.hasForgotten, group.output.hasDoubted) = (true, true)
+        case .adopt(let losses, let rows):
+            // Keeps (2).
+            guard record.isAdopting, !record.isLeaving, losses == record.losses,
+                rows.allSatisfy({ record.hasInherited($0.object.generation) })
+            else { return false }
+            for row in rows { try take(row, into: &record, &group) }
+            record.hurries += 1
+        case .settle(let era, let losses):
+            guard record.isAdopting, record.takesChunks, era == record.era, losses == record.losses else {
+                return false
+            }
+            // The next listing deletes the inherited objects that the others have spared.
+            (record.isAdopting, record.listedAt) = (false, 0)
         }
         return true
     }
@@ -109,6 +123,7 @@ extension Applier {
         guard !row.isDoubted, try Pins.isPinned(chunk, at: readPoint, rows: group.overlay) else { return }
         if let old = try record.row(of: chunk, in: group.overlay) {
             guard !record.counts(old, since: nil) else { return }
+            if record.hasInherited(row.object.generation), !record.mayReplaceByInherited(old) { return }
             record.subtract(old)
         }
         record.add(row)

@@ -25,6 +25,10 @@ package enum BucketCommand: Sendable, Hashable {
     case leave
     /// These nodes have had everything on their disks since the leaving of this generation began.
     case close(generation: UInt64, nodes: [UInt64])
+    /// The bucket has these inherited objects. A version needed them when the record had so many losses.
+    case adopt(losses: UInt64, [BucketRow])
+    /// Every inherited version was whole in this era, when the record had so many losses. Ends the adopting.
+    case settle(era: UInt64, losses: UInt64)
 
     /// Any member may doubt and hurry.
     var author: Command.Author? {
@@ -45,7 +49,7 @@ package enum BucketCommand: Sendable, Hashable {
         let fits =
             switch self {
             case .set(_, _, let claim): (1..<1 << 31).contains(claim?.era ?? 1)
-            case .stored(_, let rows): rows.count <= Limits.bucketBatchMax
+            case .stored(_, let rows), .adopt(_, let rows): rows.count <= Limits.bucketBatchMax
             case .forget(let chunks), .hurry(let chunks): chunks.count <= Limits.bucketBatchMax
             case .doubt(let objects): objects.count <= Limits.bucketBatchMax
             default: true
@@ -95,6 +99,10 @@ extension BucketCommand: Coded {
         case .close(let generation, let nodes):
             begin(13, generation, UInt64(nodes.count))
             for node in nodes { writer.varint(node) }
+        case .adopt(let losses, let rows):
+            begin(14, losses)
+            rows.encode(into: &writer)
+        case .settle(let era, let losses): begin(15, era, losses)
         }
     }
 
@@ -121,6 +129,8 @@ extension BucketCommand: Coded {
             var nodes: [UInt64] = []
             for _ in 0..<(try reader.count(itemBytes: 1)) { nodes.append(try reader.varint()) }
             return .close(generation: generation, nodes: nodes)
+        case 14: return .adopt(losses: try reader.varint(), try .decode(from: &reader))
+        case 15: return .settle(era: try reader.varint(), losses: try reader.varint())
         case let tag: throw .unknownTag(what: codedName, tag)
         }
     }

@@ -15,6 +15,8 @@ package struct BucketRecord: Sendable, Hashable {
     package var generation: UInt64
     /// The revision at which the cluster last stopped being the owner. Only older versions rely on inherited objects.
     package var inheritedThrough: UInt64 = 0
+    /// Whether those versions may need inherited objects that have no rows. No listing deletes one meanwhile.
+    package var isAdopting = false
 
     /// Counts the `stored` commands, the commands that took rows or doubted them, and the calls to store at once.
     package var batches: UInt64 = 0
@@ -43,7 +45,12 @@ package struct BucketRecord: Sendable, Hashable {
     /// The claim that the bucket should show.
     package var ownClaim: BucketClaim { BucketClaim(era: era, random: claim, progress: batches + losses) }
 
-    mutating func disown(at revision: UInt64) { (isOwn, inheritedThrough, trouble) = (false, revision, "") }
+    /// Whether another owner has put the objects of a generation.
+    package func hasInherited(_ generation: UInt64) -> Bool { !isOwn || generation >> 32 != era }
+
+    mutating func disown(at revision: UInt64) {
+        (isOwn, inheritedThrough, isAdopting, trouble) = (false, revision, true, "")
+    }
 
     mutating func add(_ row: BucketRow) {
         objects += 1
@@ -113,6 +120,7 @@ extension BucketRecord: Coded {
         for sum in [objects, rawBytes, storedBytes, doubted] { writer.varint(sum) }
         writer.bool(isOwn)
         writer.bool(isLeaving)
+        writer.bool(isAdopting)
         writer.text(trouble)
         writer.digest(readFrom)
     }
@@ -127,6 +135,7 @@ extension BucketRecord: Coded {
         (record.objects, record.rawBytes) = (try reader.varint(), try reader.varint())
         (record.storedBytes, record.doubted) = (try reader.varint(), try reader.varint())
         (record.isOwn, record.isLeaving) = (try reader.bool(), try reader.bool())
+        record.isAdopting = try reader.bool()
         (record.trouble, record.readFrom) = (try reader.text(), try reader.digest())
         return record
     }

@@ -38,10 +38,13 @@ extension BucketRecord {
     /// - Parameter revision: that which published the version that needs the chunk; nil for a receipt or an eviction.
     package func counts(_ row: BucketRow, since revision: UInt64?) -> Bool {
         guard !row.isDoubted else { return false }
-        let isOwnObject = isOwn && row.object.generation >> 32 == era
+        let isOwnObject = !hasInherited(row.object.generation)
         guard let revision else { return isOwnObject && !isLeaving }
         return isOwnObject || revision <= inheritedThrough
     }
+
+    /// Whether an adopted object may take the place of a row's. It would not serve the newer versions of an own one.
+    func mayReplaceByInherited(_ row: BucketRow) -> Bool { row.isDoubted && hasInherited(row.object.generation) }
 
     /// The row of a chunk, if it `counts`.
     package func countingRow(
@@ -83,6 +86,11 @@ extension BucketRecord {
                     id: kept.upload, number: kept.uploadNumber, revision: revision, time: kept.time, bytes: kept.bytes))
         }
         return waiting + open.map { LiveUpload(id: $0.id, number: $0.number, time: $0.begun, bytes: $0.statedBytes) }
+    }
+
+    /// The versions up to `inheritedThrough` that the bucket may not have whole.
+    func waitingHeirs(in rows: borrowing some RowReader & ~Copyable) throws(RowError) -> [LiveUpload] {
+        try waitingUploads(open: [], in: rows).filter { $0.revision ?? .max <= inheritedThrough }
     }
 
     /// The rows of those chunks that nothing names any more.

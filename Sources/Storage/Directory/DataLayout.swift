@@ -37,6 +37,8 @@ package struct DataLayout: Sendable, Equatable {
     package var drill: String { root + "/drill" }
     /// The keys and credentials of the repositories for backups.
     package var backupSecrets: String { root + "/backup-secrets" }
+    /// Shows whether the directory is a copy. It is there once the cluster has owned a bucket.
+    package var bucketOrigin: String { root + "/bucket-origin" }
     /// What running backups and their drills work with; emptied at each start.
     package var backupWork: String { root + "/backup" }
     /// What a restore has fetched: see `RestoreDirectory`.

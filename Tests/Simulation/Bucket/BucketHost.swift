@@ -51,13 +51,22 @@ struct BucketHost: BucketServices, @unchecked Sendable {
         func store(_ object: BucketObject) async throws(Refusal) -> BucketRow? {
             guard try !host.obtainable([object.chunk]).isEmpty else { return nil }
             try await change("puts \(name(of: object))") { $0.objects[SimulatedBucket.name(of: object)] = object }
-            guard try await isWhole(object) else { throw Refusal(.unavailable, "the bucket did not keep an object") }
+            guard let row = try await row(of: object) else {
+                throw Refusal(.unavailable, "the bucket did not keep an object")
+            }
             bucket.tally.puts += 1
-            return BucketRow(object, rawBytes: 1, storedBytes: 1)
+            return row
         }
 
-        func isWhole(_ object: BucketObject) async throws(Refusal) -> Bool {
-            try await look { $0.objects[name(of: object)] != nil && !goesWrong(10) }
+        func row(of object: BucketObject) async throws(Refusal) -> BucketRow? {
+            let isWhole = try await look { $0.objects[name(of: object)] != nil && !goesWrong(10) }
+            return isWhole ? BucketRow(object, rawBytes: 1, storedBytes: 1) : nil
+        }
+
+        func objects(of chunk: ChunkID) async throws(Refusal) -> [BucketObject] {
+            try await look { place in
+                place.objects.sorted { $0.key < $1.key }.map(\.value).filter { $0.chunk == chunk && !goesWrong(100) }
+            }
         }
 
         func list(_ part: BucketPart?) async throws(Refusal) -> [ListedObject] {
@@ -69,6 +78,10 @@ struct BucketHost: BucketServices, @unchecked Sendable {
         }
 
         func delete(_ names: [String]) async throws(Refusal) {
+            for name in names where node.ended == nil {
+                guard let object = bucket.places[url]?.objects[name], node.process.mayAdopt(object) else { continue }
+                node.world.fail("node \(node.process.id) deletes \(name), which an inherited version needs")
+            }
             try await change("deletes \(names)") { [unowned bucket] place in
                 for name in names {
                     place.claims[name] = nil

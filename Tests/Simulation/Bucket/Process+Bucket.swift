@@ -22,6 +22,18 @@ extension Process {
             .map(\.object.chunk).filter { isNamed($0) && !node.chunks.holds($0) }
     }
 
+    /// Whether an inherited version needs the chunk of an inherited object, and has no row for it.
+    func mayAdopt(_ object: BucketObject) -> Bool {
+        guard let record = applier.bucket, record.hasInherited(object.generation) else { return false }
+        return read(false) { rows throws(RowError) in
+            guard try record.row(of: object.chunk, in: rows) == nil else { return false }
+            return try record.waitingUploads(open: [], in: rows).contains { upload in
+                upload.revision ?? .max <= record.inheritedThrough
+                    && list(upload.id, upload.number, from: 0, limit: .max).contains { $0.id == object.chunk }
+            }
+        }
+    }
+
     func careForBucket() {
         guard let bucket = world.bucket else { return }
         if raft.role == .leader { operate(bucket) }
@@ -73,9 +85,11 @@ extension Process {
     /// A recovery or a restore may have lost chunks for good. The operator then gives their versions and uploads up.
     private func deleteWhatIsLost() {
         guard !world.recoveredThrough.isEmpty else { return }
+        let objects = applier.bucket.flatMap { world.bucket?.places[$0.url]?.objects.values.map(\.self) } ?? []
         func isLost(_ upload: UploadID, _ number: UInt64) -> Bool {
             list(upload, number, from: 0, limit: .max).contains { chunk in
                 !applier.members.everyone.contains { !world.node($0).isGone && world.holds(chunk.id, at: $0) }
+                    && !objects.contains { $0.chunk == chunk.id && mayAdopt($0) }
             }
         }
         for model in models()

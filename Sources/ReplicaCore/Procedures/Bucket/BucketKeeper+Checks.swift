@@ -6,6 +6,8 @@ package struct BucketFindings: Sendable {
     package var deleted: UInt64 = 0
     /// Rows that were doubted before, or now.
     package var bad: UInt64 = 0
+    /// Whether there were inherited objects without a row, which a version may still need.
+    var hasSpared = false
 }
 
 // Comparing the bucket with the rows.
@@ -23,7 +25,9 @@ extension BucketKeeper {
         // It goes on after a failure. A new generation at each try would void every batch that is on its way.
         var listing: Listing?
         await whileLeading("list the bucket", every: min(settings.checkMilliseconds, settings.lookMilliseconds)) {
-            record, _ throws(Refusal) in
+            _, record in
+            [record.isAdopting ? 1 : 0]
+        } work: { record, _ throws(Refusal) in
             guard record.takesChunks, isDue(since: record.listedAt) else { return listing = nil }
             let isCurrent =
                 listing.map { ($0.begun.number, $0.begun.era, $0.begun.url) == (record.number, record.era, record.url) }
@@ -75,7 +79,10 @@ extension BucketKeeper {
             try await compare(part, of: bucket, listing.begun, &listing.findings)
             listing.parts.removeFirst()
         }
-        try await propose(.listed, listing.begun)
+        let now = try await read(listing.begun) { now, _ in now }
+        if listing.findings.hasSpared { try await adopt(now) }
+        // If the adopting has ended meanwhile, another listing is due.
+        if now.isAdopting == listing.begun.isAdopting { try await propose(.listed, listing.begun) }
     }
 
     /// Only objects of generations before that of `begun` are judged. The others may be on their way to a row.
@@ -107,7 +114,9 @@ extension BucketKeeper {
             try await forget(unneeded, begun, doomed: &doomed)
         }
         // Keeps (2): these rows were read after the generation had risen.
-        for names in strays.values.map(\.name).sorted().batches {
+        let unneeded = strays.values.filter { !begun.isAdopting || !begun.hasInherited($0.generation) }
+        if unneeded.count < strays.count { findings.hasSpared = true }
+        for names in unneeded.map(\.name).sorted().batches {
             try await confirm(begun, bucket)
             try await bucket.delete(names)
             findings.deleted += UInt64(names.count)
@@ -131,7 +140,7 @@ extension BucketKeeper {
             }
             next = page.last?.object.chunk.successor
             let (bad, failure) = await page.filter { !$0.isDoubted }.gather(window: settings.window) {
-                row throws(Refusal) in try await bucket.isWhole(row.object) ? nil : row.object
+                row throws(Refusal) in try await bucket.row(of: row.object) == nil ? row.object : nil
             }
             try await doubt(bad, in: bucket, record)
             count += UInt64(bad.count)

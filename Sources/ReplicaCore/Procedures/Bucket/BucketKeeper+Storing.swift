@@ -5,7 +5,7 @@ extension BucketKeeper {
         var served: [UInt64] = []
         let interval = min(settings.delayMilliseconds / 2, settings.lookMilliseconds)
         await whileLeading("store chunks in the bucket", every: interval) { _, record in
-            [record.hurries]
+            [record.hurries, record.isAdopting ? record.listedAt : 0]
         } work: { record, failures throws(Refusal) in
             guard !record.isLeaving else { return }
             let hurries = [record.number, record.hurries]
@@ -19,6 +19,7 @@ extension BucketKeeper {
                 throw error
             }
             served = hurries
+            try await settleIfWhole(record)
             if !record.trouble.isEmpty { try await propose(.trouble(""), record) }
         }
     }
@@ -84,7 +85,7 @@ extension BucketKeeper {
     }
 
     /// The chunks in one page of an upload's list whose rows do not count, and where the next page begins.
-    private func lacking(
+    func lacking(
         in upload: LiveUpload, from first: UInt64, since revision: UInt64?, _ record: BucketRecord
     ) async throws(Refusal) -> (chunks: [ChunkID], next: UInt64?) {
         try await read(record) { now, rows in

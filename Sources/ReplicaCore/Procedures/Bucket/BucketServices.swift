@@ -25,8 +25,10 @@ package protocol OpenBucket: Sendable {
     func put(_ claim: BucketClaim) async throws(Refusal)
     /// Puts a chunk from some member's disk, and reads it back. Nil if no member gives the chunk.
     func store(_ object: BucketObject) async throws(Refusal) -> BucketRow?
-    /// Reads an object. False if it is missing, damaged or archived.
-    func isWhole(_ object: BucketObject) async throws(Refusal) -> Bool
+    /// Reads an object. Nil if it is missing, damaged or archived.
+    func row(of object: BucketObject) async throws(Refusal) -> BucketRow?
+    /// Lists the objects of one chunk.
+    func objects(of chunk: ChunkID) async throws(Refusal) -> [BucketObject]
     /// The objects of the chunks in one part, or of all chunks.
     func list(_ part: BucketPart?) async throws(Refusal) -> [ListedObject]
     func delete(_ names: [String]) async throws(Refusal)
