@@ -80,6 +80,15 @@ package final class ChunkCache: Sendable {
     /// The write that room was made for has ended.
     package func wrote(_ bytes: Int) { state.withLock { $0.incoming -= Int64(bytes) } }
 
+    /// No chunk leaves while `body` runs. Whoever needs room waits.
+    package func keepingAll<Value>(_ body: () async throws(HoldfastError) -> Value) async throws(HoldfastError) -> Value
+    {
+        guard keeper.commands.bucket != nil else { return try await body() }
+        try await turn.take(1)
+        defer { turn.give(1) }
+        return try await body()
+    }
+
     /// - Parameter takesAliased: gets the bytes that wait for the bucket.
     private func reserve(_ bytes: Int, takesAliased: (Int64) -> Bool) async throws(HoldfastError) -> Bool {
         try await turn.take(1)

@@ -72,16 +72,19 @@ struct SiteFork: Sendable {
         _ sample: UInt64, _ hash: @Sendable (UInt64) async throws(HoldfastError) -> Digest, _ result: inout SiteDrill
     ) async throws(HoldfastError) {
         let lineage = Lineage(UInt64.random(in: 1...(.max)), UInt64.random(in: 0...(.max)))
-        let state = try await chunks.keeper.readers.run {
-            [directory, rows, path, chunks] () throws(HoldfastError) -> AppliedState in
-            do throws(DirectoryError) {
-                let state = try directory.fork(
-                    to: path, rows: rows, chunks: chunks.keeper.store, lineage: lineage,
-                    nowMilliseconds: WallClock.milliseconds)
-                try NodeKeys.found(DataLayout(path), as: directory.identity.node)
-                return state
-            } catch {
-                throw HoldfastError(opening: error, at: path)
+        // A chunk that left between the copy of the rows and that of the files would be in neither.
+        let state = try await chunks.cache.keepingAll { () throws(HoldfastError) in
+            try await chunks.keeper.readers.run {
+                [directory, rows, path, chunks] () throws(HoldfastError) -> AppliedState in
+                do throws(DirectoryError) {
+                    let state = try directory.fork(
+                        to: path, rows: rows, chunks: chunks.keeper.store, lineage: lineage,
+                        nowMilliseconds: WallClock.milliseconds)
+                    try NodeKeys.found(DataLayout(path), as: directory.identity.node)
+                    return state
+                } catch {
+                    throw HoldfastError(opening: error, at: path)
+                }
             }
         }
         // The fork reads evicted chunks from the bucket. It does not own it, so it changes nothing there.
