@@ -47,10 +47,28 @@ struct RoutedChunks: ChunkSource {
             return bytes
         }
         if Task.isCancelled { throw HoldfastError(wrapping: CancellationError()) }
-        return try await router.send(kind, body, to: .any, deadline: .now() + timeout, attempt: Router.chunkPatience)
+        do throws(HoldfastError) {
+            return try await router.send(
+                kind, body, to: .any, deadline: .now() + timeout, attempt: Router.chunkPatience)
+        } catch {
+            // A peer gives a member only what is on its disk. So only the member itself reaches the bucket.
+            let (first, preferred) = router.state.withLock { ($0.targets.first, $0.preferred) }
+            guard error.code == .notFound, router.credential == nil, preferred != 0, let own = first as? LocalTarget
+            else { throw error }
+            do throws(CallFailure) {
+                let bytes = try await own.call(kind, body, deadline: .now() + timeout)
+                router.answered(own, .any)
+                return bytes
+            } catch {
+                throw error.error
+            }
+        }
     }
 
-    func localFile(of id: ChunkID) -> String? { directory.flatMap { ChunkStore.file(of: id, in: $0.chunks) } }
+    func localFile(of id: ChunkID) -> String? {
+        directory?.noteUse(of: id)
+        return directory.flatMap { ChunkStore.file(of: id, in: $0.chunks) }
+    }
 
     /// Goes to the node that the read went to, unless that one failed meanwhile.
     func doubt(_ id: ChunkID) async {

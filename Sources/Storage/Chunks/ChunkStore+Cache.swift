@@ -20,8 +20,12 @@ extension ChunkStore {
     }
 
     /// Notes that a chunk is used now. A failure only lets the chunk leave the cache sooner.
-    package func noteUse(of id: ChunkID) {
-        _ = [false, true].contains { utimensat(AT_FDCWD, path(of: id, isPacked: $0), nil, AT_SYMLINK_NOFOLLOW) == 0 }
+    package func noteUse(of id: ChunkID) { Self.noteUse(of: id, in: path) }
+
+    fileprivate static func noteUse(of id: ChunkID, in chunks: String) {
+        _ = [false, true].contains {
+            utimensat(AT_FDCWD, path(of: id, isPacked: $0, in: chunks), nil, AT_SYMLINK_NOFOLLOW) == 0
+        }
     }
 
     /// Removes a chunk unless a process maps it. Whoever maps a file takes a shared lock, which lasts as long as the
@@ -38,5 +42,12 @@ extension ChunkStore {
         let isRemoved = isMapped ? false : try remove(id)
         _ = consume file
         return isRemoved
+    }
+}
+
+extension DataLayout {
+    /// For a reader that opens a chunk's file without asking the node. Without a bucket, the file stays as it is.
+    package func noteUse(of id: ChunkID) {
+        if access(bucketOrigin, F_OK) == 0 { ChunkStore.noteUse(of: id, in: chunks) }
     }
 }

@@ -15,6 +15,9 @@ extension Store {
     /// The node fetches what it lacks, and keeps trying while nobody can give it or its disk is full. If the reference
     /// moves on meanwhile, the sequence leaves the older version out. A slow caller gets only the newest version.
     ///
+    /// With a bucket, the version must fit into the node's cache, or the sequence throws `resourceExhausted`. Give it an
+    /// alias: a chunk that is not mapped may leave the cache later, and those of versions with an alias leave last.
+    ///
     /// It is for members and local stores. A client has no disk, so its sequence throws `invalidArgument`.
     ///
     /// - Parameter consistency: of the first read, as in `follow`.
@@ -66,7 +69,7 @@ public struct LocalVersionSequence: AsyncSequence, Sendable {
     }
 
     private func run(_ output: Versions.Continuation) async throws {
-        guard let chunks = (store.chunkSource as? RoutedChunks)?.directory?.chunks else {
+        guard let directory = (store.chunkSource as? RoutedChunks)?.directory else {
             throw HoldfastError(
                 .invalidArgument, "A client keeps no bytes of models. Use a member, a local store, or a Follower.")
         }
@@ -79,7 +82,7 @@ public struct LocalVersionSequence: AsyncSequence, Sendable {
             work?.cancel()
             work = Task {
                 do throws(HoldfastError) {
-                    guard try await complete(version, in: chunks) else { return }
+                    guard try await complete(version, in: directory) else { return }
                     wanted.mutex.withLock { if $0 == version { output.yield(version) } }
                 } catch {
                     output.finish(throwing: error)
@@ -88,13 +91,28 @@ public struct LocalVersionSequence: AsyncSequence, Sendable {
         }
     }
 
+    private enum Pass {
+        case local
+        /// A chunk was read, and is not on the disk yet.
+        case unfinished
+        /// Every chunk was on the disk, but some have made room for the others.
+        case evicted
+    }
+
     /// Returns true when the version is local, and false when the task is cancelled.
-    private func complete(_ version: ModelVersion, in chunks: String) async throws(HoldfastError) -> Bool {
+    private func complete(_ version: ModelVersion, in directory: DataLayout) async throws(HoldfastError) -> Bool {
         var pause = RetryPause()
         var reported: HoldfastError.Code?
+        var (unfinished, evicted) = (0, 0)
         while !Task.isCancelled {
             do throws(HoldfastError) {
-                if try await fetchMissingChunks(of: version, into: chunks) { return true }
+                switch try await fetchMissingChunks(of: version, into: directory) {
+                case .local: return true
+                case .evicted: evicted += 1
+                case .unfinished:
+                    unfinished += 1
+                    guard unfinished < 10 else { throw Self.noRoom(for: version) }
+                }
             } catch {
                 if Task.isCancelled { break }
                 if store.isClosed || [.unauthenticated, .permissionDenied].contains(error.code) { throw error }
@@ -105,25 +123,48 @@ public struct LocalVersionSequence: AsyncSequence, Sendable {
                 }
                 reported = error.code
             }
+            // Each further pass would read the whole version from the bucket again.
+            guard evicted < 3 else { throw Self.noRoom(for: version) }
             await pause.wait()
         }
         return false
     }
 
-    /// Reads what the disk lacks, which makes the node fetch it. Returns whether all chunks are here then.
-    private func fetchMissingChunks(of version: ModelVersion, into chunks: String) async throws(HoldfastError) -> Bool {
+    private static func noRoom(for version: ModelVersion) -> HoldfastError {
+        HoldfastError(
+            .resourceExhausted,
+            "The chunks of \(version.reference) do not stay on this node's disk. Check its room and its cacheBytes.")
+    }
+
+    /// Reads what the disk lacks, which makes the node fetch it.
+    private func fetchMissingChunks(of version: ModelVersion, into directory: DataLayout) async throws(HoldfastError)
+        -> Pass
+    {
         let source = store.chunkSource.source(for: version)
         let (manifest, root, parts) = try await VerifiedChunks(source).manifestAndChunks(of: version)
-        var rest = ([root] + parts + manifest.files.flatMap { manifest.chunks(of: $0).map(\.id) })[...]
-        var fetched: ChunkID?
+        let all = ([root] + parts + manifest.files.flatMap { manifest.chunks(of: $0).map(\.id) })[...]
+        func fromFirstMissing(_ ids: ArraySlice<ChunkID>) async -> ArraySlice<ChunkID> {
+            await WorkThreads.models.compute {
+                ids.drop { id in
+                    directory.noteUse(of: id)
+                    return ChunkStore.hasFile(of: id, in: directory.chunks)
+                }
+            }
+        }
+        var (rest, fetched) = (all, ChunkID?.none)
         while !Task.isCancelled {
-            rest = await WorkThreads.models.compute { [rest] in rest.drop { ChunkStore.hasFile(of: $0, in: chunks) } }
-            guard let missing = rest.first else { return true }
-            // Another member has answered the read. This node fetches the chunk by itself soon.
-            if missing == fetched { break }
+            rest = await fromFirstMissing(rest)
+            guard let missing = rest.first else {
+                return fetched == nil ? .local : await fromFirstMissing(all).isEmpty ? .local : .evicted
+            }
+            guard missing != fetched else {
+                // Another member may have answered. A node fetches an evicted chunk only if it is asked itself.
+                store.router.state.withLock { $0.preferred = 0 }
+                break
+            }
             _ = try await source.readChunk(missing)
             fetched = missing
         }
-        return false
+        return .unfinished
     }
 }

@@ -1,0 +1,50 @@
+import Foundation
+import TestSupport
+import Testing
+
+@testable import Holdfast
+
+extension ClusterTests {
+    @Suite(.timeLimit(.minutes(3))) struct EmbeddedBuckets {
+        @Test func `a member reads evicted chunks whomever it asks first, and gives no version that does not stay`()
+            async throws
+        {
+            // The server ends with its input.
+            let (server, input, output) = (Process(), Pipe(), Pipe())
+            defer { withExtendedLifetime(input) { server.terminate() } }
+            let tests = String(#filePath.dropLast("HoldfastTests/Cluster/EmbeddedBucketTests.swift".count))
+            server.executableURL = URL(filePath: "/usr/bin/env")
+            server.arguments = ["python3", tests + "Backups/liar.py"]
+            (server.standardInput, server.standardOutput) = (input, output)
+            try server.run()
+            let port = String(decoding: output.fileHandleForReading.availableData.prefix { $0 != 10 }, as: UTF8.self)
+            let location = BackupLocation(
+                url: "s3://bucket/p?endpoint=http://127.0.0.1:" + port,
+                key: try String(contentsOfFile: tests + "BackupTests/Golden/key", encoding: .utf8),
+                credentials: .init(accessKey: "liar", secretKey: "liar-secret"))
+            let limit = 7_000_000
+            try await withCluster(configure: { ($0.cacheBytes, $0.bucketDelayMilliseconds) = (limit, 200) }) {
+                cluster in
+                let client = try await cluster.client()
+                try await eventually("the feature version is 4") {
+                    try await cluster.statuses().allSatisfy { $0.featureVersion >= 4 }
+                }
+                _ = try await client.setBucket(location)
+                let files = try cluster.scratch.model("large", seed: 1, tensors: 6, bytes: 2_200_000)
+                _ = try await client.push(files, as: "m")
+                try await eventually("the caches are within their limit") {
+                    let status = try #require(try await client.bucketStatus())
+                    return status.waitingBytes == 0 && status.nodes.allSatisfy { $0.cacheBytes ?? .max <= limit }
+                }
+                let (store, reference) = (try cluster.store(1), ModelReference(name: "m"))
+                let model = try await store.model(reference)
+                for tensor in 0..<6 {
+                    store.router.state.withLock { $0.preferred = 1 }
+                    _ = try await model.tensor("t\(tensor)")
+                }
+                let error = await refusal { for try await _ in store.followLocally(reference) { break } }
+                #expect(error?.code == .resourceExhausted)
+            }
+        }
+    }
+}
