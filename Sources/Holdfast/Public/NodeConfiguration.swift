@@ -73,6 +73,11 @@ public struct NodeConfiguration: Sendable {
     public var bucketDelayMilliseconds = 600_000
     /// Bytes a second that the regular check reads from the bucket. The leader's setting counts.
     public var bucketScrubBytesPerSecond = 4 << 20
+    /// How long the objects of a freed version stay in the bucket, and how long a silent cluster's hold lasts. The
+    /// leader's setting counts.
+    public var bucketGraceMilliseconds = 7 * 86_400_000
+    /// How long they stay at most for a backup that lists the version and lacks its bytes. The leader's setting counts.
+    public var bucketGraceMillisecondsMax = 90 * 86_400_000
     /// False for a command that opens a directory, and does not know how its node wants the chunks.
     package var convertsChunks = true
     /// False for `holdfast serve`, which maps no tensors.
@@ -164,6 +169,10 @@ public struct NodeConfiguration: Sendable {
 
     /// Throws unless the settings about the bucket can work.
     func checkBucket() throws(HoldfastError) {
+        guard bucketGraceMilliseconds > 0, bucketGraceMillisecondsMax > 0 else {
+            throw HoldfastError(
+                .invalidArgument, "bucketGraceMilliseconds and bucketGraceMillisecondsMax must be more than 0.")
+        }
         guard cacheBytes ?? 1 > 0, bucketDelayMilliseconds > 0, bucketScrubBytesPerSecond > 0 else {
             throw HoldfastError(
                 .invalidArgument,

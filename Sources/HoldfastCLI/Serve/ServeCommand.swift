@@ -59,6 +59,10 @@ struct ServeCommand: AsyncParsableCommand {
     var cacheBytes: String?
     @Option(help: ArgumentHelp("How long a new version waits for the bucket.", valueName: "n", visibility: .hidden))
     var bucketDelayMilliseconds: String?
+    @Option(help: ArgumentHelp("How long a freed version stays in the bucket.", valueName: "n", visibility: .hidden))
+    var bucketGraceMilliseconds: String?
+    @Option(help: ArgumentHelp("How long it stays at most for a backup.", valueName: "n", visibility: .hidden))
+    var bucketGraceMillisecondsMax: String?
     @Option(help: ArgumentHelp("How fast the regular check reads the bucket.", valueName: "n", visibility: .hidden))
     var bucketScrubBytesPerSecond: String?
     @Flag(help: "Suspend tokens that act as if they were stolen.")
@@ -169,6 +173,8 @@ struct ServeCommand: AsyncParsableCommand {
         flags[.chunkForm] = chunkForm
         flags[.cacheBytes] = cacheBytes
         flags[.bucketDelayMilliseconds] = bucketDelayMilliseconds
+        flags[.bucketGraceMilliseconds] = bucketGraceMilliseconds
+        flags[.bucketGraceMillisecondsMax] = bucketGraceMillisecondsMax
         flags[.bucketScrubBytesPerSecond] = bucketScrubBytesPerSecond
         flags[.alertCommand] = alertCommand
         flags[.listen] = listen

@@ -16,6 +16,7 @@ struct ServeSettings {
         case alertCommand, joinToken, certificateMilliseconds, certificateNames
         case scrubMilliseconds, scrubBytesPerSecond, autoSuspend, chunkForm
         case cacheBytes, bucketDelayMilliseconds, bucketScrubBytesPerSecond
+        case bucketGraceMilliseconds, bucketGraceMillisecondsMax
         case slowLearningMilliseconds, slowSampleMilliseconds
         case featureVersionMax, logLevel
 
@@ -106,6 +107,8 @@ struct ServeSettings {
         configuration.chunkForm = try chunkForm() ?? .raw
         configuration.cacheBytes = try number(.cacheBytes)
         try set(.bucketDelayMilliseconds, &configuration.bucketDelayMilliseconds)
+        try set(.bucketGraceMilliseconds, &configuration.bucketGraceMilliseconds)
+        try set(.bucketGraceMillisecondsMax, &configuration.bucketGraceMillisecondsMax)
         try set(.bucketScrubBytesPerSecond, &configuration.bucketScrubBytesPerSecond)
         if let text = values[.alertCommand]?.text, !text.isEmpty {
             let command = AlertCommand(text: text)
@@ -145,7 +148,7 @@ struct ServeSettings {
     private func number(_ name: Name) throws(Failure) -> Int? {
         guard let value = values[name] else { return nil }
         let withUnit: UInt64? =
-            if name.rawValue.hasSuffix("Milliseconds") {
+            if name.rawValue.contains("Milliseconds") {
                 Units.milliseconds(in: value.text)
             } else if name.rawValue.hasSuffix("BytesPerSecond") {
                 Units.bytesPerSecond(in: value.text)
