@@ -58,6 +58,7 @@ class Request:
     body: bytes = dataclasses.field(default=b"", repr=False)  # empty in the log
     is_conditional: bool = False  # PUT with If-None-Match
     version: str = ""  # GET of an old version
+    range: str = ""  # GET of some bytes: "bytes=0-15"
     host: str = ""
     region: str = ""
     token: str = dataclasses.field(default="", repr=False)
@@ -161,6 +162,13 @@ def spoil(body, fault):
     return body[:middle] if fault == "cut" else body
 
 
+def part(body, wanted):
+    """The answer to a GET with the header `Range: bytes=FIRST-LAST`."""
+    first, last = map(int, wanted.removeprefix("bytes=").split("-"))
+    last = min(last, len(body) - 1)
+    return (206, body[first:last + 1], f"bytes {first}-{last}/{len(body)}") if first <= last else (416, "InvalidRange")
+
+
 @functools.cache
 def signing_key(secret_key, scope):
     key = f"AWS4{secret_key}".encode()
@@ -237,6 +245,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
         else:
             request = Request("LIST", prefix=query.get("prefix", ""))
         request.version, request.host = query.get("versionId", ""), host
+        request.range = self.headers.get("range", "")
         request.region = self.headers["authorization"].split("/")[2]
         request.token = self.headers.get("x-amz-security-token", "")
         with liar.lock:
@@ -257,7 +266,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
         with liar.lock:
             answer = liar.carry_out(request, fault, query)
         if fault != "store-then-hang-up":
-            self.answer(*answer)
+            self.answer(*(part(answer[1], request.range) if request.range and answer[0] == 200 else answer))
         if fault in ("store-then-hang-up", "close"):
             self.hang_up()
 
@@ -266,10 +275,12 @@ class Handler(http.server.BaseHTTPRequestHandler):
     def hang_up(self):
         self.close_connection = True
 
-    def answer(self, status, body):
+    def answer(self, status, body, content_range=None):
         body = f"<Error><Code>{body}</Code></Error>".encode() if isinstance(body, str) else body
         self.send_response(status)
         self.send_header("Content-Length", str(len(body)))
+        if content_range:
+            self.send_header("Content-Range", content_range)
         if self.server.liar.keeps_versions and self.command == "PUT" and status == 200:
             self.send_header("x-amz-version-id", str(len(self.server.liar.versions) - 1))
         self.end_headers()
