@@ -15,9 +15,11 @@ package struct ChunkBucket: Sendable {
     package init(_ vault: Vault) { self.vault = vault }
 
     /// The bucket at a location. This touches neither disk nor network.
-    package init(_ location: BackupLocation) throws(HoldfastError) {
+    ///
+    /// - Parameter isAwaited: a client waits for the answers. Otherwise the bucket has the patience of a backup.
+    package init(_ location: BackupLocation, isAwaited: Bool = false) throws(HoldfastError) {
         do throws(Refusal) {
-            let store = location.store(in: try Self.address(location.url), threads: .normal, isAwaited: true)
+            let store = location.store(in: try Self.address(location.url), threads: .normal, isAwaited: isAwaited)
             vault = Vault(store, key: try AgeKey(parsing: location.key ?? ""), threads: .normal)
         } catch {
             throw HoldfastError(error)
@@ -56,7 +58,7 @@ package struct ChunkBucket: Sendable {
 
     /// The raw bytes of an object, checked against its chunk's name.
     ///
-    /// - Throws: `notFound` if the object is missing, damaged or archived.
+    /// - Throws: `notFound` if the object is missing, damaged or archived, or keeps failing while the server answers.
     package func read(_ object: BucketObject) async throws(HoldfastError) -> ByteBuffer {
         try await fetch(object).bytes
     }
@@ -67,23 +69,52 @@ package struct ChunkBucket: Sendable {
         return BucketRow(object, rawBytes: UInt64(bytes.readableBytes), storedBytes: UInt64(storedBytes))
     }
 
+    /// Whether the object has the size that its row says, and gives its last byte. This finds no wrong bit.
+    package func isReadable(_ row: BucketRow) async throws(HoldfastError) -> Bool {
+        do throws(HoldfastError) {
+            let (bytes, size) = try await get(name(of: row.object), onlyByte: max(row.storedBytes, 1) - 1)
+            return bytes.readableBytes > 0 && size == row.storedBytes
+        } catch {
+            guard error.code == .notFound else { throw error }
+            return false
+        }
+    }
+
+    /// Throws unless the server answers a read. A listing would not do, because it may be slow while reads work.
+    package func ping() async throws(HoldfastError) { _ = try await vault.get("probes/none", bytesMax: 1 << 10) }
+
     private func fetch(_ object: BucketObject) async throws(HoldfastError) -> (bytes: ByteBuffer, storedBytes: Int) {
         let name = name(of: object)
-        var fault = "is damaged"
+        let stored = try await get(name).bytes
         do throws(HoldfastError) {
-            if let stored = try await vault.get(name, bytesMax: BackupLimits.chunkBytesMax) {
-                let plain = try await vault.decrypted(stored)
-                if let bytes = await vault.unpacked(plain), await vault.threads.hash(bytes) == object.chunk {
-                    return (bytes, stored.readableBytes)
-                }
-            } else {
-                fault = "is missing"
+            let plain = try await vault.decrypted(stored)
+            if let bytes = await vault.unpacked(plain), await vault.threads.hash(bytes) == object.chunk {
+                return (bytes, stored.readableBytes)
             }
         } catch {
-            if error.code == .preconditionFailed { throw HoldfastError(.notFound, "\(error.message) It is \(name).") }
             guard error.code == .corrupted else { throw error }
         }
-        throw HoldfastError(.notFound, "The object \(name) in the bucket \(fault).")
+        throw HoldfastError(.notFound, "The object \(name) in the bucket is damaged.")
+    }
+
+    /// If only this object gets the status 500, the error tells a reader that this may pass.
+    private func get(_ name: String, onlyByte offset: UInt64? = nil) async throws(HoldfastError)
+        -> (bytes: ByteBuffer, size: UInt64?)
+    {
+        let (server, bytesMax) = (vault.store as? S3Store, BackupLimits.chunkBytesMax)
+        do throws(Refusal) {
+            if let server {
+                if let found = try await server.examine(name, onlyByte: offset, bytesMax: bytesMax) { return found }
+            } else if let bytes = try await vault.store.get(name, bytesMax: bytesMax) {
+                return (bytes, UInt64(bytes.readableBytes))
+            }
+        } catch {
+            guard error.code == .preconditionFailed || error.code == .corrupted else { throw HoldfastError(error) }
+            throw HoldfastError(
+                .notFound, "The object \(name) in the bucket cannot be read. \(error.message)",
+                details: server?.wasBusy == true ? [ChunkFault.bucket: "failing"] : [:])
+        }
+        throw HoldfastError(.notFound, "The object \(name) in the bucket is missing.")
     }
 
     /// The objects of one part, or of all.

@@ -23,13 +23,29 @@ final class S3Session: Sendable {
         var body = ByteBuffer()
         var bodyHash = [UInt8]().sha256
         var answerBytesMax = StoreLimits.pageBytesMax
+        /// Whether an object that keeps failing, while the server answers for its neighbour, is `corrupted`.
+        var judgesObject = false
+
+        var isTransfer: Bool {
+            body.readableBytes > StoreLimits.smallBytesMax || judgesObject && headers["range"] == nil
+        }
+    }
+
+    /// What the latest requests have shown.
+    struct News {
+        var date: String?
+        var isBusy = false
+        /// When the first request after the last final answer began.
+        var unansweredSince: ContinuousClock.Instant?
     }
 
     private let address: S3Address
     private let source: any S3CredentialSource
     private let threads: NIOThreadPool
     private let patience: S3Patience
-    private let client: HTTPClient
+    /// Small requests have their own connections, so that they never wait behind transfers.
+    private let clients: (small: HTTPClient, transfers: HTTPClient)
+    let news = Mutex(News())
     private let knownRoute = Mutex<Route?>(nil)
     /// Whether the server has ever given a final answer.
     private let hasServed = Atomic(false)
@@ -41,7 +57,7 @@ final class S3Session: Sendable {
         self.threads = threads
         self.patience = patience
         source = credentials
-        client = HTTPClient(patience: patience)
+        clients = (HTTPClient(patience: patience), HTTPClient(patience: patience))
     }
 
     /// The first answer that `isFinal` accepts, given its status and its error code. Other answers are errors.
@@ -53,7 +69,9 @@ final class S3Session: Sendable {
         let route = try await self.route()
         let begun = ContinuousClock.now
         var (mayHaveChanged, hasRenewed) = (false, false)
-        var attempts = 0
+        var (attempts, strikes) = (0, 0)
+        let client = request.isTransfer ? clients.transfers : clients.small
+        news.withLock { $0.unansweredSince = $0.unansweredSince ?? begun }
         while true {
             attempts += 1
             var attemptsMax = StoreLimits.attemptsMax
@@ -61,10 +79,12 @@ final class S3Session: Sendable {
             do throws(HTTPFailure) {
                 let answer = try await client.send(signed(request, with: credentials), by: route)
                 let status = answer.head.status.code
-                let isContent = status == 200 && request.method != .PUT
+                news.withLock { $0.date = answer.head.headers.first(name: "date") ?? $0.date }
+                let isContent = (status == 200 || status == 206) && request.method != .PUT
                 let code = isContent ? "" : S3Document(answer.body)["Code"]?.text ?? ""
                 if isFinal(status, code) && (answer.followsRequest || status >= 300) {
                     hasServed.store(true, ordering: .relaxed)
+                    news.withLock { $0.unansweredSince = nil }
                     return answer
                 }
                 if code == "RequestTimeTooSkewed" { adoptTime(of: answer) }
@@ -87,16 +107,30 @@ final class S3Session: Sendable {
                 trouble.refusal = Refusal(
                     .outcomeUnknown, "A write may or may not have happened. " + trouble.refusal.message)
             }
+            if !Task.isCancelled { news.withLock { [trouble] in $0.isBusy = trouble.isBusy } }
+            if request.judgesObject, trouble.mayBlameObject, await answers(beside: request, credentials, route) {
+                guard strikes < StoreLimits.strikesMax else { throw Refusal(.corrupted, trouble.refusal.message) }
+                strikes += 1
+            } else {
+                strikes = 0
+            }
             let waitsLong = trouble.isBusy && hasServed.load(ordering: .relaxed)
             let deadline = begun + (waitsLong ? patience.busy : patience.retries)
             let pause = patience.firstPause * (1 << min(attempts - 1, 7)) * Double.random(in: 0.5...1)
             guard trouble.isTransient, !(mayHaveChanged && request.method == .PUT), waitsLong || attempts < attemptsMax,
-                attempts == 1 || .now + pause < deadline, (try? await Task.sleep(for: pause)) != nil
+                attempts == 1 || strikes > 0 || .now + pause < deadline, (try? await Task.sleep(for: pause)) != nil
             else { throw trouble.refusal }
         }
     }
 
-    func close() { client.closeIdle() }
+    func close() { for client in [clients.small, clients.transfers] { client.closeIdle() } }
+
+    /// Whether the server says at the first attempt that a name beside that of the request does not exist.
+    private func answers(beside request: Request, _ credentials: S3Credentials, _ route: Route) async -> Bool {
+        let other = signed(Request(method: .GET, name: request.name.map { $0 + "0" }), with: credentials)
+        guard let answer = try? await clients.small.send(other, by: route) else { return false }
+        return S3Document(answer.body)["Code"]?.text == "NoSuchKey"
+    }
 
     private func credentials(insteadOf refused: S3Credentials?) async throws(Refusal) -> S3Credentials {
         let credentials = try await source.credentials(insteadOf: refused)

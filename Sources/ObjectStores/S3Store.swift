@@ -25,7 +25,7 @@ package final class S3Store: ObjectStore {
 
     /// Makes a store without asking the server. Hashing and parsing run on `threads`.
     ///
-    /// - Parameter isAwaited: a reader of a model waits for the answers, so a request fails within seconds.
+    /// - Parameter isAwaited: a reader of a model waits for the answers, so a request is repeated only for seconds.
     package convenience init(
         _ address: S3Address, credentials: any S3CredentialSource, threads: NIOThreadPool, isAwaited: Bool = false
     ) {
@@ -42,6 +42,15 @@ package final class S3Store: ObjectStore {
 
     /// Whether the answer to an upload has shown that the bucket keeps what is deleted or overwritten.
     package var keepsVersions: Bool { hasSeenVersion.load(ordering: .relaxed) }
+
+    /// The time in the server's newest answer, in seconds since 1970.
+    package var serverSeconds: Int? { session.news.withLock { $0.date }.flatMap(S3Signer.seconds(ofDate:)) }
+
+    /// Whether the newest attempt that failed got a status that often passes, such as 503 or 500.
+    package var wasBusy: Bool { session.news.withLock { $0.isBusy } }
+
+    /// For how long this store has been asking without success.
+    package var unansweredTime: Duration { session.news.withLock { $0.unansweredSince }.map { .now - $0 } ?? .zero }
 
     package func list(_ prefix: String) async throws(Refusal) -> [StoredObject] {
         try ObjectName.check(prefix: prefix)
@@ -81,6 +90,27 @@ package final class S3Store: ObjectStore {
             $0 == 200 || ($0 == 404 && ($1 == "NoSuchKey" || $1 == "NoSuchVersion"))
         }
         return answer.head.status == .ok ? answer.body : nil
+    }
+
+    /// Reads the present state of an object, or only one byte, and gives its whole size; nil if there is none.
+    ///
+    /// - Throws: as `get`, and `corrupted` if this object keeps failing while the server answers other requests.
+    package func examine(_ name: String, onlyByte offset: UInt64? = nil, bytesMax: Int) async throws(Refusal)
+        -> (bytes: ByteBuffer, size: UInt64?)?
+    {
+        try ObjectName.check(name)
+        var request = S3Session.Request(method: .GET, name: name, answerBytesMax: bytesMax, judgesObject: true)
+        request.headers["range"] = offset.map { "bytes=\($0)-\($0)" }
+        let answer = try await session.send(request) {
+            $0 == 200 || ($0 == 404 && $1 == "NoSuchKey") || (offset != nil && ($0 == 206 || $0 == 416))
+        }
+        switch answer.head.status {
+        case .notFound: return nil
+        case .ok: return (answer.body, UInt64(answer.body.readableBytes))
+        default:
+            let size = answer.head.headers.first(name: "content-range")?.split(separator: "/").last
+            return (answer.body, size.flatMap { UInt64($0) })
+        }
     }
 
     package func put(_ name: String, _ bytes: ByteBuffer, replacing: Bool) async throws(Refusal) {

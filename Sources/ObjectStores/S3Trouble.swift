@@ -11,8 +11,10 @@ struct S3Trouble {
     var isTransient = false
     /// False only if the server certainly has not changed anything.
     var mayHaveHappened = false
-    /// Whether the server asks for patience.
+    /// Whether the server asks for patience, or fails in a way that often passes.
     var isBusy = false
+    /// Whether a server that has lost the bytes of an object would do this.
+    var mayBlameObject = false
     /// Whether other credentials may help.
     var blamesCredentials = false
 
@@ -20,7 +22,8 @@ struct S3Trouble {
     init(status: UInt, code: String, region: String? = nil, at address: S3Address) {
         let isWord = (1...48).contains(code.utf8.count) && code.allSatisfy { $0.isASCII && $0.isLetter }
         let detail = !isWord ? "(status \(status))" : status == 200 ? "(\(code))" : "(\(status) \(code))"
-        isBusy = status == 429 || status == 503
+        isBusy = [429, 500, 502, 503, 504].contains(status)
+        mayBlameObject = status == 500
         let server = "The S3 server \(address.origin)"
         switch (status, code) {
         case (507, _), (_, "QuotaExceeded"), (_, "XMinioStorageFull"), (_, "XMinioAdminBucketQuotaExceeded"):
@@ -100,6 +103,7 @@ struct S3Trouble {
         refusal = Refusal(.unavailable, message)
         isTransient = ![.cancelled, .tooLarge, .untrusted].contains(failure.cause)
         if case .noTunnel(let status) = failure.cause { isTransient = status >= 500 }
+        mayBlameObject = failure.cause == .broken
         mayHaveHappened = failure.mayHaveArrived
     }
 }

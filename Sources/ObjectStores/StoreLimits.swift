@@ -8,7 +8,12 @@ enum StoreLimits {
     /// A directory store remembers for this many folders that they are durable.
     static let durableFoldersMax = 8192
 
+    /// For transfers, and as many again for small requests.
     static let connectionsMax = 16
+    /// A longer upload is a transfer.
+    static let smallBytesMax = 64 << 10
+    /// An object is unreadable once so many attempts in a row have failed just after the server had answered another.
+    static let strikesMax = 5
     /// The size of a page of a listing, or of the answer to a deletion.
     static let pageBytesMax = 8 << 20
     static let errorBytesMax = 64 << 10
@@ -33,12 +38,12 @@ struct S3Patience: Sendable {
     var firstPause = Duration.milliseconds(150)
     /// Only the second attempt may start later than this after the first one.
     var retries = Duration.seconds(10)
-    /// The same for a server that asks for patience, once it has served this store: a long job is worth the wait.
+    /// The same for a server that is busy or fails, once it has served this store: a long job is worth the wait.
     var busy = Duration.seconds(300)
     /// An upload waits this long for `100 Continue`, and then sends its body anyway.
     var invitation = Duration.seconds(1)
     /// An unused connection is closed after this time.
     var idle = Duration.seconds(15)
 
-    static let short = S3Patience(silence: .seconds(4), retries: .seconds(1), busy: .seconds(4))
+    static let short = S3Patience(retries: .seconds(1), busy: .seconds(3))
 }

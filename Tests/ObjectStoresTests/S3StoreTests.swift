@@ -89,9 +89,24 @@ struct S3StoreTests {
         try await store.delete(["a"])
         #expect(await refusal { try await store.delete(["a"]) }?.code == .permissionDenied)
         #expect(await refusal { try await store.delete(["a"]) }?.code == .outcomeUnknown)
-        try await liar.ask("faults(*['internal'] * 99)")
+        try await liar.ask("faults(*['hang-up'] * 99)")
         #expect(await get() == .unavailable)
         #expect(try await requestCount() == StoreLimits.attemptsMax)
+    }
+
+    @Test func `an object that keeps failing is blamed, and an outage is not`() async throws {
+        try await store.put("a", sample(9), replacing: false)
+        for fault in ["internal", "hang-up"] {
+            try await liar.ask("liar.hook = lambda request: '\(fault)' if request.name == 'p/a' else None")
+            #expect(await refusal { _ = try await store.examine("a", bytesMax: 9) }?.code == .corrupted)
+        }
+        try await liar.ask("faults(*['hang-up'] * 99)")
+        #expect(await refusal { _ = try await store.examine("a", bytesMax: 9) }?.code == .unavailable)
+        try await liar.ask("faults(*['internal'] * 21)")
+        let found = try await store.examine("a", onlyByte: 8, bytesMax: 9)
+        #expect(found?.bytes.readableBytes == 1)
+        #expect(found?.size == 9)
+        #expect(store.serverSeconds != nil)
     }
 
     @Test func `a hostile answer is never taken for a listing or a missing object`() async throws {

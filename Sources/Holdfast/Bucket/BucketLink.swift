@@ -38,7 +38,7 @@ final class BucketLink: BucketPlane {
             try BackupSecrets.read(secretsPath)[record.secrets.hex]
         }
         guard let location else { return nil }
-        let bucket = try ChunkBucket(location)
+        let bucket = try ChunkBucket(location, isAwaited: true)
         let old = state.withLock { exchange(&$0, with: State(opened: (record.secrets, bucket))) }
         await old.opened?.bucket.vault.store.close()
         return bucket
