@@ -159,6 +159,59 @@ def a_copy_takes_no_place_while_the_original_runs(world):
 
 
 @test
+def copies_that_name_each_other_take_no_place(world):
+    """A copy ends although its original is down. Copies that have met do not win over an original that returns."""
+    site = world.site(3)
+    copies = [copy_of(site, node) for node in site.nodes[:2]]
+    join = ["--join", ",".join(copy.endpoint for copy in copies)]
+    site.nodes[0].kill()
+    world("serve", "--data", copies[0].directory, "--listen", copies[0].endpoint, *join, status=1, says="names none")
+    for node in site.nodes:
+        node.kill()
+    try:
+        for copy in copies:
+            start(world, copy, "--listen", copy.endpoint, *join)
+        eventually("the copies had met", lambda: all(said(copy, "has moved to") for copy in copies))
+        site.start(site.nodes[2])
+        eventually("the copies had reached the original", lambda: all(said(copy, "connected to node 3") for copy in copies))
+        site("key", "get", "absent", "--timeout", 3, status="failure")
+        site("key", "put", "only at the copy", "x", "--endpoint", copies[0].endpoint)
+    finally:
+        for copy in copies:
+            copy.kill()
+    restart(site)
+    site.holds(site.state)
+
+
+@test
+def the_original_takes_its_place_back(world):
+    """It does not help a node that has missed a write to lead, although only the copy had acknowledged that write."""
+    site = world.site(3)
+    one, two, original = site.nodes
+    copy = copy_of(site, original)
+    original.kill()
+    site.nodes[2] = copy
+    move(site, {copy: copy.endpoint})
+    settled(site)
+    site.write("with all")
+    site("cluster", "status", "--wait", "complete")
+    two.kill()
+    site.write("without the second")
+    copy.kill()
+    one.kill()
+    site.nodes[2] = original
+    site.start(two)
+    site.start(original)
+    eventually("the original asked for its place", lambda: said(original, "asks for it back"))
+    site("key", "get", "with all", "--timeout", 4, status="failure")
+    site.start(one)
+    eventually("the original had returned", lambda: said(original, "has moved to"))
+    settled(site)
+    one.kill()
+    site.holds(site.state)
+
+
+@test
 def a_cluster_that_serve_made_moves_and_logins_follow(world):
     """A lone node moves, then a learner, which still gets its vote, then all. Without --join, a node says so."""
     site = world.site(1)

@@ -2,6 +2,7 @@ internal import Logging
 internal import NIOCore
 internal import ReplicaCore
 internal import Storage
+internal import Synchronization
 internal import Transport
 
 // A member's address at its start: the same as before, a new one, or that of a copy.
@@ -49,10 +50,9 @@ extension Member {
                 """)
         }
         let isHeld = mayMove && former != nil && former != endpoint
+        if isHeld, isMissed { try await requireNamed(by: configuration.join) }
         state.update { $0.isMoving = isHeld }
         if !isHeld { await replica.loop.run { [peers] in peers.letGo() } }
-        // A first member that has never moved is where everybody looks for it.
-        guard isHeld || directory.address != nil else { return }
         let relocation = Relocation(member: self, join: configuration.join, mayMove: mayMove, isHeld: isHeld)
         jobs.start([MemberJob("relocation", isAwaited: false) { await relocation.run() }])
     }
@@ -63,6 +63,34 @@ extension Member {
             let now = state.now
             return now.applied.index >= stores.start.hardState.commit || now.quarantine != nil || fault.error != nil
         }
+    }
+
+    /// Throws if members run where this directory knows them, and `join` names none of these. Such a node must not just
+    /// wait, because it would send its clients on to them.
+    func requireNamed(by join: [String]) async throws(HoldfastError) {
+        let running = await otherMembers(at: state.now.others(than: stores.directory.identity.node).map(\.description))
+        guard !running.isEmpty, !running.values.contains(where: join.contains),
+            await otherMembers(at: join).keys.allSatisfy({ running[$0] == nil })
+        else { return }
+        throw HoldfastError(
+            .preconditionFailed,
+            "The cluster of \(stores.directory.layout.root) runs, and --join names none of its running nodes. If this "
+                + "directory is a copy, start it where it cannot reach them. To move node "
+                + "\(stores.directory.identity.node) here, name them: --join \(running.values.sorted().joined(separator: ","))"
+        )
+    }
+
+    /// Those of the addresses at which other members answer, by the marks of their processes.
+    private func otherMembers(at addresses: [String]) async -> [Digest: String] {
+        let found = Mutex<[Digest: String]>([:])
+        await forEach(addresses, window: addresses.count) { [self] address in
+            let sight = await peers.probe.look(at: address)
+            guard let chain = sight.chain, let mark = sight.mark, let other = rules.proof(in: chain).node,
+                other != stores.directory.identity.node
+            else { return }
+            found.withLock { $0[mark] = address }
+        }
+        return found.withLock { $0 }
     }
 
     /// Whether this is another process with this node's key.

@@ -9,6 +9,7 @@ internal import Transport
 ///
 /// ```
 ///   held ── enough members dial the new address ──▶ moving ── the log has the new address ──▶ settled
+///     ▲───────────────────── a copy has got this node's place meanwhile ─────────────────────────────┘
 /// ```
 /// A copy of a member's directory has the member's key, so the key does not show that the member has left its old
 /// address. The others must look. The first step needs no leader, because all members may have moved.
@@ -18,6 +19,10 @@ internal import Transport
 /// 2. It is let go only if no member that answers finds another process in its place. Besides, one member knows that the
 ///    old address is free, or so many have turned away from it that a process there has no quorum (`Members.letMove`).
 /// 3. The directory has the new address before the node is let go, so a restart without options stays there.
+/// 4. A node with `join` tells its address only to the members that `join` names, and to those that work with them or
+///    with this node. So copies that name only each other get no place beside their originals.
+/// 5. A node that takes its place back is an old copy of a disk. It must still be able to hear what the members remember
+///    of its successor (`Raft+Recall.swift`).
 struct Relocation: Sendable {
     let member: Member
     /// Addresses that the operator has named.
@@ -28,6 +33,8 @@ struct Relocation: Sendable {
     var isHeld: Bool
     /// The addresses that the members named in the last round.
     var named: Set<String> = []
+    /// Who has this node's place, and the members that say so. Nil again once this node's own log says it.
+    var displaced: (by: AddressVerdict.Successor, witnesses: [NodeID])?
     var remotes: [String: RemoteNode] = [:]
     var lastComplaint = ""
 
@@ -39,7 +46,9 @@ struct Relocation: Sendable {
     private var node: NodeID { member.stores.directory.identity.node }
     private var address: String { member.endpoint }
     /// The address that the other members know.
-    private var logged: String? { member.state.now.endpoint(of: node) ?? member.stores.directory.address }
+    private var logged: String? {
+        displaced?.by.endpoint ?? member.state.now.endpoint(of: node) ?? member.stores.directory.address
+    }
 
     /// Runs until it is cancelled, or the node cannot go on.
     func run() async {
@@ -56,13 +65,14 @@ struct Relocation: Sendable {
         try await member.waitForReplay()
         var isCleared = false
         while true {
+            if let index = displaced?.by.loggedAt, member.state.now.roster.index >= index { displaced = nil }
             let old = mayMove && logged != address ? logged : nil
             member.state.update { $0.isMoving = old != nil }
             if let old, !isCleared { isCleared = try await clear(leaving: old) }
             if isHeld, isCleared || old == nil { try await letGo() }
-            if isCleared, old != nil { await record() }
+            if isCleared, old != nil, displaced == nil { await record() }
             guard await member.services.sleeps(isCleared && old != nil ? Self.movingPause : Self.pause) else { return }
-            if isCleared || old == nil { await tellThoseWhoLag() }
+            if isCleared || old == nil, try await beginsReturn(after: await tellThoseWhoLag()) { isCleared = false }
         }
     }
 
@@ -78,7 +88,12 @@ struct Relocation: Sendable {
             }
             return true
         }
-        let (verdicts, refusals) = await announce(to: everyAddress)
+        if isHeld, displaced == nil { try await member.requireNamed(by: join) }
+        let asked = await audience()
+        var (verdicts, refusals) = await announce(to: asked)
+        if !named.subtracting([address]).isSubset(of: asked) { (verdicts, refusals) = await announce(to: audience()) }
+        // A member that has not heard of the successor has not looked for it, and may still turn to it.
+        if let displaced { verdicts.removeAll { $0.finding == .free && !displaced.witnesses.contains($0.node) } }
         if verdicts.contains(where: { $0.finding == .forwarded }) { return stay(at: old) }
         let followers = verdicts.filter { $0.finding == .free || $0.finding == .silent }
         let isOccupied = verdicts.contains { $0.finding == .occupied }
@@ -104,6 +119,30 @@ struct Relocation: Sendable {
         // The node calls itself ready, because an operator may start the next one only then.
         await member.replica.loop.run { [member] in member.peers.linked.forEach(member.recollection.missed) }
         return false
+    }
+
+    /// Holds the node if the members say that a copy has got its place. It then moves back as to a new address.
+    private mutating func beginsReturn(after verdicts: [AddressVerdict]) async throws(HoldfastError) -> Bool {
+        guard let successor = verdicts.compactMap(\.successor).max(by: { $0.loggedAt < $1.loggedAt }),
+            successor.loggedAt > member.state.now.roster.index, NodeIdentity.Member.isEndpoint(successor.endpoint)
+        else { return false }
+        let witnesses = verdicts.filter { $0.successor?.endpoint == successor.endpoint }.map(\.node)
+        let (partners, heard) = await member.replica.loop.run { [peers = member.peers] in
+            (peers.partners, peers.callersSinceStart)
+        }
+        // One member's word takes no node out of a quorum.
+        guard !member.state.now.members.isQuorum(partners + [node]) else { return false }
+        // Keeps (5): a member's word counts once for each start.
+        guard heard.isDisjoint(with: witnesses) else {
+            throw HoldfastError(
+                .preconditionFailed,
+                "A copy of node \(node) at \(successor.endpoint) has taken its place. To take the place back, stop the "
+                    + "copy, and start this node again.")
+        }
+        member.logger.warning("A copy at \(successor.endpoint) has got this node's place. This node asks for it back.")
+        await member.replica.loop.run { [peers = member.peers] in peers.hold() }
+        (displaced, isHeld, mayMove) = ((successor, witnesses), true, true)
+        return true
     }
 
     private mutating func stay(at old: String) -> Bool {
@@ -141,18 +180,22 @@ struct Relocation: Sendable {
 
     /// A member that was away dials the old address. It cannot learn the new one from the log while this node leads, or
     /// while there is no quorum without this node.
-    private mutating func tellThoseWhoLag() async {
+    private mutating func tellThoseWhoLag() async -> [AddressVerdict] {
         let (unaware, isCutOff) = await member.replica.loop.run { [peers = member.peers] in
             (peers.unaware.compactMap(peers.endpoint), peers.connected.count < peers.linked.count)
         }
-        let isLost = isCutOff && member.state.now.leadership.leader == noNode
-        guard member.state.now.isMoving || logged == address else { return }
-        _ = await announce(to: isLost ? everyAddress : Set(unaware))
+        let isLost = mayMove && isCutOff && member.state.now.leadership.leader == noNode
+        guard member.state.now.isMoving || logged == address else { return [] }
+        let asksAll = isLost || !join.isEmpty && !unaware.isEmpty
+        return await announce(to: asksAll ? audience() : Set(unaware)).0
     }
 
-    /// Every address at which another member may be.
-    private var everyAddress: Set<String> {
-        named.union(join).union(member.peers.nodes.values.map(\.name)).subtracting([address])
+    /// Every address at which another member may be told. Keeps (4).
+    private func audience() async -> Set<String> {
+        let known = await member.replica.loop.run { [peers = member.peers, join] in
+            (join.isEmpty ? peers.linked : peers.partners).compactMap(peers.endpoint)
+        }
+        return named.union(join).union(known).subtracting([address])
     }
 
     /// Returns the answers of the members at these addresses, and their refusals.

@@ -72,6 +72,8 @@ final class Peers: @unchecked Sendable {
     private var isHeld: Bool
     /// The nodes that have a consensus connection to this one.
     private var callers: Set<NodeID> = []
+    /// The members that have had one since the start.
+    private(set) var callersSinceStart: Set<NodeID> = []
 
     init(
         members: [NodeID: Endpoint], self id: NodeID, loops: ClientLoops, settings: TransportSettings,
@@ -104,6 +106,15 @@ final class Peers: @unchecked Sendable {
         isHeld = false
         guard let handler else { return }
         for peer in peers.values { peer.link.start(handler) }
+    }
+
+    /// Closes the links, which then wait for `letGo` (on the control loop).
+    func hold() {
+        isHeld = true
+        for (node, peer) in peers {
+            drop(node)
+            add(node, peer.logged ?? peer.endpoint, peer.standing)
+        }
     }
 
     /// Closes every connection (on the control loop).
@@ -181,6 +192,9 @@ final class Peers: @unchecked Sendable {
     /// The members that this node has reached, and that have not dialled it.
     var unaware: [NodeID] { connected.subtracting(callers).sorted() }
 
+    /// The members that this node has reached, and that dial it too.
+    var partners: [NodeID] { connected.intersection(callers).sorted() }
+
     /// Whether the link to a member leads to another process than this one, which has a copy of its directory.
     func hasReachedTwin(of peer: PeerIdentity) -> Bool {
         guard let reached = peers[peer.nodeID]?.link.connection?.peer else { return false }
@@ -193,6 +207,7 @@ final class Peers: @unchecked Sendable {
         let node = peer.nodeID
         callers.insert(node)
         if let known = peers[node] {
+            callersSinceStart.insert(node)
             // Each process has its own certificate. With another one, the link may lead to a process that has ended.
             let isSame = known.link.connection?.peerChain.first == accepted.peerChain.first
             return isSame ? () : known.link.makeSure()

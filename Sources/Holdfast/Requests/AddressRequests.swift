@@ -16,9 +16,17 @@ enum AddressRequests {
         [
             .task(announce) { (asked, call) async throws(HoldfastError) in
                 try check(asked.place, call)
-                return AddressVerdict(
-                    node: call.parts.identity.node, finding: await judge(asked, call.parts),
-                    addresses: call.parts.services.endpoints)
+                let (parts, now) = (call.parts, call.parts.state.now)
+                let partners = await parts.replica.loop.run { parts.peers.partners.compactMap(parts.peers.endpoint) }
+                var verdict = AddressVerdict(node: parts.identity.node, finding: .occupied, addresses: partners)
+                if let logged = now.endpoint(of: asked.place.node), logged != asked.place.endpoint,
+                    let index = asked.loggedAt, index <= now.roster.index
+                {
+                    verdict.successor = AddressVerdict.Successor(endpoint: logged, loggedAt: now.roster.index)
+                } else {
+                    verdict.finding = await judge(asked, parts, now)
+                }
+                return verdict
             },
             .task(move) { (asked, call) async throws(HoldfastError) in
                 try check(asked, call)
@@ -46,14 +54,14 @@ enum AddressRequests {
     }
 
     /// Looks at both addresses of the member, and dials the new one from now on if the member has left the old one.
-    private static func judge(_ asked: Announcement, _ parts: NodeParts) async -> AddressVerdict.Finding {
-        let (node, now, peers) = (asked.place.node, parts.state.now, parts.peers)
+    private static func judge(_ asked: Announcement, _ parts: NodeParts, _ now: MemberState.Values) async
+        -> AddressVerdict.Finding
+    {
+        let (node, peers) = (asked.place.node, parts.peers)
         guard let logged = now.endpoint(of: node), let new = Endpoint(asked.place.endpoint) else { return .unreachable }
         async let there = peers.probe.look(at: asked.place.endpoint)
         var finding = AddressVerdict.Finding.free
-        if logged != asked.place.endpoint, asked.loggedAt ?? 0 <= now.roster.index {
-            // The log has given the member's place to another process since.
-            guard asked.loggedAt == nil else { return .occupied }
+        if logged != asked.place.endpoint, asked.loggedAt == nil {
             let old = await peers.probe.look(at: logged)
             guard old.mark != asked.mark else { return .forwarded }
             let found = old.chain.flatMap { peers.introduction.rules.proof(in: $0).node }
@@ -89,9 +97,16 @@ struct AddressVerdict: Codable, Sendable {
         case unreachable
     }
 
+    /// Another process of the caller, to which a newer configuration has given its place.
+    struct Successor: Codable, Sendable {
+        var endpoint: String
+        var loggedAt: UInt64
+    }
+
     /// Who answers.
     var node: UInt64
     var finding: Finding
-    /// Where the members are, as far as this node has applied the log.
+    /// Where the members are that dial this node. A copy knows the members of its original too, and must not name them.
     var addresses: [String]
+    var successor: Successor?
 }
