@@ -131,6 +131,19 @@ final class S3Secrets: Sendable {
         }
     }
 
+    /// Fetches the leader's secrets, unless a member has given its own since the start.
+    func gather() async throws(HoldfastError) {
+        let (now, known) = (parts.state.now, state.withLock { $0.known })
+        guard now.featureVersion >= FeatureVersion.fourth, now.leadership.leader != parts.identity.node,
+            now.members.everyone.allSatisfy({ known[.member($0)] == nil })
+        else { return }
+        let answer = try await parts.peers.ask(
+            now.leadership.leader, ActingRequests.secrets, List(secrets: try await all()),
+            deadline: .now() + .seconds(1))
+        _ = try await add(answer.secrets)
+        state.withLock { $0.known[.member(now.leadership.leader)] = answer.secrets }
+    }
+
     /// Swaps secrets with all who may have others. Returns whether a quorum has answered since this node started.
     private func exchange() async throws(HoldfastError) -> Bool {
         try await rounds.next { [self] in

@@ -10,6 +10,9 @@ extension Member {
             MemberJob("scrub", isAwaited: false) { [scrub] in await scrub.run() },
             MemberJob("start check", isAwaited: false) { [startCheck] in await startCheck.run() },
             MemberJob("readiness", isAwaited: false) { [parts] in await parts.catchUp() },
+            MemberJob("provisions", isAwaited: false) { [parts, s3 = service.s3] in
+                await Provisions(parts: parts, s3: s3).run()
+            },
             MemberJob("other site", isAwaited: false) { [site] in await site.run() },
             MemberJob("abuse", isAwaited: false) { [abuse = parts.abuse, events = parts.events, services] in
                 await abuse.run(at: services, events: events)

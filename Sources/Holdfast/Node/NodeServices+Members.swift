@@ -53,7 +53,9 @@ extension NodeServices: MemberServices {
 
     func completeness(of node: NodeID, age: Duration, patience: Duration) async throws(ReplicaCore.Refusal) -> UInt64 {
         try await refusing { () throws(HoldfastError) in
-            try await looks.through(at: node, since: .now() - TimeAmount(age), deadline: .now() + TimeAmount(patience))
+            if node == commands.node { try await BackupSecrets(node: self, peers: replica.peers).gather() }
+            return try await looks.through(
+                at: node, since: .now() - TimeAmount(age), deadline: .now() + TimeAmount(patience))
         }
     }
 

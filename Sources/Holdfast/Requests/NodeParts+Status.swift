@@ -1,6 +1,7 @@
 internal import NIOCore
 internal import RaftCore
 internal import ReplicaCore
+internal import Synchronization
 internal import Transport
 
 /// What a member says of itself to another one.
@@ -58,6 +59,7 @@ extension NodeParts {
         node.usedBytes = diskUse.bytes
         node.roomBytes = space.roomBytes
         if chunks.keeper.form() == .packed { node.packsChunks = true }
+        if now.members.everyone != [identity.node], !hasProvisions.load(ordering: .relaxed) { node.complete = false }
         node.voteWithheld = now.hasNoVote || now.standing == .started || now.isMoving
         node.protocolVersion = TransportLimits.protocolVersionMax
         node.featureVersion = seal.known

@@ -31,6 +31,8 @@ final class NodeParts: Sendable {
     let metricsText: @Sendable ([Condition]) -> String
     /// See `catchUp`.
     let hasCaughtUp = Atomic(false)
+    /// See `Provisions`.
+    let hasProvisions = Atomic(false)
     let spares = SpareNotes()
     let conditionLog = Mutex(ConditionLog())
     /// The kinds of condition that the last regular look found.

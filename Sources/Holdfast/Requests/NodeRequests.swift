@@ -55,7 +55,8 @@ enum NodeRequests {
                 return Nothing()
             },
             .task(look) { (asked, call) async throws(HoldfastError) in
-                RevisionReached(through: try await call.parts.services.looks.answer(asked.ageMilliseconds))
+                try await Provisions(parts: call.parts, s3: call.service.s3).require()
+                return RevisionReached(through: try await call.parts.services.looks.answer(asked.ageMilliseconds))
             },
             .task(snapshot) { (asked, call) async throws(HoldfastError) in
                 let kept = try await call.parts.snapshots.checkpoint(atLeast: asked.index, forClient: !call.isMember)

@@ -18,6 +18,7 @@ package protocol MemberServices: Services {
     /// Which disk answers at the address of a node that is to join; nil if nobody answers. Throws if it cannot join.
     func visit(_ newcomer: MemberAddress) async throws(Refusal) -> Incarnation?
     /// Up to which revision a member has every published chunk, by a look at its disk that is no older than `age`.
+    /// Throws while the member lacks a secret that another one may have.
     func completeness(of member: NodeID, age: Duration, patience: Duration) async throws(Refusal) -> UInt64
     /// Asks a member to run `LogRepair.forget` for this node.
     func askToForget(at member: NodeID, patience: Duration) async throws(Refusal) -> LogIndex

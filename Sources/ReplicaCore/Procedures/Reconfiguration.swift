@@ -9,8 +9,8 @@ package struct Reconfiguration<Node: MemberServices>: Sendable {
     private let request: MembershipRequest
     private let end: UInt64
     private var objection: @Sendable () async -> Refusal? = { nil }
-    /// Up to which revision each member has found every chunk on its disk, and until when this answer counts.
-    private var looks: [NodeID: (through: UInt64, until: UInt64)] = [:]
+    /// Whether each member has found every chunk and every secret on its disk, and until when this answer counts.
+    private var looks: [NodeID: (isComplete: Bool, until: UInt64)] = [:]
     /// When the leader first asked each member that has not answered yet. A slow look then counts for the next question.
     private var askedAt: [NodeID: UInt64] = [:]
 
@@ -81,8 +81,8 @@ package struct Reconfiguration<Node: MemberServices>: Sendable {
             return MembershipView(
                 node: engine.raft.id, members: Members(engine.raft.confState), roster: state.roster, endpoints: [:],
                 isChanging: engine.isChanging, answering: answering, caughtUp: caughtUp,
-                complete: Set(reported.filter { looks[$0]?.through ?? needed >= needed }),
-                orphaned: engine.memory.orphaned, looked: needed == 0 ? Set(reported) : Set(looks.keys))
+                complete: Set(reported.filter { looks[$0]?.isComplete ?? true }),
+                orphaned: engine.memory.orphaned, looked: Set(looks.keys))
         }
         guard var view = known else { throw .notLeader }
         for member in view.members.everyone { view.endpoints[member] = node.endpoint(of: member) }
@@ -122,7 +122,8 @@ package struct Reconfiguration<Node: MemberServices>: Sendable {
         }
         for (member, through) in answers {
             if through != nil { askedAt[member] = nil }
-            looks[member] = (through ?? 0, node.now + (through ?? 0 >= needed ? lookPatience : lookPause).nanoseconds)
+            let isComplete = through.map { $0 >= needed } ?? false
+            looks[member] = (isComplete, node.now + (isComplete ? lookPatience : lookPause).nanoseconds)
         }
     }
 }
