@@ -310,6 +310,11 @@ public struct RestoreOptions: Sendable {
     public var chunkForm = ChunkForm.raw
     /// The highest speed; 0 for no limit.
     public var bytesPerSecond: UInt64 = 0
+    /// An empty prefix that takes the models in place of the disk. The new cluster owns it. Without a key, the restore
+    /// makes one, and keeps it in the directory for the next attempt.
+    public var bucket: BackupLocation?
+    /// Hears the key that the restore has made for `bucket`, before anything is stored with it.
+    public var onBucketKey: (@Sendable (String) -> Void)?
 
     /// Options for the first node of a new cluster.
     public init(endpoint: String) { self.endpoint = endpoint }
@@ -345,8 +350,12 @@ public struct RestoreResult: Codable, Sendable {
     public var unsavedVersions: [String] = []
     /// Versions of which the repository has lost parts.
     public var damagedVersions: [String] = []
-    /// The address of the cluster's bucket, which may have the versions that the backup lacks; nil without one.
+    /// The address of the saved cluster's bucket, which may have the versions that the backup lacks; nil without one.
     public var bucket: String?
+    /// The address of `RestoreOptions.bucket`. The new cluster uses it in place of `bucket`.
+    public var newBucket: String?
+    /// Its key, if the restore has made one. Somebody must save it.
+    public var bucketKey: String?
     /// The only versions that a drill had room for; nil for all.
     package var keptVersions: [String]?
 

@@ -30,6 +30,9 @@ struct Restoration: Sendable {
         if let shortfall = plan.shortfall, !options.allowsMissing {
             throw HoldfastError(.corrupted, "\(shortfall) To restore that much, add --allow-missing.")
         }
+        guard options.bucket == nil || !options.isForJoining else {
+            throw HoldfastError(.invalidArgument, "A node that joins uses its cluster's bucket. Leave out --bucket.")
+        }
         let lineage = Lineage(UInt64.random(in: 1...(.max)), UInt64.random(in: 0...(.max)))
         var request = FormatRequest(
             node: options.node, cluster: options.cluster ?? plan.base.cluster, token: "restored \(lineage.hex)",
@@ -38,8 +41,12 @@ struct Restoration: Sendable {
         let contents = try await contents()
         let directory = try await threads.run { [request] in
             try request.validate()
-            return try RestoreDirectory(at: path)
+            if let url = options.bucket?.url { _ = try ChunkBucket.address(url) }
+            return try RestoreDirectory(at: path, keepsChunks: options.bucket == nil)
         }
+        let home = try await threads.run { try options.bucket.map { try RestoreBucket($0, in: directory) } }
+        defer { if let home { Task { await home.close() } } }
+        try await home?.begin(in: directory, options)
         let found = try await withRows(of: contents, in: directory) { (rows) throws(HoldfastError) in
             try await threads.run {
                 let head = try SnapshotHead(loading: rows)
@@ -66,7 +73,9 @@ struct Restoration: Sendable {
         (result.warning, result.bucket) = (plan.warning(at: result.revision), found.bucket)
         // An older build can open a directory from before feature version 4, but never meets that of a drill.
         let packs = options.chunkForm == .packed && (isDrill || found.head.featureVersion >= FeatureVersion.fourth)
-        try await fetch(found.versions, contents, into: directory, isDrill: isDrill, packs: packs, &result)
+        let wanted = try await chunks(of: found.versions, contents, &result)
+        if home != nil, !options.allowsMissing { try Self.requireNoOtherBucket(result) }
+        try await fetch(wanted, into: directory, or: home, isDrill: isDrill, packs: packs, &result)
         let lacking = result.damagedVersions + result.unsavedVersions
         guard lacking.isEmpty || options.allowsMissing else {
             let first = found.published.filter { lacking.contains($0.label) }.map(\.revision).min() ?? 0
@@ -82,18 +91,34 @@ struct Restoration: Sendable {
                 details: ["missing": lacking.prefix(1_000).joined(separator: ",")])
         }
         guard !options.isForJoining else { return result }
+        try await home?.finish(rowsAt: found.path)
+        result.newBucket = home?.location.url
+        if options.bucket?.key == nil { result.bucketKey = home?.location.key }
+        let featureVersion = max(found.head.featureVersion, home == nil ? 0 : FeatureVersion.fourth)
         try await threads.run { [request] in
-            if found.bucket != nil { try Self.releaseObjects(inRowsAt: found.path, of: directory.chunks) }
+            if found.bucket != nil, home == nil { try Self.releaseObjects(inRowsAt: found.path, of: directory.chunks) }
             try directory.format(request, rows: found.path) { layout, identity in
                 try NodeKeys.found(layout, as: identity.node)
+                try home?.saveSecrets(in: layout)
                 // The rows hold entries of that term, so the log must not know an older one.
                 try LogStore.format(
                     directory: layout.log, identity: identity.incarnation.low,
                     hardState: HardState(term: found.head.state.term))
             }
-            try DataDirectory.open(at: path, reserveBytes: request.reserveBytes).seal(Int(found.head.featureVersion))
+            try DataDirectory.open(at: path, reserveBytes: request.reserveBytes).seal(Int(featureVersion))
         }
         return result
+    }
+
+    /// A cluster has one bucket. So a new one cuts it off from the versions that only the old one has.
+    private static func requireNoOtherBucket(_ result: RestoreResult) throws(HoldfastError) {
+        let lacking = result.excludedVersions + result.unsavedVersions + result.damagedVersions
+        guard let old = result.bucket, !lacking.isEmpty else { return }
+        throw HoldfastError(
+            .preconditionFailed,
+            "The backup lacks \(lacking.inWords). The bucket \(old) may have the only copy, and a cluster with a new "
+                + "bucket cannot read it. Leave out --bucket. To restore the rest into the new bucket, add --allow-missing.",
+            details: ["missing": lacking.prefix(1_000).joined(separator: ",")])
     }
 
     /// What the base holds. Throws if a newer release wrote it.
@@ -209,12 +234,14 @@ struct Restoration: Sendable {
 
     // MARK: Chunks
 
-    private func fetch(
-        _ versions: [BackupContents.Version], _ contents: BackupContents, into directory: RestoreDirectory,
-        isDrill: Bool, packs: Bool, _ result: inout RestoreResult
-    ) async throws(HoldfastError) {
+    private typealias Wanted = [(version: BackupContents.Version, chunks: [ObjectReference])]
+
+    /// The versions that the repository has, with their chunks. The result gets the others.
+    private func chunks(
+        of versions: [BackupContents.Version], _ contents: BackupContents, _ result: inout RestoreResult
+    ) async throws(HoldfastError) -> Wanted {
         let sources = try await sources(of: versions, contents)
-        var wanted: [(version: BackupContents.Version, chunks: [ObjectReference])] = []
+        var wanted: Wanted = []
         for version in versions {
             // Nobody can pull a deleted version anyway.
             func lacks(_ list: WritableKeyPath<RestoreResult, [String]>) {
@@ -231,6 +258,13 @@ struct Restoration: Sendable {
                 lacks(\.damagedVersions)
             }
         }
+        return wanted
+    }
+
+    private func fetch(
+        _ wanted: Wanted, into directory: RestoreDirectory, or home: RestoreBucket?, isDrill: Bool, packs: Bool,
+        _ result: inout RestoreResult
+    ) async throws(HoldfastError) {
         var kept: Set<Digest>?
         // The node's own writes need the other half.
         if isDrill, try await threads.run({ try directory.freeBytes() }) / 2 < plan.base.bytes {
@@ -244,10 +278,13 @@ struct Restoration: Sendable {
         let chunks = directory.chunks
         try await copy(
             wanted.flatMap(\.chunks).filter { seen.insert($0.hash).inserted }.map { ($0, ()) },
-            isThere: { [threads] (id) throws(HoldfastError) in try await threads.run { try chunks.verify(id) == .whole }
+            isThere: { [threads] (id) throws(HoldfastError) in
+                if let home { return try await home.finds(id) }
+                return try await threads.run { try chunks.verify(id) == .whole }
             },
             lost: { id in lost.withLock { _ = $0.insert(id) } }
         ) { [threads, kept] (chunk, bytes) throws(HoldfastError) in
+            if let home { return try await home.store(bytes, as: chunk.reference.hash) }
             guard kept?.contains(chunk.reference.hash) ?? true else { return }
             try await threads.run {
                 let packed =

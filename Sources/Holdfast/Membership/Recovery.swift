@@ -77,7 +77,7 @@ struct Recovery {
             lackingModels: try ModelReader.lacking(at: ReadPoint(state), rows: rows) {
                 try stores.chunks.contains($0) || applier.bucket?.row(of: $0, in: rows)?.isDoubted == false
             },
-            otherSite: try SiteView(loading: rows).record.peer?.endpoints ?? [])
+            otherSite: try SiteView(loading: rows).record.peer?.endpoints ?? [], bucket: applier.bucket?.url)
     }
 
     /// Carries the recovery out and returns the new lineage and bootstrap ID.

@@ -38,6 +38,12 @@ struct BackupRestore: AsyncParsableCommand {
     @Flag(help: "Fetch only the models, for a node that will join the restored one.")
     var forJoining = false
 
+    @Option(help: ArgumentHelp("Write the models into this empty prefix of a bucket.", valueName: "url"))
+    var bucket: String?
+
+    @Option(help: ArgumentHelp("The key for --bucket (default: a new one).", valueName: "file"), completion: .file())
+    var bucketKey: String?
+
     @Option(help: ArgumentHelp("How models lie on disk: raw, or packed to save space.", valueName: "form"))
     var chunkForm = "raw"
 
@@ -59,6 +65,13 @@ struct BackupRestore: AsyncParsableCommand {
         (options.cluster, options.allowsMissing, options.isForJoining) = (cluster, allowMissing, forJoining)
         options.bytesPerSecond = limitRate ?? 0
         options.chunkForm = try ChunkForm(chunkForm, from: "--chunk-form")
+        guard bucket != nil || bucketKey == nil else { throw Failure.usage("--bucket-key needs --bucket URL.") }
+        var keyed = place
+        keyed.key = bucketKey
+        options.bucket = try bucket.map { try keyed.location($0) }
+        options.onBucketKey = {
+            StandardError.text("This is the bucket's key. Save it in a file, away from the cluster:\n  \($0)")
+        }
         try await place.each(global, isSingle: true) { backups, _ in
             let result = try await BackupCommand.showing("backup restore", json: global.json) {
                 try await backups.restore(point, into: data, options, progress: $0)
@@ -82,14 +95,23 @@ struct BackupRestore: AsyncParsableCommand {
 
     /// Says what versions without bytes hold up, and how to end that.
     private func advise(on lacking: [String], bucket: String?) {
-        guard let first = lacking.first, let at = first.lastIndex(of: "@"), !forJoining else { return }
-        if let bucket {
+        guard !forJoining else { return }
+        if let bucket, self.bucket == nil {
+            if !lacking.isEmpty { StandardError.line("The cluster's bucket may have them, so do not delete them.") }
             return StandardError.text(
                 """
-                The cluster's bucket may have them, so do not delete them. When the node runs, give it the bucket's \
-                key, with the credentials in the environment. Then 'holdfast status' names what is still missing.
+                Give the node the bucket's key as soon as it runs, with the credentials in the environment. Only then \
+                can it read there, and write the hold that keeps the owner from deleting what it needs.
                   holdfast bucket set '\(bucket)' --key FILE
+                If the old cluster is gone for good, make this one the owner. That deletes nothing:
+                  holdfast bucket take-over
                 """)
+        }
+        guard let first = lacking.first, let at = first.lastIndex(of: "@") else { return }
+        if let bucket {
+            StandardError.line(
+                "WARNING: The new cluster does not read \(bucket), which may have their only copy. Keep that bucket and "
+                    + "its key. To get them, run 'holdfast bucket import' at an empty cluster, and pull them there.")
         }
         StandardError.text(
             """
@@ -108,12 +130,17 @@ struct BackupRestore: AsyncParsableCommand {
                 "  " + Invitation.serve(data) + " --join HOST --join-token TOKEN",
             ]
         }
+        var home =
+            result.newBucket.map {
+                ["The models are in \($0), which the new cluster owns. Give its nodes --cache-bytes."]
+            } ?? []
+        if let key = result.bucketKey { home += ["Nobody can read the bucket without this key:", "  " + key] }
         return [
             "Restored revision \(result.revision) with \(versions) into \(data). The state has the recorded hash.",
             "It began with backup \(result.backup.id)."
                 + (result.revision > 0
                     ? " Its last write is from \(Units.time(milliseconds: result.lastWriteMilliseconds))." : ""),
-        ] + SnapshotCommand.nextSteps(in: data) + [
+        ] + home + SnapshotCommand.nextSteps(in: data) + [
             "New revisions get much higher numbers, so that none is mistaken for a lost one.",
             "The new cluster makes no backups until you run backup init there, with --key.",
         ]

@@ -91,6 +91,12 @@ struct RecoverVerb: AsyncParsableCommand {
             "If the cluster made backups, start them again:",
             "  holdfast backup schedule resume --local \(Shell.word(data))",
         ])
+        guard survivor.bucket != nil else { return }
+        Report.print([
+            "The cluster only reads its bucket now. Start it soon, so that its hold protects what it needs there. If the "
+                + "other nodes are gone for good, make it the owner. That deletes nothing:",
+            "  holdfast bucket take-over --local \(Shell.word(data))",
+        ])
     }
 
     /// What everybody must know before the answer.
@@ -123,7 +129,9 @@ struct RecoverVerb: AsyncParsableCommand {
         if !survivor.lackingModels.isEmpty {
             lines.append(
                 "-  The node lacks parts of \(survivor.lackingModels.joined(separator: ", ")). "
-                    + "Push these versions again afterwards.")
+                    + (survivor.bucket == nil
+                        ? "Push these versions again afterwards."
+                        : "Afterwards, push those again that the bucket lacks too."))
         }
         if !survivor.otherSite.isEmpty {
             lines.append(

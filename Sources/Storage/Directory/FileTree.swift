@@ -102,7 +102,7 @@ package enum FileTree {
     }
 
     /// Replaces a file so that after a crash either the old or the new bytes are there; durable when it returns.
-    static func replace(_ path: String, with bytes: [UInt8]) throws(FileError) {
+    package static func replace(_ path: String, with bytes: [UInt8]) throws(FileError) {
         let temporary = path + ".new"
         do throws(FileError) {
             let file = try OpenFile(temporary, O_WRONLY | O_CREAT | O_TRUNC)

@@ -4,7 +4,8 @@ internal import Glibc
 ///
 /// Invariants:
 /// 1. One process at a time restores into a directory.
-/// 2. Chunks that an interrupted restore has fetched stay, so the next one goes on. Everything else begins anew.
+/// 2. Chunks that an interrupted restore has fetched stay, and so does the key of its bucket. So the next one goes on.
+///    Everything else begins anew.
 /// 3. Formatting moves the chunks to their place, and removes the folder after it has written the identity.
 package final class RestoreDirectory: Sendable {
     static let name = "restoring"
@@ -16,7 +17,9 @@ package final class RestoreDirectory: Sendable {
     private let lock: OpenFile
 
     /// Takes a directory that is absent or empty, or that a restore has left unfinished. Blocks.
-    package init(at path: String) throws {
+    ///
+    /// - Parameter keepsChunks: false for a restore into a bucket. An earlier attempt may have filled the disk.
+    package init(at path: String, keepsChunks: Bool = true) throws {
         let layout = DataLayout(path)
         let work = DataLayout(layout.restoring)
         (self.layout, self.work) = (layout, work)
@@ -32,7 +35,8 @@ package final class RestoreDirectory: Sendable {
             }
             // Keeps (2).
             if isHalfFormatted { try Self.undoFormatting(of: layout, work: work) }
-            for name in try FileTree.names(in: work.root) where name != "chunks" {
+            let kept = [work.backupSecrets] + (keepsChunks ? [work.chunks] : [])
+            for name in try FileTree.names(in: work.root) where !kept.contains(work.root + "/" + name) {
                 try FileTree.removeTree(work.root + "/" + name)
             }
             self.lock = lock

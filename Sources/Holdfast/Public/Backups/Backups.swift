@@ -125,7 +125,17 @@ public struct Backups: Sendable {
         try await reading(point, progress: progress) { (restoration) throws(HoldfastError) in
             var restoration = restoration
             if options.bytesPerSecond > 0 { restoration.rate = SendRate(bytesPerSecond: options.bytesPerSecond) }
-            return try await restoration.restore(into: directory, options)
+            do throws(HoldfastError) {
+                return try await restoration.restore(into: directory, options)
+            } catch {
+                guard error.code == .resourceExhausted, options.bucket == nil, !options.isForJoining else {
+                    throw error
+                }
+                throw HoldfastError(
+                    error.code,
+                    "\(error.message) If the models do not fit on this disk, restore them into a bucket: --bucket URL",
+                    details: error.details)
+            }
         }
     }
 

@@ -30,6 +30,8 @@ public struct SurvivorReport: Sendable, Hashable {
     public var lackingModels: [String]
     /// Where the other site is, `HOST:PORT` each; empty if there is none. A recovery breaks the pair.
     public var otherSite: [String] = []
+    /// The address of the cluster's bucket, which the recovered cluster only reads; nil without one.
+    public var bucket: String?
 }
 
 /// What a recovery made.

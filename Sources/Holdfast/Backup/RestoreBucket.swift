@@ -1,0 +1,117 @@
+internal import NIOCore
+internal import ObjectStores
+internal import ReplicaCore
+internal import Storage
+internal import Synchronization
+
+/// The bucket that a restore fills in place of a disk, and that the new cluster owns.
+///
+/// Invariants:
+/// 1. The key is in the directory, and the caller has heard a new one, before the bucket gets a claim or a chunk.
+/// 2. Until all chunks are stored, the only claim has the era 0, which no cluster uses. So a later attempt tells an
+///    unfinished restore from a cluster's bucket.
+final class RestoreBucket: Sendable {
+    let location: BackupLocation
+    private let bucket: ChunkBucket
+    private let secrets: Identifier
+    /// Whether an earlier attempt may have stored chunks.
+    private let isResumed = Atomic(false)
+    private let stored = Mutex<[BucketRow]>([])
+
+    private var claim: BucketClaim { BucketClaim(era: 1, random: secrets.low, progress: 1) }
+
+    /// Without a key, it takes that of an earlier attempt in the directory, or a new one. Blocks.
+    init(_ wish: BackupLocation, in directory: RestoreDirectory) throws {
+        let earlier = try BackupSecrets.read(directory.work.backupSecrets).first
+        location = BackupLocation(
+            url: try ChunkBucket.address(wish.url).description,
+            key: wish.key ?? earlier?.value.key ?? BackupLocation.newKey(), credentials: wish.credentials)
+        secrets = try earlier.flatMap { Identifier(hex: $0.key) } ?? Identifier.random()
+        bucket = ChunkBucket(try location.vault(threads: .normal).0)
+    }
+
+    /// Tries the place out and takes it. Keeps (1) and (2).
+    func begin(in directory: RestoreDirectory, _ options: RestoreOptions) async throws(HoldfastError) {
+        let claims = try await ownClaims()
+        if claims.isEmpty, try await bucket.isInUse { throw taken }
+        try await location.withVaults { (vault, other, address) throws(HoldfastError) in
+            guard try await !vault.probe(beside: other, at: address, holdsChunks: true).deletes else { return }
+            throw HoldfastError(
+                .permissionDenied, "\(address) allows no deletions, so it would only grow. Allow them, and try again.")
+        }
+        try await BackupThreads.normal.run { try self.saveSecrets(in: directory.work) }
+        if options.bucket?.key == nil, let key = location.key { options.onBucketKey?(key) }
+        isResumed.store(!claims.isEmpty, ordering: .relaxed)
+        try await bucket.put(BucketClaim(era: 0, random: 0))
+    }
+
+    /// Whether an earlier attempt has left a sound object of the chunk. That object gets the row.
+    func finds(_ chunk: ChunkID) async throws(HoldfastError) -> Bool {
+        guard isResumed.load(ordering: .relaxed) else { return false }
+        for object in try await bucket.objects(of: chunk) {
+            do throws(HoldfastError) {
+                let row = try await bucket.row(of: object)
+                stored.withLock { $0.append(row) }
+                return true
+            } catch {
+                guard error.code == .notFound else { throw error }
+            }
+        }
+        return false
+    }
+
+    func store(_ bytes: ByteBuffer, as chunk: ChunkID) async throws(HoldfastError) {
+        let row = try await bucket.vault.untilAnswered { () throws(HoldfastError) in
+            try await bucket.store(
+                bytes, as: BucketObject(chunk: chunk, generation: claim.era << 32, random: .random(in: 0 ... .max)))
+        }
+        stored.withLock { $0.append(row) }
+    }
+
+    /// Makes the cluster with these rows the owner.
+    func finish(rowsAt path: String) async throws(HoldfastError) {
+        try await BackupThreads.normal.run { [self] in
+            let (rows, all) = (try RowStore(path: path), stored.withLock { $0 })
+            var batch = WriteBatch()
+            var record = try BucketRecord.restored(
+                at: location.url, secrets: secrets, claim: claim, time: WallClock.milliseconds, in: rows, into: &batch)
+            try rows.write(batch)
+            for start in stride(from: 0, to: all.count, by: ReplicaCore.Limits.bucketBatchMax) {
+                var page = WriteBatch()
+                record.add(restored: all[start...].prefix(ReplicaCore.Limits.bucketBatchMax), into: &page)
+                try rows.write(page)
+            }
+            try rows.flush()
+        }
+        _ = try await ownClaims()
+        try await bucket.put(claim)
+    }
+
+    /// Blocks.
+    func saveSecrets(in layout: DataLayout) throws {
+        try FileTree.replace(layout.backupSecrets, with: Array(buffer: try JSONForm.encode([secrets.hex: location])))
+    }
+
+    func close() async { await bucket.vault.store.close() }
+
+    /// The claims of unfinished restores. Throws if the place has any other.
+    private func ownClaims() async throws(HoldfastError) -> [BucketClaim] {
+        do throws(HoldfastError) {
+            let claims = try await bucket.claims()
+            guard claims.allSatisfy({ $0.era == 0 || $0 == claim }) else { throw taken }
+            return claims
+        } catch {
+            guard error.code == .unauthenticated else { throw error }
+            throw HoldfastError(
+                error.code,
+                "\(error.message) To go on with an interrupted restore, name its key: --bucket-key FILE. A new restore "
+                    + "needs an empty prefix.")
+        }
+    }
+
+    private var taken: HoldfastError {
+        HoldfastError(
+            .alreadyExists,
+            "\(location.url) holds the chunks or the backups of a cluster already. Choose an empty prefix.")
+    }
+}
