@@ -46,6 +46,19 @@ package struct BackupManifest: Codable, Sendable, Hashable {
     package var localTokens: [String]?
     /// The ID of the backup before it in its timeline, if that has another history: one of the two is of a copy.
     var contradicts: String?
+    /// The versions that were freed since the owner's backup before it. Nil before release 0.3.0, as is the next field.
+    var freed: [VersionLife]?
+    package var bucket: Bucket?
+
+    /// The bucket of the cluster's models, and how long it keeps a freed version for a backup that lacks its bytes.
+    package struct Bucket: Codable, Sendable, Hashable {
+        package var url: String
+        package var graceMillisecondsMax: UInt64
+
+        package init(url: String, graceMillisecondsMax: UInt64) {
+            (self.url, self.graceMillisecondsMax) = (url, graceMillisecondsMax)
+        }
+    }
 
     /// Whether this backup is older than the other one of the same owner.
     package func precedes(_ other: BackupManifest) -> Bool {
@@ -130,6 +143,7 @@ package struct BackupContents: Codable, Sendable {
             self.chunks = chunks
         }
 
+        package var fetched: FetchedVersion? { FetchedVersion(name: name, version: version, labels: notes.labels) }
         package var label: String { name.isEmpty ? "an orphan" : "\(name)@\(version)" }
     }
 
@@ -196,7 +210,7 @@ package struct StoredCopy: Sendable, Hashable {
     /// With attempt and size.
     package var storedName: String
     /// What references and claims call it.
-    var name: String
+    package var name: String
     package var bytes: UInt64
     /// Whether it has the size that its name states, and no verification has found wrong bytes in it.
     package var isSound: Bool
@@ -213,30 +227,18 @@ package struct StoredCopy: Sendable, Hashable {
         isSound = stated == bytes && (damaged.isEmpty || !damaged.contains(Self.marker(of: storedName)))
     }
 
+    /// A copy that has the size which its name states.
+    init(name: String, attempt: UInt32, bytes: UInt64) {
+        (storedName, self.name, self.bytes, isSound) = ("\(name).\(attempt).\(bytes)", name, bytes, true)
+    }
+
     /// The name without its run. All objects with the same bytes share it.
-    static func content(of name: String) -> String {
+    package static func content(of name: String) -> String {
         String(name[..<(name.utf8.lastIndex(of: UInt8(ascii: "-")) ?? name.endIndex)])
     }
 
     /// The empty object that says that a copy is damaged.
     package static func marker(of storedName: String) -> String { "damaged/" + storedName.replacing("/", with: "_") }
-}
-
-/// One listing of `objects/` or `feed/`.
-package struct Inventory: Sendable {
-    private var byContent: [String: [StoredCopy]] = [:]
-
-    package init(_ copies: [StoredCopy] = []) {
-        for copy in copies { byContent[StoredCopy.content(of: copy.name), default: []].append(copy) }
-    }
-
-    package var all: some Sequence<StoredCopy> { byContent.values.joined() }
-
-    /// All copies with the same bytes as the object with this name.
-    package func copies(like name: String) -> [StoredCopy] { byContent[StoredCopy.content(of: name)] ?? [] }
-
-    /// A sound copy with exactly this name.
-    package func sound(_ name: String) -> StoredCopy? { copies(like: name).first { $0.isSound && $0.name == name } }
 }
 
 /// `feed/TIMELINE/AFTER-THROUGH-TIME-RUN`: the revisions above `after`, up to `through`. RUN ends with a seal.

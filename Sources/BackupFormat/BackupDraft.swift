@@ -27,6 +27,7 @@ package struct BackupDraft: Sendable {
     var claimedMax = BackupLimits.namedMax
     var source: any ChunkSource
     private var pieces: [ChunkID: FilePiece] = [:]
+    private var lives: [VersionLife] = []
     private var threads: BackupThreads
     private var losses = Losses()
 
@@ -50,6 +51,8 @@ package struct BackupDraft: Sendable {
             Leap(after: $0.after, first: $0.first)
         }
         manifest.localTokens = try AccessTable(at: ReadPoint(applied), rows: rows).localTokenStates
+        lives = try ModelReader.list(at: ReadPoint(applied), rows: rows).map(VersionLife.init)
+        manifest.freed = lives.filter { $0.freed != nil }
         for file in state.files { self.rows[file.name] = try add(path(file)) }
         program = try options.program.map { try add($0) } ?? []
         let excluded = try options.exclude.map { try NamePattern($0) }
@@ -92,6 +95,12 @@ package struct BackupDraft: Sendable {
         }
     }
 
+    /// The chunks of the versions that an earlier backup of the same timeline does not have.
+    package func chunks(beyond earlier: BackupManifest?) -> [ChunkID] {
+        let saved = Set(lives.filter { earlier?.holds($0) == true }.map(\.label))
+        return versions.filter { !saved.contains($0.version.label) }.flatMap { $0.chunks ?? [] }
+    }
+
     private mutating func add(_ file: String) throws(SnapshotError) -> [ChunkID] {
         let all = try FilePiece.all(of: file)
         for piece in all { pieces[piece.id] = piece }
@@ -122,22 +131,25 @@ package struct BackupDraft: Sendable {
             ? [] : versions.indices.filter { versions[$0].chunks?.contains(where: lost.contains) == true }
     }
 
-    /// Throws if a version lacks a chunk. A backup is whole, or it is not listed.
+    /// Throws if a version lacks a chunk. A backup has the whole version, or leaves it out.
     func requireWhole() throws(HoldfastError) {
         let names = lacking.map { versions[$0].version.label }
         guard !names.isEmpty else { return }
         throw HoldfastError(
             .corrupted,
-            "No backup was made, because the cluster lacks parts of \(names.inWords). Push that again, delete it, or "
-                + "leave it out with --exclude.", details: [Self.lostDetail: "\(names.count)"])
+            "The cluster lacks parts of \(names.inWords).", details: [Self.lostDetail: "\(names.count)"])
     }
 
     /// Leaves out versions that lack chunks. Returns false if nothing has changed.
     ///
-    /// - Parameter onlyDeleted: leaves out only versions that are deleted, and may have been freed meanwhile.
-    mutating func leaveOutLost(onlyDeleted: Bool) -> Bool {
+    /// - Parameter naming: makes the backup incomplete, unless they are all deleted and may have been freed meanwhile.
+    mutating func leaveOutLost(naming: Bool) -> Bool {
         let places = lacking
-        guard !places.isEmpty, !onlyDeleted || places.allSatisfy({ versions[$0].version.deleted }) else { return false }
+        guard !places.isEmpty else { return false }
+        let labels =
+            manifest.lacking + places.map { versions[$0].version }.filter { naming && !$0.deleted }.map(\.label)
+        manifest.exclude = manifest.patterns + labels.prefix(BackupLimits.patternsMax)
+        if labels.count > BackupLimits.patternsMax { manifest.exclude.append(BackupManifest.moreLacking) }
         for place in places { versions[place].chunks = nil }
         countVersions()
         return true
@@ -145,7 +157,7 @@ package struct BackupDraft: Sendable {
 }
 
 extension Repository {
-    /// Writes a backup. A deleted version that has lost its chunks is left out; with `toleratesLoss`, every such version is.
+    /// Writes a backup. A version that has lost chunks is left out. Unless `toleratesLoss`, the backup is then incomplete.
     package func backUp(
         _ draft: BackupDraft, _ options: BackupOptions, toleratesLoss: Bool = false, progress: BackupMeter
     ) async throws(HoldfastError) -> BackupManifest {
@@ -155,7 +167,7 @@ extension Repository {
             do throws(HoldfastError) {
                 return try await backUp(draft, kind: options.kind, rate: rate, progress: progress)
             } catch {
-                guard error.details[BackupDraft.lostDetail] != nil, draft.leaveOutLost(onlyDeleted: !toleratesLoss)
+                guard error.details[BackupDraft.lostDetail] != nil, draft.leaveOutLost(naming: !toleratesLoss)
                 else { throw error }
             }
         }

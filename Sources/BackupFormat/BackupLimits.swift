@@ -7,14 +7,18 @@ package enum BackupLimits {
     package static let repositoriesMax = 8
     /// Patterns of `exclude`. With 128 bytes each, they fit a request.
     static let patternsMax = 64
+    /// The backups whose versions every member knows. Each has up to twice `patternsMax` names.
+    static let holdingsMax = 4
+    /// The freed versions that a manifest names, in up to 350 bytes each.
+    static let freedMax = 5_000
     /// The most backups or proofs in one repository. One backup every 30 seconds makes 40,000 in two weeks.
     static let documentsMax = 100_000
     /// A manifest, a proof or a mark. A proof names every backup in 20 bytes.
     static let smallBytesMax = 4 << 20
     /// A list, a claim or a record: 130 bytes for each of the two million chunks of the largest model.
     package static let largeBytesMax = 512 << 20
-    /// The names at which a claim or a record is full: 60 bytes each. A claim may get one more version.
-    static let namedMax = 1_000_000
+    /// The names at which a claim or a record is full: each takes up to 1 KB of memory. A claim may get one more version.
+    static let namedMax = 200_000
     /// A stored chunk: encryption adds 16 bytes for each 64 KiB, and a header.
     package static let chunkBytesMax = ModelLimits.chunkBytesMax + (16 << 10)
     /// What a node hands out of an object at a time. It is more than a chunk, so that a chunk needs one request.
@@ -26,6 +30,8 @@ package enum BackupLimits {
     package static let joinedMilliseconds: UInt64 = 3_600_000
     /// A quiet cluster writes a mark in one of so many rounds of the archive: by default, every five minutes.
     package static let quietRoundsMax: UInt64 = 30
+    /// A search for lost chunks spends about one of so many seconds on listing a repository.
+    static let listingShare = 50
     /// Requests to a store that are under way at once.
     package static let window = 8
     /// After each write of the node, its backups use only one thread for this long.

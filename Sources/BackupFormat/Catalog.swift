@@ -132,7 +132,7 @@ package struct Catalog: Sendable {
             let until = marked.map(\.time).reduce(backup.time, max)
             var range = ranges[place].range
             range.keysUntilMilliseconds = max(range.keysUntilMilliseconds, until)
-            range.modelsUntilMilliseconds = max(range.modelsUntilMilliseconds, until)
+            if backup.lacking.isEmpty { range.modelsUntilMilliseconds = max(range.modelsUntilMilliseconds, until) }
             ranges[place] = (range, backup)
         }
         return ranges.map { range, last in
@@ -172,13 +172,28 @@ package struct Catalog: Sendable {
 
     // MARK: For callers
 
-    /// The public form. Ages count only the backups of `owner` that leave out no more than `exclude`.
-    package func summary(for owner: Lineage? = nil, exclude: [String]? = nil) -> BackupCatalog {
+    /// For each level, the time of the newest proven backup of `owner` that leaves out no more than `exclude`.
+    package func provenMilliseconds(of owner: Lineage, exclude: [String]?) -> [String: UInt64] {
+        let own = backups(of: owner)
+        let allowed = exclude ?? own.map(\.patterns).min { $0.count < $1.count } ?? []
+        let proven = newestProven(among: own.filter { $0.exclude.allSatisfy(allowed.contains) })
+        return Dictionary(uniqueKeysWithValues: proven.map { ($0.key.rawValue, $0.value.time) })
+    }
+
+    /// The public form.
+    ///
+    /// - Parameter freed: the versions that `owner` has freed. The manifests name only some of them.
+    package func summary(for owner: Lineage? = nil, exclude: [String]? = nil, freed: [VersionLife] = [])
+        -> BackupCatalog
+    {
         let verdicts = verdicts
         let newest = backups.max { $0.time < $1.time }
-        let own = backups(of: owner ?? newest?.timeline.owner ?? .zero)
-        let allowed = exclude ?? own.map(\.exclude).min { $0.count < $1.count } ?? []
-        let proven = newestProven(among: own.filter { $0.exclude.allSatisfy(allowed.contains) })
+        let ranges = ranges.map { range in
+            var range = range
+            let unsaved = unsaved(in: range, freed: range.clusterID == owner?.hex ? freed : [])
+            if !unsaved.isEmpty { range.unsavedVersions = unsaved }
+            return range
+        }
         return BackupCatalog(
             backups: backups.sorted { $0.time < $1.time }.map {
                 var summary = BackupSummary($0, proven: verdicts[$0.id]?.level, damage: verdicts[$0.id]?.damage)
@@ -186,6 +201,7 @@ package struct Catalog: Sendable {
                 return summary
             },
             unreadable: unreadable, ranges: ranges,
-            provenMilliseconds: Dictionary(uniqueKeysWithValues: proven.map { ($0.key.rawValue, $0.value.time) }))
+            provenMilliseconds: provenMilliseconds(of: owner ?? newest?.timeline.owner ?? .zero, exclude: exclude),
+            bucketGraceMillisecondsMax: newest?.bucket?.graceMillisecondsMax)
     }
 }

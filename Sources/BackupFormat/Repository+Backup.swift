@@ -17,6 +17,8 @@ extension Repository {
         var manifest = draft.manifest
         let own = catalog.backups(of: manifest.timeline.owner)
         manifest.number = (own.map(\.number).max() ?? 0) + 1
+        let freed = (manifest.freed ?? []).filter { $0.freed ?? 0 > own.last?.revision ?? .max }
+        manifest.freed = freed.isEmpty ? nil : Array(freed.prefix(BackupLimits.freedMax))
         let lastFull = own.last { $0.kind == .full }
         manifest.kind = own.isEmpty || (kind == .differential && lastFull == nil) ? .full : kind
         var reuse = Reuse()
@@ -55,14 +57,8 @@ extension Repository {
     private func send(
         _ draft: BackupDraft, as run: String, _ reuse: Reuse, _ rate: SendRate?, _ progress: BackupMeter
     ) async throws(HoldfastError) -> (BackupLayout, UInt64)? {
-        let (doomedBefore, before) = (try await doomed(), try await inventory())
-        let layout = try await vault.threads.run { [vault] in
-            try BackupLayout(draft) { hash in
-                let own = vault.name(of: hash, in: run)
-                let found = reuse.choose(among: before.copies(like: own).filter { !doomedBefore.contains($0.name) })
-                return (found ?? own, found == nil)
-            }
-        }
+        let doomedBefore = try await doomed()
+        let layout = try await layout(of: draft, as: run, reuse, without: doomedBefore)
         do throws(HoldfastError) {
             try await vault.write(layout.claim, at: "needs/" + run)
         } catch {
@@ -73,8 +69,7 @@ extension Repository {
         try await release(memory.withLock { exchange(&$0.unfinished, with: []) })
 
         let doomed = try await doomed()
-        let present = try await inventory()
-        guard layout.reused.allSatisfy({ !doomed.contains($0) && present.sound($0) != nil }) else { return nil }
+        guard try await bytes(of: layout.reused, without: doomed) != nil else { return nil }
 
         progress.begin(layout.uploads.count)
         try await ChunkCopy<BackupLayout.Upload>(
@@ -94,9 +89,23 @@ extension Repository {
         ).copy(layout.uploads)
         try draft.requireWhole()
 
-        let stored = try await inventory()
-        let copies = (layout.reused + layout.uploads.map(\.reference.name)).map(stored.sound)
-        return copies.contains(nil) ? nil : (layout, copies.reduce(0) { $0 + ($1?.bytes ?? 0) })
+        var all = layout.reused
+        for upload in layout.uploads { all.insert(upload.reference.name) }
+        return try await bytes(of: all).map { (layout, $0) }
+    }
+
+    /// Chooses the objects from a listing, which is not kept while they are sent.
+    private func layout(
+        of draft: BackupDraft, as run: String, _ reuse: Reuse, without doomed: Set<String>
+    ) async throws(HoldfastError) -> BackupLayout {
+        let present = try await inventory()
+        return try await vault.threads.run { [vault] in
+            try BackupLayout(draft) { hash in
+                let own = vault.name(of: hash, in: run)
+                let found = reuse.choose(among: present.copies(like: own).filter { !doomed.contains($0.name) })
+                return (found ?? own, found == nil)
+            }
+        }
     }
 
     /// Steps 7 and 8. Returns false if a sweep has ended the run.
@@ -124,9 +133,9 @@ extension Repository {
 
 /// Which older objects a backup relies on. This is all that the kinds of backup differ in.
 private struct Reuse: Sendable {
-    var preferred: Set<String> = []
+    var preferred = NameSet()
     /// Not used, unless they are preferred.
-    var avoided: Set<String> = []
+    var avoided = NameSet()
 
     /// The same copies always give the same choice, so the list of an unchanged version stays the same object.
     func choose(among copies: [StoredCopy]) -> String? {
@@ -146,23 +155,24 @@ private struct BackupLayout: Sendable {
     var contents = ObjectReference(hash: .zero, name: "")
     var claim: BackupClaim
     var uploads: [Upload] = []
-    var reused: [String] = []
+    var reused = NameSet()
     /// How many versions of the draft it has. It lacks the others if the claim is full.
     var versions = 0
 
     /// - Parameter choose: the name for an object with these bytes, and whether this run must send it.
     init(_ draft: BackupDraft, choose: (Digest) -> (name: String, isNew: Bool)) throws(HoldfastError) {
         var chosen: [Digest: (name: String, isNew: Bool)] = [:]
-        var (uploads, reused) = ([Upload](), [String]())
+        var (uploads, reused) = ([Upload](), NameSet())
         func place(_ hash: Digest, _ bytes: ByteBuffer? = nil) -> ObjectReference {
             if let known = chosen[hash] { return ObjectReference(hash: hash, name: known.name) }
             let choice = choose(hash)
-            chosen[hash] = choice
+            // An old object would be chosen again, so remembering it only saves time.
+            if choice.isNew || chosen.count < BackupLimits.namedMax { chosen[hash] = choice }
             let reference = ObjectReference(hash: hash, name: choice.name)
             if choice.isNew {
                 uploads.append(Upload(reference: reference, bytes: bytes))
             } else {
-                reused.append(choice.name)
+                reused.insert(choice.name)
             }
             return reference
         }

@@ -69,23 +69,24 @@ extension Repository {
                 dead.append(run)
             }
         }
-        var lists = ListCache(reads: withObjects)
-        var needed = try await needs(of: runs.filter { !dead.contains($0) }, finished: finished, &lists)
-        // If the own copy of a backup is lost, it lives on another copy of the same bytes.
-        for name in needed where inventory.sound(name) == nil {
-            needed.formUnion(inventory.copies(like: name).filter { $0.isSound || $0.isArchived }.map(\.name))
-        }
-        let unneeded = (Array(inventory.all) + pieces).filter { !needed.contains($0.name) }
+        var needed = Needs(readsLists: withObjects, inventory: inventory)
+        try await add(runs.filter { !dead.contains($0) }, finished: finished, to: &needed)
+        needed.inventory = nil
 
         var freed: UInt64 = 0
-        var rest = unneeded.sorted { $0.storedName < $1.storedName }[...]
-        while !rest.isEmpty || !dead.isEmpty {
+        var rest = pieces.filter { !needed.names.contains($0.name) }.sorted { $0.storedName < $1.storedName }[...]
+        var objects = inventory.all.makeIterator()
+        while true {
+            while rest.count < BackupLimits.namedMax, let copy = objects.next() {
+                if !needed.names.contains(copy.name) { rest.append(copy) }
+            }
+            if rest.isEmpty, dead.isEmpty { break }
             let (record, unneeded) = try await announce(rest.prefix(BackupLimits.namedMax), ending: dead)
-            defer { (rest, dead) = (rest.dropFirst(unneeded.count), []) }
+            defer { (rest, dead) = (Array(rest.dropFirst(unneeded.count))[...], []) }
             let finishedNow = Set(try await vault.names(in: "backups/"))
             try await vault.delete(dead.filter { !finishedNow.contains($0) }.map { "needs/" + $0 })
-            let neededNow = try await needs(of: try await vault.names(in: "needs/"), finished: finishedNow, &lists)
-            let leaving = unneeded.filter { !neededNow.contains($0.name) }
+            try await add(try await vault.names(in: "needs/"), finished: finishedNow, to: &needed)
+            let leaving = unneeded.filter { !needed.names.contains($0.name) }
             try await vault.delete(leaving.map(\.storedName).sorted())
             try await vault.delete([record])
             freed += leaving.reduce(0) { $0 + $1.bytes }
@@ -117,7 +118,14 @@ extension Repository {
         try await vault.removeLeftovers()
         let (records, markers) = (try await records(), try await vault.list("damaged/").map(\.name))
         guard !records.isEmpty || !markers.isEmpty else { return }
-        let present = Set(try await (vault.list("objects/") + vault.list("feed/")).map(\.name))
+        let (recorded, suspects) = (Set(records.values.flatMap(\.objects)), Set(markers))
+        var present: Set<String> = []
+        for folder in ["objects/", "feed/"] {
+            present = try await vault.reduce(folder, into: present) { present, object in
+                let name = object.name
+                if recorded.contains(name) || suspects.contains(StoredCopy.marker(of: name)) { present.insert(name) }
+            }
+        }
         let living = Set(try await vault.names(in: "needs/"))
         let over = records.filter {
             !$0.value.objects.contains(where: present.contains) && !$0.value.runs.contains(where: living.contains)
@@ -126,41 +134,53 @@ extension Repository {
         try await vault.delete(over.keys.sorted().map { "deleting/" + $0 } + markers.filter { !marked.contains($0) })
     }
 
-    /// Lists that were read, by their names. Most backups name the same ones.
-    private struct ListCache {
-        var reads = true
-        var names: [String: [String]] = [:]
+    /// The objects that some runs need.
+    private struct Needs {
+        var readsLists = true
+        /// With this, a needed object that is lost makes the other copies of its bytes needed.
+        var inventory: Inventory?
+        var names = NameSet()
+        /// The lists that were read. Most backups name the same ones.
+        var lists: Set<String> = []
+
+        mutating func add(_ more: [String]) {
+            for name in more {
+                names.insert(name)
+                let copies = inventory?.copies(like: name) ?? []
+                if copies.contains(where: { $0.isSound && $0.name == name }) { continue }
+                for copy in copies where copy.isSound || copy.isArchived { names.insert(copy.name) }
+            }
+        }
+    }
+
+    /// Whether every object that a backup claims is listed as sound.
+    package func hasObjects(of run: String) async throws(HoldfastError) -> Bool {
+        try await bytes(of: try await needs(of: [run])) != nil
     }
 
     /// All objects that these backups need, as far as their claims and lists can be read.
-    package func needs(of runs: [String]) async throws(HoldfastError) -> Set<String> {
-        var (needed, lists) = (Set<String>(), ListCache())
+    func needs(of runs: [String]) async throws(HoldfastError) -> NameSet {
+        var needed = Needs()
         for run in runs {
             do throws(HoldfastError) {
-                needed.formUnion(try await needs(of: [run], finished: [], &lists))
+                try await add([run], finished: [], to: &needed)
             } catch {
                 guard error.code == .corrupted || error.code == .preconditionFailed else { throw error }
             }
         }
-        return needed
+        return needed.names
     }
 
-    /// All objects that these runs need. Throws if a finished one does not tell, because then nothing may be deleted.
-    private func needs(
-        of runs: [String], finished: Set<String>, _ lists: inout ListCache
-    ) async throws(HoldfastError) -> Set<String> {
-        var (needed, expanded) = (Set<String>(), Set<String>())
+    /// Adds what these runs need. Throws if a finished one does not tell, because then nothing may be deleted.
+    private func add(_ runs: [String], finished: Set<String>, to needed: inout Needs) async throws(HoldfastError) {
         for run in runs {
             do throws(HoldfastError) {
                 guard let claim = try await claim(of: run) else { continue }
-                needed.formUnion(claim.objects + claim.lists.map(\.name))
-                for list in claim.lists where lists.reads && !expanded.contains(list.name) {
+                needed.add(claim.objects + claim.lists.map(\.name).filter { !needed.lists.contains($0) })
+                for list in claim.lists where needed.readsLists && !needed.lists.contains(list.name) {
                     do throws(HoldfastError) {
-                        if lists.names[list.name] == nil {
-                            lists.names[list.name] = try await chunks(in: list).map(\.name)
-                        }
-                        needed.formUnion(lists.names[list.name] ?? [])
-                        expanded.insert(list.name)
+                        needed.add(try await chunks(in: list).map(\.name))
+                        needed.lists.insert(list.name)
                     } catch {
                         // An unfinished run finds out by itself that its list is gone.
                         guard error.isDamage, !finished.contains(run) else { throw error }
@@ -176,7 +196,6 @@ extension Repository {
                         + "backup, and then remove this one: holdfast backup forget \(run)")
             }
         }
-        return needed
     }
 
     /// Tells later backups not to rely on these copies. A verification with credentials that only read goes on without.

@@ -22,6 +22,8 @@ package final class Repository: Sendable {
         var proofs: [String: BackupProof] = [:]
         var inventory = Inventory()
         var listedAt = NIODeadline.distantPast
+        /// Until then, a search for lost chunks does not list the objects again.
+        var freshUntil = NIODeadline.distantPast
         /// The claims of this process's backups that have failed. They keep the objects for the next one.
         var unfinished: [String] = []
         /// What the head says.
@@ -170,13 +172,30 @@ package final class Repository: Sendable {
 
     /// Lists the objects, or the pieces of the archive.
     func inventory(of folder: String = "objects/") async throws(HoldfastError) -> Inventory {
+        let listed = Mutex(try await reduce(folder, into: Inventory()) { $0.add($1) })
+        await vault.threads.compute { listed.withLock { $0.sort() } }
+        return listed.withLock { $0 }
+    }
+
+    /// Lists the objects. Returns the bytes of those with these names; nil if one of them has no sound copy.
+    ///
+    /// - Parameter doomed: names that count as missing.
+    func bytes(of names: NameSet, without doomed: Set<String> = []) async throws(HoldfastError) -> UInt64? {
+        let found = try await reduce("objects/", into: (missing: names, bytes: UInt64(0))) { found, copy in
+            if copy.isSound, !doomed.contains(copy.name), found.missing.remove(copy.name) { found.bytes += copy.bytes }
+        }
+        return found.missing.isEmpty ? found.bytes : nil
+    }
+
+    private func reduce<Value: Sendable>(
+        _ folder: String, into first: Value, _ add: @escaping @Sendable (inout Value, StoredCopy) -> Void
+    ) async throws(HoldfastError) -> Value {
         let damaged = Set(try await vault.list("damaged/").map(\.name))
-        let listed = try await vault.list(folder)
-        return await vault.threads.compute {
-            // What lies deeper is not ours, so no sweep may see it: it can be another repository.
-            let depth = folder == "feed/" ? 2 : 1
-            let own = listed.filter { $0.name.utf8.count { $0 == UInt8(ascii: "/") } == depth }
-            return Inventory(own.compactMap { StoredCopy($0, damaged: damaged) })
+        // What lies deeper is not ours, so no sweep may see it: it can be another repository.
+        let depth = folder == "feed/" ? 2 : 1
+        return try await vault.reduce(folder, into: first) { value, object in
+            guard object.name.utf8.count(where: { $0 == UInt8(ascii: "/") }) == depth else { return }
+            if let copy = StoredCopy(object, damaged: damaged) { add(&value, copy) }
         }
     }
 
@@ -247,10 +266,28 @@ extension Repository: BackupReader {
         if copy.name.hasPrefix("feed/") { return try vault.unsealed(stored, as: copy.name) }
         guard let bytes = try await plainForm(of: stored) else { throw Vault.damaged(copy.storedName) }
         // Encryption finds changed bytes. Without it, only the name can tell a good copy from a bad one.
-        if !vault.isEncrypted, await !copy.name.hasPrefix(vault.name(of: vault.threads.hash(bytes), in: "")) {
-            throw Vault.damaged(copy.storedName)
-        }
+        if !vault.isEncrypted, await !fits(bytes, copy) { throw Vault.damaged(copy.storedName) }
         return bytes
+    }
+
+    /// Whether these are the bytes that the name of an object stands for.
+    package func fits(_ bytes: ByteBuffer, _ copy: StoredCopy) async -> Bool {
+        await copy.name.hasPrefix(vault.name(of: vault.threads.hash(bytes), in: ""))
+    }
+
+    /// The checked bytes of a chunk, whichever backup has stored it; nil if a recent listing shows no good copy.
+    package func chunk(_ id: ChunkID) async throws(HoldfastError) -> ByteBuffer? {
+        let isStale = memory.withLock { $0.freshUntil < .now() }
+        for copy in try await copies(like: vault.name(of: id, in: ""), listsAgain: isStale) where !copy.isArchived {
+            do throws(HoldfastError) {
+                if let bytes = try await read(copy, bytesMax: BackupLimits.chunkBytesMax), await fits(bytes, copy) {
+                    return bytes
+                }
+            } catch {
+                guard error.isDamage else { throw error }
+            }
+        }
+        return nil
     }
 
     private func copies(like name: String, listsAgain: Bool) async throws(HoldfastError) -> [StoredCopy] {
@@ -272,7 +309,8 @@ extension Repository: BackupReader {
     package func remember() async throws(HoldfastError) -> Inventory {
         let begun = NIODeadline.now()
         let inventory = try await inventory()
-        memory.withLock { ($0.inventory, $0.listedAt) = (inventory, begun) }
+        let freshUntil = begun + (NIODeadline.now() - begun) * BackupLimits.listingShare
+        memory.withLock { ($0.inventory, $0.listedAt, $0.freshUntil) = (inventory, begun, freshUntil) }
         return inventory
     }
 }

@@ -57,7 +57,10 @@ package struct RestorePlan: Codable, Sendable {
         for exclude in patterns.prefix(4) {
             let alike = own.filter { $0.exclude == exclude }
             let later = alike.filter { $0.timeline == base.timeline && $0.revision > base.revision }
-            donors += later.filter { $0.revision < end }.suffix(2) + later.filter { $0.revision >= end }.prefix(2)
+            // A joined piece may end long after the moment, whose versions only the next backup has.
+            let within = later.filter { $0.revision < end }
+            donors += within.dropLast(2).prefix(1)
+            donors += within.suffix(2) + later.filter { $0.revision >= end }.prefix(2)
             if !base.exclude.allSatisfy(exclude.contains) { donors += alike.filter { !later.contains($0) }.suffix(1) }
         }
         // After a failover, the new primary's first backup has what the old one could no longer save.
@@ -178,12 +181,25 @@ extension Repository {
         guard let name = point.model else { return RestorePoint(backup: own[own.count - 1].id) }
         let reference = try ModelReference(parsing: name)
         let ancestors = own.compactMap(\.succeeds).first?.owners ?? []
+        var isPartlyFetched = false
         for backup in (ancestors.flatMap(catalog.backups(of:)) + own).reversed() {
             do throws(HoldfastError) {
-                if try await contents(of: backup).version(reference) != nil { return RestorePoint(backup: backup.id) }
+                let contents = try await contents(of: backup)
+                if contents.version(reference) != nil { return RestorePoint(backup: backup.id) }
+                if contents.versions.contains(where: {
+                    $0.name == reference.name && $0.list != nil && $0.fetched?.isPartial == true
+                }) {
+                    isPartlyFetched = true
+                }
             } catch {
                 guard error.isDamage else { throw error }
             }
+        }
+        if isPartlyFetched {
+            throw HoldfastError(
+                .notFound,
+                "The backups have only single files that were fetched for \(reference), and these are no version. "
+                    + "Fetch the model again: holdfast model import hf://\(reference.name)")
         }
         throw HoldfastError(
             .notFound,
@@ -194,9 +210,10 @@ extension Repository {
 extension BackupContents {
     /// The version that a reference means, if its bytes are in the backup. Deleted versions count last.
     package func version(_ reference: ModelReference) -> Version? {
-        let own = versions.filter { $0.name == reference.name && $0.list != nil }
+        let own = versions.filter { $0.name == reference.name && $0.list != nil && $0.fetched?.isPartial != true }
         guard let word = reference.version, word != AliasTable.latest else {
-            return own.last { !$0.deleted } ?? own.last
+            let visible = own.allSatisfy(\.deleted) ? own : own.filter { !$0.deleted }
+            return visible.last { $0.fetched == nil } ?? FetchedVersion.newest(of: visible) { ($0.fetched, $0.upload) }
         }
         return own.first { $0.version == word || $0.aliases.contains(word) }
     }

@@ -35,7 +35,9 @@ package struct Retention: Sendable {
         }
         let wanted = own.filter(schedule.isMet)
         // Without it, the next full backup would be due at once.
-        if schedule.fullEverySeconds > 0 { kept.formUnion(wanted.filter { $0.kind == .full }.suffix(1).map(\.id)) }
+        for group in [wanted, own.filter(schedule.isTried)] where schedule.fullEverySeconds > 0 {
+            kept.formUnion(group.filter { $0.kind == .full }.suffix(1).map(\.id))
+        }
         if schedule.keepMomentsSeconds > 0 {
             bases =
                 andSound(wanted).flatMap { $0.filter { $0.time < since }.suffix(1) } + own.filter { $0.time >= since }

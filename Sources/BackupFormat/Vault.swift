@@ -22,8 +22,8 @@ package final class Vault: Sendable {
     private let sealKey: [UInt8]
     private let attempts = Atomic<UInt64>(0)
     private let sent = Atomic<UInt64>(0)
-    /// Those with too many names for one listing.
-    private let splitPrefixes = Mutex<Set<String>>([])
+    /// How many hex digits the parts of `objects/` need, so that the store lists each of them.
+    private let splitDigits = Atomic(0)
 
     /// Without a key nothing is encrypted, and seals only find damage.
     package init(_ store: any ObjectStore, key: AgeKey?, threads: BackupThreads) {
@@ -56,30 +56,39 @@ package final class Vault: Sendable {
     // MARK: The store
 
     package func list(_ prefix: String) async throws(HoldfastError) -> [StoredObject] {
-        // Callers add the sizes up, and a store may state any size.
-        try await asking { () throws(Refusal) in try await listInParts(prefix) }
-            .map { object in
-                var object = object
-                object.bytes = min(object.bytes, 1 << 40)
-                return object
-            }
+        try await asking { () throws(Refusal) in try await store.list(prefix) }.map(Self.believable)
     }
 
+    /// Callers add the sizes up, and a store may state any size.
+    private static func believable(_ object: StoredObject) -> StoredObject {
+        var object = object
+        object.bytes = min(object.bytes, 1 << 40)
+        return object
+    }
+
+    /// Adds each object of a folder to a value, and keeps no listing.
+    ///
     /// A store lists only so many names at once. The names in `objects/` go on with hex digits, so they can be split.
-    private func listInParts(_ prefix: String) async throws(Refusal) -> [StoredObject] {
-        if !splitPrefixes.withLock({ $0.contains(prefix) }) {
-            do throws(Refusal) {
-                return try await store.list(prefix)
-            } catch {
-                guard error.isTooManyObjects, prefix.hasPrefix("objects/"), prefix.count < "objects/00".count else {
-                    throw error
+    func reduce<Value: Sendable>(
+        _ folder: String, into first: Value, _ add: @escaping @Sendable (inout Value, StoredObject) -> Void
+    ) async throws(HoldfastError) -> Value {
+        try await asking { () async throws(Refusal) -> Value in
+            while true {
+                let value = Mutex(first)
+                let digits = folder == "objects/" ? splitDigits.load(ordering: .relaxed) : 0
+                do throws(Refusal) {
+                    for part in 0..<(1 << (4 * digits)) {
+                        try await store.list(folder + Hex.encode([UInt8(part)]).suffix(digits)) { object in
+                            value.withLock { add(&$0, Self.believable(object)) }
+                        }
+                    }
+                    return value.withLock { $0 }
+                } catch {
+                    guard error.isTooManyObjects, folder == "objects/", digits < 2 else { throw error }
+                    splitDigits.store(digits + 1, ordering: .relaxed)
                 }
-                splitPrefixes.withLock { _ = $0.insert(prefix) }
             }
         }
-        var all: [StoredObject] = []
-        for digit in "0123456789abcdef" { all += try await listInParts(prefix + String(digit)) }
-        return all
     }
 
     /// The names in a folder, without the folder.

@@ -8,6 +8,8 @@ struct Refusal: Error {
     var code: String?
     var message: String
     var headers: HTTPHeaders
+    /// Whether the cause is that the cluster has lost bytes of a version.
+    var isLoss = false
 
     init(_ status: HTTPResponseStatus, code: String? = nil, _ message: String, headers: HTTPHeaders = [:]) {
         (self.status, self.code, self.message, self.headers) = (status, code, message, headers)
@@ -17,7 +19,9 @@ struct Refusal: Error {
     init(_ error: any Error) {
         switch error {
         case let refusal as Refusal: self = refusal
-        case let error as HoldfastError: self.init(Self.status(of: error.code), error.message)
+        case let error as HoldfastError:
+            self.init(Self.status(of: error.code), error.message)
+            isLoss = error.details["nowhere"] != nil
         case is WebBody.TooLarge: self.init(.payloadTooLarge, "The body of the request is too large for this route.")
         case is CancellationError: self.init(.serviceUnavailable, "The request was cancelled. Try again.")
         default: self.init(.internalServerError, "The request failed: \(error)")

@@ -34,13 +34,22 @@ package final class DirectoryStore: ObjectStore {
     }
 
     package func list(_ prefix: String) async throws(Refusal) -> [StoredObject] {
+        let found = Mutex<[StoredObject]>([])
+        try await list(prefix) { object in found.withLock { $0.append(object) } }
+        return try await threads.perform { found.withLock { $0 }.sorted { $0.name < $1.name } }
+    }
+
+    package func list(_ prefix: String, each: @escaping @Sendable (StoredObject) -> Void) async throws(Refusal) {
         try ObjectName.check(prefix: prefix)
-        return try await threads.perform {
+        try await threads.perform {
             let (folders, start) = ObjectName.split(prefix)
-            guard let folder = try self.open(folders) else { return [] }
-            var found: [StoredObject] = []
-            try self.collect(in: folder, named: String(prefix.dropLast(start.count)), start: start, into: &found)
-            return found.sorted { $0.name < $1.name }
+            guard let folder = try self.open(folders) else { return }
+            var count = 0
+            try self.collect(in: folder, named: String(prefix.dropLast(start.count)), start: start) { object in
+                count += 1
+                guard count <= StoreLimits.listedNamesMax else { throw Refusal.tooManyObjects(in: self.path) }
+                each(object)
+            }
         }
     }
 
@@ -189,17 +198,16 @@ package final class DirectoryStore: ObjectStore {
     }
 
     private func collect(
-        in folder: borrowing OpenFile, named prefix: String, start: String, into found: inout [StoredObject]
+        in folder: borrowing OpenFile, named prefix: String, start: String, each: (StoredObject) throws -> Void
     ) throws {
         try folder.forEachName { name in
             guard name.hasPrefix(start), ObjectName.isValid(prefix + name), let entry = try folder.entry(name) else {
                 return
             }
             if entry.st_mode & S_IFMT == S_IFREG {
-                guard found.count < StoreLimits.listedNamesMax else { throw Refusal.tooManyObjects(in: path) }
-                found.append(StoredObject(name: prefix + name, bytes: UInt64(clamping: entry.st_size)))
+                try each(StoredObject(name: prefix + name, bytes: UInt64(clamping: entry.st_size)))
             } else if !Self.belongsToFileSystem(name), let inner = try Self.open(name, in: folder) {
-                try collect(in: inner, named: prefix + name + "/", start: "", into: &found)
+                try collect(in: inner, named: prefix + name + "/", start: "", each: each)
             }
         }
     }

@@ -17,6 +17,9 @@ package protocol ObjectStore: Sendable {
     /// All objects whose names begin with `prefix`, also in folders below it, sorted by name.
     func list(_ prefix: String) async throws(Refusal) -> [StoredObject]
 
+    /// The same objects one by one, in any order and on any thread, so that nobody has to keep them all.
+    func list(_ prefix: String, each: @escaping @Sendable (StoredObject) -> Void) async throws(Refusal)
+
     /// The bytes of an object; nil if there is none. Throws `corrupted` if it has more than `bytesMax`.
     func get(_ name: String, bytesMax: Int) async throws(Refusal) -> ByteBuffer?
 
@@ -29,6 +32,12 @@ package protocol ObjectStore: Sendable {
 
     /// Closes connections and files. The store may be used again, and then opens new ones.
     func close() async
+}
+
+extension ObjectStore {
+    package func list(_ prefix: String, each: @escaping @Sendable (StoredObject) -> Void) async throws(Refusal) {
+        for object in try await list(prefix) { each(object) }
+    }
 }
 
 /// One line of a listing.

@@ -53,11 +53,29 @@ package final class S3Store: ObjectStore {
     package var unansweredTime: Duration { session.news.withLock { $0.unansweredSince }.map { .now - $0 } ?? .zero }
 
     package func list(_ prefix: String) async throws(Refusal) -> [StoredObject] {
+        var found: [S3Listing.Entry] = []
+        try await pages(of: prefix) { (entries) throws(Refusal) in found += entries }
+        return try await threads.perform { [found] in self.objects(in: found) }
+    }
+
+    package func list(_ prefix: String, each: @escaping @Sendable (StoredObject) -> Void) async throws(Refusal) {
+        // The versions of one object may stand on several pages.
+        guard address.isPresent else {
+            for object in try await list(prefix) { each(object) }
+            return
+        }
+        try await pages(of: prefix) { (entries) throws(Refusal) in
+            try await threads.perform { for entry in entries { each(entry.object) } }
+        }
+    }
+
+    private func pages(of prefix: String, _ take: ([S3Listing.Entry]) async throws(Refusal) -> Void)
+        async throws(Refusal)
+    {
         try ObjectName.check(prefix: prefix)
         let query = S3Listing.query(prefix: prefix, at: address)
         var request = S3Session.Request(method: .GET, query: query)
-        var found: [S3Listing.Entry] = []
-        var nameBytes = 0
+        var (names, nameBytes) = (0, 0)
         var tokens: Set<[UInt8]> = []
         while true {
             let answer = try await session.send(request) { status, _ in status == 200 }
@@ -65,10 +83,11 @@ package final class S3Store: ObjectStore {
                 S3Listing(S3Document(answer.body), prefix: prefix, at: address)
             }
             guard let page else { throw nonsense(.unavailable) }
-            found += page.entries
+            names += page.entries.count
             nameBytes += page.entries.reduce(0) { $0 + $1.object.name.utf8.count + ($1.version?.utf8.count ?? 0) }
-            guard found.count <= StoreLimits.listedNamesMax, nameBytes <= StoreLimits.listedBytesMax else { break }
-            guard let next = page.next else { return try await threads.perform { [found] in self.objects(in: found) } }
+            guard names <= StoreLimits.listedNamesMax, nameBytes <= StoreLimits.listedBytesMax else { break }
+            try await take(page.entries)
+            guard let next = page.next else { return }
             guard tokens.insert(Array(S3Signer.query(next).utf8).sha256).inserted,
                 tokens.count < StoreLimits.listedPagesMax
             else { break }

@@ -62,6 +62,15 @@ package struct S3Address: Sendable, Hashable, CustomStringConvertible {
     /// Shows a bucket with versions as it was at this time. Nothing can be changed there.
     let asOf: S3Time?
 
+    /// Whether both name one bucket at one server.
+    package func sharesBucket(with other: S3Address) -> Bool { bucket == other.bucket && endpoint == other.endpoint }
+
+    /// Whether both name one folder, or one lies inside the other.
+    package func overlaps(_ other: S3Address) -> Bool {
+        sharesBucket(with: other)
+            && zip(prefix.split(separator: "/"), other.prefix.split(separator: "/")).allSatisfy { $0 == $1 }
+    }
+
     /// Reads what follows `s3://`.
     init(parsing text: Substring) throws(Refusal) {
         let place = text.prefix { $0 != "?" }

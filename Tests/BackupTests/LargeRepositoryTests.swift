@@ -54,6 +54,21 @@ import Testing
         #expect(store.memory.list("objects/").isEmpty)
     }
 
+    @Test func `an inventory gives back every name as it was listed`() throws {
+        let (content, run) = ("objects/00" + String(repeating: "ab", count: 15), "-0123456789abcdef")
+        let tails = [
+            run + ".9.7", run + ".10.7", run + ".01.7", run + ".0.8", run + ".99999999999.7", run.uppercased() + ".0.7",
+            "-run.0.7",
+        ]
+        let names = tails.map { content + $0 } + ["objects/" + String(repeating: "f", count: 32) + run + ".0.7"]
+        let copies = try names.sorted().map { try #require(StoredCopy($0, bytes: 7)) }
+        var inventory = Inventory()
+        for copy in copies.reversed() { inventory.add(copy) }
+        inventory.sort()
+        #expect(Array(inventory.all) == copies)
+        #expect(Set(inventory.copies(like: content + "-")) == Set(copies.dropLast()))
+    }
+
     @Test func `the parts of a bucket of chunks list each object once`() async throws {
         let bucket = ChunkBucket(Vault(MemoryStore(), key: AgeKey(), threads: .normal))
         var objects: [BucketObject] = []

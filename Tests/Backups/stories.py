@@ -94,14 +94,14 @@ def a_backup_beside_pushes_compactions_and_elections_is_one_state(world):
 
 @test
 def a_backup_is_whole_or_names_what_it_leaves_out(world):
-    """Story 5: no node has one chunk. The backup fails and names the model. With --exclude, the restore names it."""
+    """Story 5: no node has one chunk. The backup is incomplete and names the model. With --exclude, the restore names it."""
     site, place = world.site(3), world.folder()
     site.publish("sound@1")
     lose_chunk(site, site.publish("broken@1")["0.bin"])
     site.adopt(place)
     for options in ([], place.options):
         site("backup", "run", *options, status=1, says="broken@1")
-    same(world.listed(place), [], "the backups are")
+    same([each["lackingVersions"] for each in world.catalog(place)["backups"]], [["broken@1"]] * 2, "the backups lack")
     backup = site.back_up("--exclude", "broken")
     versions = site.json("backup", "show", backup["id"])["versions"]
     same({each["name"]: each["isLeftOut"] for each in versions}, {"broken": True, "sound": False}, "left out are")

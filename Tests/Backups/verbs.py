@@ -35,12 +35,11 @@ def extract_mends_a_version_that_lost_a_chunk(world):
     """No node has the chunk. After the extract, the same version can be pulled again."""
     site, place = world.site(), world.folder()
     files = site.publish("model@1")
-    site.adopt(place)
-    site.back_up()
+    site.back_up(*place.options)
     lose_chunk(site, files["0.bin"])
     site.nodes[0].kill()
     site.start(site.nodes[0])
-    site("backup", "extract", "--model", "model@1", says="None of its bytes is missing")
+    site("backup", "extract", "--model", "model@1", *place.options, says="None of its bytes is missing")
     site.holds(site.state)
 
 

@@ -49,6 +49,9 @@ public struct BackupSchedule: Codable, Sendable, Hashable {
     /// Whether a backup has all models that this schedule wants.
     package func isMet(by backup: BackupManifest) -> Bool { backup.exclude.allSatisfy(exclude.contains) }
 
+    /// Whether a backup was meant to have them. It may be incomplete.
+    package func isTried(by backup: BackupManifest) -> Bool { backup.patterns.allSatisfy(exclude.contains) }
+
     /// The kind of backup that is due; nil if none is. The repository decides, so no two leaders make the same one.
     ///
     /// - Parameters:
@@ -57,7 +60,7 @@ public struct BackupSchedule: Codable, Sendable, Hashable {
     package func dueBackup(in catalog: Catalog, _ timeline: Timeline, published: UInt64, hasGap: Bool, now: UInt64)
         -> BackupKind?
     {
-        let own = catalog.backups(of: timeline.owner).filter(isMet)
+        let own = catalog.backups(of: timeline.owner).filter(isTried)
         if let full = own.last(where: { $0.kind == .full }) ?? own.first,
             Self.isOver(fullEverySeconds, since: full.time, at: now)
         {
@@ -132,6 +135,9 @@ public struct BackupRepository: Codable, Sendable {
         public var drillsFailed = 0
         /// How long the last one took that passed.
         public var drillMilliseconds: UInt64?
+        /// How many versions the last backup lacks at least; nil unless it is incomplete.
+        public var lackingVersions: Int?
+        package var holdings: [BackupHolding]?
 
         package init() {}
     }

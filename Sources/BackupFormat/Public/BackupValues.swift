@@ -145,11 +145,15 @@ public struct BackupSummary: Codable, Sendable, Hashable {
     public var damage: String?
     /// True if it has writes that a forced promotion has given up; nil if the repository does not show that.
     public var isGivenUp: Bool?
+    /// The versions that it lacks because the cluster had lost parts of them; nil unless it is incomplete. After 64
+    /// versions, `*@*` stands for the rest.
+    public var lackingVersions: [String]?
 
     package init(_ backup: BackupManifest, proven: BackupLevel? = nil, damage: String? = nil) {
         (id, cluster, clusterID, kind) = (backup.id, backup.cluster, backup.timeline.owner.hex, backup.kind)
         (timeMilliseconds, milliseconds) = (backup.time, backup.milliseconds)
-        (revision, hash, exclude, versions) = (backup.revision, backup.hash.hex, backup.exclude, backup.versions)
+        (revision, hash, exclude, versions) = (backup.revision, backup.hash.hex, backup.patterns, backup.versions)
+        lackingVersions = backup.lacking.isEmpty ? nil : backup.lacking
         (bytes, sentBytes, release) = (backup.bytes, backup.sentBytes, backup.release)
         (self.proven, self.damage) = (proven, damage)
     }
@@ -175,6 +179,18 @@ public struct MomentRange: Codable, Sendable, Hashable {
     public var lastBackup: String?
     /// The first of its revisions that a forced promotion has given up; nil for none.
     public var givenUpFromRevision: Revision?
+    /// The freed versions that some of its moments list, and that no backup has; nil for none.
+    public var unsavedVersions: [UnsavedVersion]?
+
+    /// A version that a restore of some revisions lacks.
+    public struct UnsavedVersion: Codable, Sendable, Hashable {
+        /// `NAME@VERSION`.
+        public var version: String
+        /// The first of these revisions.
+        public var fromRevision: Revision
+        /// The last one.
+        public var throughRevision: Revision
+    }
 }
 
 /// What a repository holds.
@@ -187,6 +203,8 @@ public struct BackupCatalog: Codable, Sendable {
     public var ranges: [MomentRange]
     /// For each level, the time of the newest backup that has passed this level or a higher one.
     public var provenMilliseconds: [String: UInt64]
+    /// How long the cluster's bucket keeps a freed version for a backup that lacks its bytes; nil without a bucket.
+    public var bucketGraceMillisecondsMax: UInt64?
 }
 
 /// Everything in one backup.
@@ -257,6 +275,10 @@ public struct BackupVerdict: Codable, Sendable {
     public var hasDamagedArchive = false
     /// The version that a drill has loaded.
     public var loadedModel: String?
+    /// How many versions the backup of a drill leaves out; nil for none.
+    public var excludedVersions: Int?
+    /// How many of those the drill has found in the cluster's bucket; nil if it had no bucket to look in.
+    public var versionsInBucket: Int?
     /// How much it has read.
     public var readBytes: UInt64 = 0
     /// How long it took.

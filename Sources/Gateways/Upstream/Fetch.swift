@@ -25,7 +25,10 @@ final class Fetch: Sendable {
     private let state = Watched(State())
 
     /// Downloads the file, and has `model` keep it. The readers wait on until `end`.
-    func run(_ source: UpstreamFile, of listing: Listing, into model: FetchedModel, spoolingIn directory: String)
+    func run(
+        _ source: UpstreamFile, of listing: Listing, isLost: Bool, into model: FetchedModel,
+        spoolingIn directory: String
+    )
         async throws
     {
         try await withThrowingTaskGroup(of: Bool.self) { [state] group in
@@ -36,7 +39,9 @@ final class Fetch: Sendable {
             }
             group.addTask {
                 do {
-                    try await model.keep(source.file, of: listing, progress: { _ in state.update { $0.steps += 1 } }) {
+                    try await model.keep(
+                        source.file, of: listing, isLost: isLost, progress: { _ in state.update { $0.steps += 1 } }
+                    ) {
                         state.update { $0.isWanted = true }
                         return Spooled(state: state, rest: 0..<source.file.bytes)
                     }

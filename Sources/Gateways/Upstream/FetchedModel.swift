@@ -47,8 +47,8 @@ struct FetchedModel: Sendable {
     /// The whole version of a commit.
     func whole(_ commit: String) async throws -> ModelVersion? { try await find(commit).kept }
 
-    /// Reads the listing that a version keeps.
-    func read(_ version: ModelVersion) async throws -> Listing {
+    /// Reads the listing that a version keeps. If the cluster has lost its bytes, `upstream` gives them again.
+    func read(_ version: ModelVersion, mendingFrom upstream: Upstream? = nil) async throws -> Listing {
         do {
             guard version.bytes <= Limits.listingBytesMax else { throw Listing.Fault(what: "is too large") }
             let json = try await catalog.open(version, as: store).data(of: Listing.path)
@@ -58,6 +58,13 @@ struct FetchedModel: Sendable {
                 .incompatible,
                 "A listing cannot be used, because it \(fault.what). Delete it with: holdfast model delete \(version.reference)"
             )
+        } catch  where Refusal(error).isLoss {
+            guard let upstream, let sha = version.fetchedCommit else { throw error }
+            let listing = try await upstream.listing(
+                of: name, at: .init(sha: sha, lastModified: version.labels["hf-date"]))
+            let json = try await offThePool { Array(buffer: try listing.encoded()) }
+            _ = try await publish([FileSource(path: Listing.path, content: json)], Self.options(again: version))
+            return listing
         }
     }
 
@@ -78,6 +85,23 @@ struct FetchedModel: Sendable {
                     + "holdfast model delete \(model.version.reference)")
         }
         return (model, found.path)
+    }
+
+    /// Whether the cluster has lost bytes of a file.
+    func hasLost(_ file: HubSnapshot.File, at place: Place) async throws -> Bool {
+        do {
+            let (model, path) = try await open(file, at: place)
+            if place.path == nil {
+                // A push of the version onto itself asks for each chunk, and reads only those that are missing.
+                _ = try await publish(
+                    [FileSource(path: path, copying: path, of: model)], Self.options(again: place.version))
+            } else {
+                for try await _ in try model.bytes(of: path, in: 0..<file.bytes) {}
+            }
+            return false
+        } catch  where Refusal(error).isLoss {
+            return true
+        }
     }
 
     /// What the versions are called that keep this file. The ending counts, because policies go by it too.
@@ -108,7 +132,7 @@ struct FetchedModel: Sendable {
         let commit = try await upstream.commit(of: name, at: revision)
         if let known = Self.listing(at: revision, in: history), known.fetchedCommit == commit.sha { return known }
         let listing =
-            if let kept = try await listing(of: commit.sha) { try await read(kept) } else {
+            if let kept = try await listing(of: commit.sha) { try await read(kept, mendingFrom: upstream) } else {
                 try await upstream.listing(of: name, at: commit)
             }
         let json = try await offThePool { Array(buffer: try listing.encoded()) }
@@ -126,30 +150,33 @@ struct FetchedModel: Sendable {
 
     /// Keeps a file, unless the cluster has it. `open` is called only once the cluster has agreed to take the bytes.
     ///
+    /// - Parameter isLost: pushes the file even if a version has it, which brings back that version's bytes.
     /// - Returns: the bytes that the cluster lacked.
     @discardableResult
     func keep<Bytes: AsyncSequence>(
-        _ file: HubSnapshot.File, of listing: Listing, progress: @escaping @Sendable (TransferProgress) -> Void,
+        _ file: HubSnapshot.File, of listing: Listing, isLost: Bool,
+        progress: @escaping @Sendable (TransferProgress) -> Void,
         open: @escaping @Sendable () async throws -> Bytes
     ) async throws -> UInt64 where Bytes.Element == ByteBuffer {
-        var path = file.path
+        var isDamaged = false
         var refused: String?
         while true {
             let (kept, word) = try await find(Self.stem(of: file))
-            if kept != nil { return 0 }
+            if kept != nil, !isLost { return 0 }
             guard word != refused else {
                 throw HoldfastError(.unavailable, "The name \(name)@\(word) is taken. Try again.")
             }
+            let message = String(decoding: file.path.utf8.prefix(1_000), as: UTF8.self)
+            // The kept version may have the same file under another path, which its message tells.
+            let path = isDamaged ? "damaged" : kept.flatMap { $0.message == message ? nil : $0.message } ?? file.path
+            let options = kept.map(Self.options(again:)) ?? self.options(word, message, listing)
             let source = FileSource(path: path, bytes: file.bytes, sha256: file.sha256, open: open)
             do {
-                let message = String(decoding: file.path.utf8.prefix(1_000), as: UTF8.self)
-                if let result = try await publish([source], options(word, message, listing), progress) {
-                    return result.newBytes
-                }
+                if let result = try await publish([source], options, progress) { return result.newBytes }
                 refused = word
-            } catch let error as HoldfastError where error.details["fault"] != nil && path == file.path {
+            } catch let error as HoldfastError where error.details["fault"] != nil && !isDamaged {
                 // A push refuses a damaged file of tensors, but a client must get what the upstream has.
-                path = "damaged"
+                isDamaged = true
             }
         }
     }
@@ -187,6 +214,10 @@ struct FetchedModel: Sendable {
         return PushOptions(
             version: version, message: message,
             labels: ModelVersion.labels(fetching: name, commit: listing.commit, date: date))
+    }
+
+    private static func options(again version: ModelVersion) -> PushOptions {
+        PushOptions(version: version.version, message: version.message, labels: version.labels)
     }
 
     /// Nil if other content has the name of the version.

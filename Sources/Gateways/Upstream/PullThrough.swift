@@ -64,7 +64,7 @@ final class PullThrough: Sendable {
         do { known = try await read(version, of: model) } catch { throw Refusal(reading: error) }
         return HubSnapshot(
             commit: known.listing.commit, milliseconds: known.listing.milliseconds, files: known.listing.files,
-            open: { [self] in try await open($0, in: $1, of: model, known) }, message: Upstream.message)
+            open: { [self] in open($0, in: $1, of: model, known) }, message: Upstream.message)
     }
 
     // MARK: Listings
@@ -134,7 +134,16 @@ final class PullThrough: Sendable {
     private func read(_ version: ModelVersion, of model: FetchedModel) async throws -> Known {
         let key = ModelReference(name: model.name, version: version.root)
         if let known = state.withLock({ $0.listings[key] }) { return known }
-        let known = Known(try await model.read(version))
+        let listing: Listing
+        do {
+            listing = try await model.read(version)
+        } catch  where Refusal(error).isLoss {
+            // Keeps (1) and (2).
+            guard let upstream, try await !model.history().wasPushed else { throw error }
+            listing = try await FetchedModel(name: model.name, store: store, catalog: catalog).read(
+                version, mendingFrom: upstream)
+        }
+        let known = Known(listing)
         state.withLock { state in
             while state.listings.count >= Limits.openVersionsMax
                 || state.listings.values.reduce(0, { $0 + $1.listing.files.count }) > Limits.openItemsMax
@@ -148,15 +157,34 @@ final class PullThrough: Sendable {
 
     // MARK: Files
 
+    /// If the cluster turns out to have lost bytes of the file, this fetches it again and goes on where it was.
     private func open(
         _ file: HubSnapshot.File, in range: Range<UInt64>, of model: FetchedModel, _ known: Known
+    ) -> ByteSource {
+        var (rest, source, isLost) = (range, ByteSource?.none, false)
+        return ByteSource(next: { [self] in
+            while true {
+                do {
+                    if source == nil { source = try await bytes(of: file, in: rest, of: model, known, isLost: isLost) }
+                    let piece = try await source?.next()
+                    rest = rest.dropFirst(piece?.readableBytes ?? 0)
+                    return piece
+                } catch  where Refusal(error).isLoss && !isLost && upstream != nil {
+                    (source, isLost) = (nil, true)
+                }
+            }
+        })
+    }
+
+    private func bytes(
+        of file: HubSnapshot.File, in range: Range<UInt64>, of model: FetchedModel, _ known: Known, isLost: Bool
     ) async throws -> ByteSource {
         @Sendable func kept(_ range: Range<UInt64>) async throws -> ByteSource? {
             guard let place = try await model.place(of: file, in: known.listing.commit) else { return nil }
             let (holder, path) = try await model.open(file, at: place)
             return ByteSource(try holder.bytes(of: path, in: range))
         }
-        if let source = try await kept(range) { return source }
+        if !isLost, let source = try await kept(range) { return source }
         let lacking = "The cluster has not fetched '\(file.path)' of \(model.name)"
         guard let upstream else {
             throw Refusal(.serviceUnavailable, "\(lacking). Fetch it with: holdfast model import hf://\(model.name)")
@@ -165,7 +193,7 @@ final class PullThrough: Sendable {
             throw Refusal(.serviceUnavailable, "\(lacking), and fetches nothing for a name that somebody has pushed.")
         }
         let source = UpstreamFile(upstream: upstream, name: model.name, commit: known.listing.commit, file: file)
-        return try fetch(source, known).read(range) { rest in
+        return try fetch(source, known, isLost: isLost).read(range) { rest in
             guard let source = try await kept(rest) else {
                 throw Refusal(.serviceUnavailable, "'\(file.path)' was deleted while it was fetched. Try again.")
             }
@@ -173,7 +201,7 @@ final class PullThrough: Sendable {
         }
     }
 
-    private func fetch(_ source: UpstreamFile, _ known: Known) throws -> Fetch {
+    private func fetch(_ source: UpstreamFile, _ known: Known, isLost: Bool) throws -> Fetch {
         let (key, fetch) = (ModelReference(name: source.name, version: FetchedModel.stem(of: source.file)), Fetch())
         let running = try state.withLock { state -> Fetch? in
             if let running = state.fetches[key] { return running }
@@ -187,13 +215,13 @@ final class PullThrough: Sendable {
             let outcome = await attempt(key) {
                 try await takeTurn(for: source.file)
                 defer { runningFetches.update { $0 -= 1 } }
-                try await fetch.run(source, of: known.listing, into: model, spoolingIn: directory)
+                try await fetch.run(source, of: known.listing, isLost: isLost, into: model, spoolingIn: directory)
             }
             if case .success = outcome {
                 // Whoever has downloaded all files finds the whole version, unless making that takes long.
                 let isDone = Watched(false)
                 Task {
-                    await complete(known, of: model)
+                    await complete(known, of: model, isLost: isLost)
                     isDone.update { $0 = true }
                 }
                 _ = await attempt(key) {
@@ -218,14 +246,18 @@ final class PullThrough: Sendable {
     }
 
     /// Publishes the whole version if every file is there. Its files are served without it, so a failure is only logged.
-    private func complete(_ known: Known, of model: FetchedModel) async {
+    ///
+    /// - Parameter isLost: publishes it again, because its own list of files may be lost too.
+    private func complete(_ known: Known, of model: FetchedModel, isLost: Bool = false) async {
         let (listing, search) = (known.listing, known.search.withLock { $0 })
-        guard search.pausedUntil <= .now, !listing.files.isEmpty else { return }
+        guard search.pausedUntil <= .now || isLost, !listing.files.isEmpty else { return }
         let outcome = await attempt(ModelReference(name: model.name, version: listing.commit)) {
             // The file that was missing the last time usually still is, so each file costs few questions.
             let (places, missing) = try await model.places(in: listing, from: search.missing)
             if let missing { return known.search.withLock { $0.missing = missing } }
-            if try await model.whole(listing.commit) == nil { _ = try await model.publishWhole(listing, from: places) }
+            if try await model.whole(listing.commit) == nil || isLost {
+                _ = try await model.publishWhole(listing, from: places)
+            }
         }
         if case .failure = outcome { known.search.withLock { $0.pausedUntil = .now + Limits.wholeVersionPause } }
     }

@@ -44,7 +44,7 @@ extension Upstream {
             let pinned = Catalog.isCommit(revision) ? try await model.listing(of: revision) : nil
             let version =
                 if let pinned { pinned } else { try await model.look(at: revision, in: upstream, history: history) }
-            let listing = try await model.read(version)
+            let listing = try await model.read(version, mendingFrom: upstream)
             let wanted = try Self.files(of: name, in: listing, where: isWanted)
             let newBytes = try await upstream.keep(wanted, of: listing, in: model, progress: progress)
             let (places, missing) = try await model.places(in: listing)
@@ -114,11 +114,14 @@ extension Upstream {
             for (index, file) in distinct.enumerated() {
                 if index >= Limits.importFetchesMax { newBytes += try await group.next() ?? 0 }
                 group.addTask {
-                    guard try await model.place(of: file, in: listing.commit) == nil else {
+                    let place = try await model.place(of: file, in: listing.commit)
+                    if let place, try await !model.hasLost(file, at: place) {
                         meter.note(file.bytes, of: index, wasPresent: true)
                         return 0
                     }
-                    return try await model.keep(file, of: listing, progress: { meter.note($0.doneBytes, of: index) }) {
+                    return try await model.keep(
+                        file, of: listing, isLost: place != nil, progress: { meter.note($0.doneBytes, of: index) }
+                    ) {
                         UpstreamFile(upstream: self, name: model.name, commit: listing.commit, file: file)
                     }
                 }

@@ -57,8 +57,14 @@ extension BackupKeeper {
             // The archive lacks these too, and a restore must not bring a revoked token back to life.
             let tokens = catalog.backups.last { $0.timeline == timeline }?.localTokens
             let lacksTokens = tokens != nil && tokens != replicated.access.localTokenStates
+            let last = catalog.backups.last { $0.timeline == timeline && schedule.isTried(by: $0) }
+            // Nor does the archive tell where the models are that the backups leave out.
+            let lacksBucket = !schedule.exclude.isEmpty && last?.bucket?.url != replicated.bucket?.url
+            // A version that is whole again is saved like a new one.
+            let isMended = last?.lacking.isEmpty == false && node.chunks.completeness.through == .max
             return schedule.dueBackup(
-                in: catalog, timeline, published: replicated.publishedRevision, hasGap: hasGap || lacksTokens, now: now)
+                in: catalog, timeline, published: isMended ? .max : replicated.publishedRevision,
+                hasGap: hasGap || lacksTokens || lacksBucket, now: now)
         }
         let hour = BackupLimits.joinedMilliseconds
         let isNewHour = state.withLock { $0.joinedAt / hour != WallClock.milliseconds / hour }

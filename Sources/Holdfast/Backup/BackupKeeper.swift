@@ -236,7 +236,10 @@ final class BackupKeeper: Sendable {
         let directory = node.directory.layout.backupWork + "/" + Repository.newRun()
         let backup = try await recording("backup") { () throws(HoldfastError) in
             try await requireRepository()
-            try await compareHistory(with: try await repository.catalog())
+            let catalog = try await repository.catalog()
+            try await compareHistory(with: catalog)
+            let verdicts = catalog.verdicts
+            let last = catalog.backups.last { $0.timeline == timeline && verdicts[$0.id]?.damage == nil }
             _ = try requireDuty()
             return try await Backups.working(in: directory) { () throws(HoldfastError) in
                 let draft = try await draft(options, in: directory)
@@ -244,7 +247,7 @@ final class BackupKeeper: Sendable {
                     throw HoldfastError(.unavailable, "The sites have changed their roles. Try again.")
                 }
                 // A version that is freed meanwhile keeps its chunks until the backup has them.
-                let pin = node.chunks.pin(draft.versions.flatMap { $0.chunks ?? [] })
+                let pin = node.chunks.pin(draft.chunks(beyond: options.kind == .incremental ? last : nil))
                 defer { pin.release() }
                 // So no reader sees a gap before this backup. If it fails, the archive tries again and reports it.
                 if !schedule.isPaused { try? await completeEarlierTimelines(schedule, timeline) }
@@ -252,7 +255,8 @@ final class BackupKeeper: Sendable {
             }
         }
         node.log(
-            .notice, "The cluster has made a backup.",
+            backup.lacking.isEmpty ? .notice : .warning,
+            backup.lacking.isEmpty ? "The cluster has made a backup." : "The cluster has made an incomplete backup.",
             [
                 "repository": name, "id": backup.id, "revision": "\(backup.revision)",
                 "sent-bytes": "\(backup.sentBytes)",
@@ -275,7 +279,7 @@ final class BackupKeeper: Sendable {
                 path: { checkpoint.path + "/rows/" + $0.name }, time: time, options: options, source: node.chunks,
                 threads: threads)
         }
-        (draft.nodes, draft.manifest.succeeds) = (nodes, settings.succeeds)
+        (draft.nodes, draft.manifest.succeeds, draft.manifest.bucket) = (nodes, settings.succeeds, service.bucket)
         return draft
     }
 
@@ -340,7 +344,9 @@ final class BackupKeeper: Sendable {
             repository: repository, owner: try requireDuty().owner,
             sampleBytes: schedule.sampleBytes > 0 ? schedule.sampleBytes : BackupSchedule().sampleBytes,
             scratch: node.directory.layout.backupWork + "/drill-" + name,
-            rate: schedule.bytesPerSecond > 0 ? SendRate(bytesPerSecond: schedule.bytesPerSecond) : nil, progress: meter
+            rate: schedule.bytesPerSecond > 0 ? SendRate(bytesPerSecond: schedule.bytesPerSecond) : nil,
+            progress: meter,
+            cluster: service
         )
         let verdict = try await recording("verification") { () throws(HoldfastError) in
             try await requireRepository()
@@ -378,7 +384,9 @@ extension BackupRepository.Standing {
         (newest, newestMilliseconds, durationMilliseconds, bytes) = (
             last?.id, last?.time, last?.milliseconds, last?.bytes
         )
-        provenMilliseconds = catalog.summary(for: owner, exclude: schedule.exclude).provenMilliseconds
+        provenMilliseconds = catalog.provenMilliseconds(of: owner, exclude: schedule.exclude)
+        lackingVersions = own.last(where: schedule.isTried).flatMap { $0.lacking.isEmpty ? nil : $0.lacking.count }
+        holdings = own.isEmpty ? nil : catalog.holdings(of: owner)
         hasDamagedArchive =
             catalog.proofs.last { $0.passed.contains { id in own.contains { $0.id == id } } }?.damagedArchive == true
         damaged = catalog.unreadable.count + own.count { verdicts[$0.id]?.damage != nil }

@@ -16,6 +16,7 @@ extension BackupService {
         location.url = address.description
         let name = try choose(asked, for: location.url)
         let old = settings[name]
+        let warnings = try compareWithBucket(address, isKnown: old?.url == location.url)
         if wish.isKeyNew, let old, old.url == location.url, let known = try await secrets.all()[old.secrets.hex] {
             location.key = known.key
         }
@@ -42,12 +43,27 @@ extension BackupService {
             throw HoldfastError(
                 error.code, error.message, details: isKeyUnknown ? [Store.mayHaveKeyDetail: "true"] : [:])
         }
-        let findings = opened.findings + (await findingsOfMembers(name))
+        let findings = opened.findings + warnings + (await findingsOfMembers(name))
         guard let repository = repositories.first(where: { $0.name == name }) else {
             throw HoldfastError(
                 .outcomeUnknown, "The repository was added, but is not there. See: holdfast backup schedule show")
         }
         return BackupSetup(repository: repository, hasSentKey: location.key == wish.location.key, findings: findings)
+    }
+
+    /// Throws for a new repository at the prefix of the models, and warns of any other one in their bucket.
+    private func compareWithBucket(_ address: StoreAddress, isKnown: Bool) throws(HoldfastError) -> [String] {
+        guard case .s3(let place) = address, let url = node.state.bucket?.url else { return [] }
+        let models: S3Address
+        do throws(Refusal) { models = try ChunkBucket.address(url) } catch { throw HoldfastError(error) }
+        guard place.sharesBucket(with: models) else { return [] }
+        guard isKnown || !place.overlaps(models) else {
+            throw HoldfastError(
+                .invalidArgument,
+                "The cluster keeps its models at \(url). Whoever empties one of the two prefixes would delete both "
+                    + "models and backups. Choose another bucket, or at least a separate prefix.")
+        }
+        return ["WARNING: It is in the same bucket as the cluster's models, and would be lost with them."]
     }
 
     private func choose(_ asked: String, for url: String) throws(HoldfastError) -> String {
@@ -265,6 +281,11 @@ extension BackupRepository {
             add(
                 .backupFailed,
                 "Some work on '\(name)' has failed: \(standing.failures.keys.sorted().joined(separator: ", ")).")
+        }
+        if standing.lackingVersions != nil {
+            add(
+                .backupFailed, "The last backup in '\(name)' is incomplete, because the cluster lacked parts of models."
+            )
         }
         if standing.damaged > 0 { add(.backupDamaged, "'\(name)' has damaged backups: \(standing.damaged).") }
         if standing.hasDamagedArchive { add(.backupDamaged, "The archive in '\(name)' has lost some moments.") }

@@ -110,7 +110,8 @@ final class BackupService: Sendable {
         }
     }
 
-    private var keepers: [BackupKeeper] { entries.withLock { $0.values.compactMap(\.keeper) } }
+    /// The repositories whose secrets this node has.
+    var keepers: [BackupKeeper] { entries.withLock { $0.values.compactMap(\.keeper) } }
 
     private func reporting(_ body: () async throws(HoldfastError) -> Void) async {
         do throws(HoldfastError) {

@@ -82,7 +82,9 @@ struct Restoration: Sendable {
             let older =
                 first > plan.base.revision
                 ? " Or restore the newest moment that has all its models: --revision \(first - 1)"
-                : " Or name backup \(plan.base.id), which is older."
+                : plan.base.lacking.isEmpty
+                    ? " Or name backup \(plan.base.id), which is older."
+                    : " Or name a backup that is not incomplete, from: holdfast backup list"
             throw HoldfastError(
                 .corrupted,
                 "The repository lacks \(result.damagedVersions.isEmpty ? "" : "parts of ")\(lacking.inWords). The keys and "
@@ -323,6 +325,12 @@ struct Restoration: Sendable {
         for version in versions where sources[version.upload]?.root != version.root {
             let isExcluded = excluded.contains { $0.covers(NamePattern(exactly: version.name)) }
             sources[version.upload] = isExcluded ? version : nil
+        }
+        // Nobody has asked to leave out what an incomplete backup lacks.
+        if ([plan.base] + plan.donors).contains(where: { !$0.lacking.isEmpty }) {
+            return sources.filter { _, version in
+                version.list != nil || excluded.contains { $0.covers(NamePattern(exactly: version.name)) }
+            }
         }
         return sources
     }

@@ -17,6 +17,8 @@ struct Verification: Sendable {
     let scratch: String
     var rate: SendRate?
     var progress = BackupMeter()
+    /// The cluster in whose bucket a drill looks for the versions that the backup leaves out.
+    var cluster: BackupService?
     /// Notes that the store has refused a read because the object is archived. Not every listing shows that.
     let archived = ArchivedReads()
 
@@ -94,42 +96,34 @@ struct Verification: Sendable {
     private func check(
         _ backups: [BackupManifest], in catalog: Catalog, skipping: Set<Digest> = [], _ verdict: inout BackupVerdict
     ) async throws(HoldfastError) -> String? {
-        var inventory = try await repository.remember()
+        let (inventory, level) = (try await repository.remember(), verdict.level)
         var parts: [String: [Part]] = [:]
-        var objects: [Part: [ObjectReference]?] = [:]
-        for backup in backups {
-            parts[backup.id] = try await self.parts(of: backup, inventory)
-            for part in parts[backup.id] ?? [] where objects[part] == nil {
-                guard let list = part.list else {
-                    objects[part] = part.objects
-                    continue
+        for backup in backups { parts[backup.id] = try await self.parts(of: backup, inventory) }
+        var (isWhole, needed) = ([Part: Bool](), NameSet())
+        // One list at a time: all of them may name millions of objects.
+        func judge(correcting corrected: Set<String>) async throws(HoldfastError) {
+            for part in Set(parts.values.joined()) {
+                let references = try await objects(of: part, inventory)
+                isWhole[part] = references != nil
+                for reference in references ?? [] where level > .metadata {
+                    let copies = inventory.copies(like: reference.name)
+                    if !copies.contains(where: { $0.isSound != corrected.contains($0.storedName) }) {
+                        isWhole[part] = false
+                    }
+                    if level >= .sample, !skipping.contains(reference.hash) || !copies.allSatisfy(\.isSound) {
+                        needed.insert(StoredCopy.content(of: reference.name))
+                    }
                 }
-                let chunks = try await reading(list, inventory) { () throws(HoldfastError) in
-                    try await repository.chunks(in: list)
-                }
-                objects.updateValue(chunks.map { $0 + [list] }, forKey: part)
             }
         }
+        try await judge(correcting: [])
         var cursor: String?
-        if verdict.level >= .sample {
-            let needed = Set(objects.values.flatMap { $0 ?? [] }).filter {
-                !skipping.contains($0.hash) || !inventory.copies(like: $0.name).allSatisfy(\.isSound)
-            }
-            let damaged: [String: Bool]
-            (damaged, cursor) = try await read(needed, inventory, catalog, &verdict)
-            inventory = Inventory(
-                inventory.all.map { copy in
-                    var copy = copy
-                    if let isDamaged = damaged[copy.storedName] { copy.isSound = !isDamaged }
-                    return copy
-                })
+        if level >= .sample {
+            let corrected: Set<String>
+            (corrected, cursor) = try await read(needed, inventory, catalog, &verdict)
+            if !corrected.isEmpty { try await judge(correcting: corrected) }
         }
-        let level = verdict.level
-        let isWhole = objects.mapValues { references in
-            references?.allSatisfy { level == .metadata || inventory.copies(like: $0.name).contains(where: \.isSound) }
-                ?? false
-        }
-        let hasArchived = archived.happened.load(ordering: .relaxed) || inventory.all.contains(where: \.isArchived)
+        let hasArchived = archived.happened.load(ordering: .relaxed) || inventory.hasArchived
         let cause =
             hasArchived
             ? " The bucket has archived objects, which count as missing. Remove the rule that archives them." : ""
@@ -138,6 +132,14 @@ struct Verification: Sendable {
             if !broken.isEmpty { verdict.failed[backup.id] = "It lacks parts of \(broken.inWords)." + cause }
         }
         return cursor
+    }
+
+    /// Nil if the part's list is lost.
+    private func objects(of part: Part, _ inventory: Inventory) async throws(HoldfastError) -> [ObjectReference]? {
+        guard let list = part.list else { return part.objects }
+        return try await reading(list, inventory) { () throws(HoldfastError) in
+            try await repository.chunks(in: list) + [list]
+        }
     }
 
     /// Nil if the backup no longer tells.
@@ -182,56 +184,60 @@ struct Verification: Sendable {
 
     /// Reads every copy of the needed objects, and the archive. A sample goes on where the last one has ended.
     ///
-    /// - Returns: for each copy that was read, whether it is damaged; and the last copy of a sample.
+    /// - Returns: the copies that the listing has wrongly shown as sound or as damaged; and the last copy of a sample.
     private func read(
-        _ needed: Set<ObjectReference>, _ inventory: Inventory, _ catalog: Catalog, _ verdict: inout BackupVerdict
-    ) async throws(HoldfastError) -> (damaged: [String: Bool], cursor: String?) {
-        var hashes: [StoredCopy: Digest?] = [:]
-        for reference in needed { for copy in inventory.copies(like: reference.name) { hashes[copy] = reference.hash } }
-        for piece in catalog.pieces { hashes.updateValue(nil, forKey: piece.copy) }
+        _ needed: NameSet, _ inventory: Inventory, _ catalog: Catalog, _ verdict: inout BackupVerdict
+    ) async throws(HoldfastError) -> (corrected: Set<String>, cursor: String?) {
+        let pieces = catalog.pieces.map(\.copy).sorted { $0.storedName < $1.storedName }
+        let objects = inventory.all.lazy.filter { needed.contains(StoredCopy.content(of: $0.name)) }
+        let all: [AnySequence<StoredCopy>] = [AnySequence(pieces), AnySequence(objects)]
+        let last = catalog.proofs.last { $0.cursor != nil }?.cursor ?? ""
         // An archived copy proves nothing, even while it is thawed.
-        var copies = hashes.keys.filter { !$0.isArchived }.sorted { $0.storedName < $1.storedName }
-        var cursor: String?
-        if verdict.level == .sample {
-            let last = catalog.proofs.last { $0.cursor != nil }?.cursor ?? ""
-            var bytes: UInt64 = 0
-            let turn = copies.filter { $0.storedName > last } + copies.filter { $0.storedName <= last }
-            copies = turn.prefix { copy in
-                bytes += copy.bytes
-                return bytes <= sampleBytes || bytes == copy.bytes
-            }.map { $0 }
-            if copies.count == turn.count { verdict.level = .all } else { cursor = copies.last?.storedName }
+        let turn = [true, false].map { (isAfter: Bool) -> AnySequence<StoredCopy> in
+            AnySequence(all.joined().lazy.filter { !$0.isArchived && ($0.storedName > last) == isAfter })
+        }.joined()
+        var (count, bytes, previous, cursor) = (0, UInt64(0), "", String?.none)
+        for copy in turn {
+            bytes += copy.bytes
+            if verdict.level == .sample, bytes > sampleBytes, count > 0 {
+                cursor = previous
+                break
+            }
+            (count, previous) = (count + 1, copy.storedName)
         }
-        progress.begin(copies.count)
-        let found = Mutex<[String: Bool]>([:])
-        try await forEach(copies, window: BackupLimits.window) { [hashes] (copy) throws(HoldfastError) in
-            let isWhole = try await isWhole(copy, hash: hashes[copy] ?? nil)
-            found.withLock { $0[copy.storedName] = !isWhole }
+        if cursor == nil { verdict.level = .all }
+        progress.begin(count)
+        let found = Mutex<[StoredCopy: Bool]>([:])
+        try await forEach(turn.prefix(count), window: BackupLimits.window) { (copy) throws(HoldfastError) in
+            let isWhole = try await isWhole(copy)
+            if !isWhole || !copy.isSound { found.withLock { $0[copy] = isWhole } }
             progress.add(Int(clamping: copy.bytes))
         }
-        let damaged = found.withLock { $0 }
-        try await repository.markDamaged(copies.filter { $0.isSound && damaged[$0.storedName] == true })
-        try await repository.markSound(copies.filter { !$0.isSound && damaged[$0.storedName] == false })
+        let notable = found.withLock { $0 }
+        let damaged = Set(notable.filter { !$0.value }.keys.map(\.storedName))
+        let corrected = Array(notable.filter { $0.key.isSound != $0.value }.keys)
+        try await repository.markDamaged(corrected.filter(\.isSound))
+        try await repository.markSound(corrected.filter { !$0.isSound })
         // Pieces that a sweep has removed meanwhile, or that others stand in for, are no loss.
         var after = try await repository.catalog()
         let ranges = after.ranges
-        for place in after.pieces.indices where damaged[after.pieces[place].copy.storedName] == true {
+        for place in after.pieces.indices where damaged.contains(after.pieces[place].copy.storedName) {
             after.pieces[place].copy.isSound = true
         }
         verdict.hasDamagedArchive = after.ranges != ranges
-        return (damaged, cursor)
+        return (Set(corrected.map(\.storedName)), cursor)
     }
 
-    /// - Parameter hash: nil for a piece of the archive, which has a seal.
-    private func isWhole(_ copy: StoredCopy, hash: Digest?) async throws(HoldfastError) -> Bool {
+    private func isWhole(_ copy: StoredCopy) async throws(HoldfastError) -> Bool {
         for _ in 0..<2 {
             try await rate?.wait(for: Int(clamping: copy.bytes))
             do throws(HoldfastError) {
                 guard let bytes = try await repository.read(copy, bytesMax: BackupLimits.largeBytesMax) else {
                     return false
                 }
-                if hash == nil { return true }
-                if await repository.vault.threads.hash(bytes) == hash { return true }
+                // A piece of the archive has a seal.
+                if copy.name.hasPrefix("feed/") { return true }
+                if await repository.fits(bytes, copy) { return true }
             } catch {
                 guard isLoss(error) else { throw error }
             }
@@ -265,7 +271,8 @@ struct Verification: Sendable {
             guard result.damagedVersions.isEmpty else {
                 throw HoldfastError(.corrupted, "It lacks parts of \(result.damagedVersions.inWords).")
             }
-            verdict.loadedModel = try await tryOut(result)
+            if !result.excludedVersions.isEmpty { verdict.excludedVersions = result.excludedVersions.count }
+            (verdict.loadedModel, verdict.versionsInBucket) = try await tryOut(result)
         } catch {
             failure = error
         }
@@ -281,8 +288,8 @@ struct Verification: Sendable {
         return whole.withLock { $0 }
     }
 
-    /// Returns the version that it has loaded.
-    private func tryOut(_ result: RestoreResult) async throws(HoldfastError) -> String? {
+    /// Returns the version that it has loaded, and how many it has found in the bucket.
+    private func tryOut(_ result: RestoreResult) async throws(HoldfastError) -> (String?, Int?) {
         let lacking = Set(result.excludedVersions + result.unsavedVersions)
         return try await HoldfastNode.tryOut(scratch) { (node) throws(HoldfastError) in
             // The copy has begun its own history, which the restored one must lead to.
@@ -296,7 +303,7 @@ struct Verification: Sendable {
             }.max { $0.revision < $1.revision }
             if let newest { try await node.store.tryLoading(newest) }
             try await node.store.tryWriting()
-            return newest.map { "\($0.reference)" }
+            return (newest.map { "\($0.reference)" }, try await findInBucket(Set(result.excludedVersions), of: node))
         }
     }
 }

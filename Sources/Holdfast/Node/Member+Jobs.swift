@@ -14,6 +14,9 @@ extension Member {
                 await Provisions(parts: parts, s3: s3).run()
             },
             MemberJob("other site", isAwaited: false) { [site] in await site.run() },
+            MemberJob("chunk repair", isAwaited: false) { [services, site, backups] in
+                await ChunkRepair(node: services, site: site.leader, backups: backups).run()
+            },
             MemberJob("abuse", isAwaited: false) { [abuse = parts.abuse, events = parts.events, services] in
                 await abuse.run(at: services, events: events)
             },

@@ -52,8 +52,7 @@ enum BackupRequests {
             },
             work(list, isLogged: false) { (_, keeper, _) throws(HoldfastError) in
                 await keeper.writeHeldMark()
-                let (catalog, settings) = (try await keeper.catalog(), keeper.settings)
-                return catalog.summary(for: keeper.service.timeline?.owner, exclude: settings.schedule.exclude)
+                return try await keeper.service.summary(of: keeper)
             },
             work(run) { (options, keeper, meter) throws(HoldfastError) in
                 try BackupOptions.check(exclude: options.exclude)

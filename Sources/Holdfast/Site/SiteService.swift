@@ -19,7 +19,6 @@ final class SiteService: Sendable {
     let isDrilling = Mutex(false)
     let settings = SiteSettings()
     let logger: Logger
-    private let repair: SiteRepair
 
     private static let pauseNanoseconds: UInt64 = 20_000_000
     /// The answer must be on its way before the caller gives up.
@@ -38,11 +37,9 @@ final class SiteService: Sendable {
         leader = SiteLeader(node: node, settings: settings)
         witness = TrailWitness(node)
         standby = StandbyWatch(node: node, leader: leader)
-        repair = SiteRepair(node: node, leader: leader, logger: logger)
     }
 
-    /// Removes what a crash left of a drill, then polls the other site while this node leads, and brings back from
-    /// there what no member here has any more; until the task is cancelled.
+    /// Removes what a crash left of a drill, then polls the other site while this node leads, until the task is cancelled.
     func run() async {
         do throws(HoldfastError) {
             try await fork.sweep()
@@ -51,7 +48,6 @@ final class SiteService: Sendable {
                 "The files of an old drill cannot be removed, so new drills will fail.",
                 metadata: ["error": "\(error.message)"])
         }
-        async let repaired: Void = repair.run()
         async let witnessed: Void = witness.run()
         async let vouched: Void = keepVouched()
         async let watched: Void = standby.run()
@@ -59,7 +55,6 @@ final class SiteService: Sendable {
         await watched
         await vouched
         await witnessed
-        await repaired
     }
 
     /// What the leader of a standby says may be lost, in seconds, if that is known; and how many published versions no

@@ -62,7 +62,8 @@ struct BackupList: AsyncParsableCommand {
             table.add([
                 backup.id, Units.time(milliseconds: backup.timeMilliseconds), String(backup.clusterID.prefix(8)),
                 backup.kind.rawValue, String(backup.revision), Units.bytes(backup.bytes), Units.bytes(backup.sentBytes),
-                (backup.damage != nil ? "DAMAGED" : backup.proven?.rawValue ?? "-")
+                (backup.damage != nil
+                    ? "DAMAGED" : backup.lackingVersions != nil ? "INCOMPLETE" : backup.proven?.rawValue ?? "-")
                     + (backup.exclude.isEmpty ? "" : " *") + (backup.isGivenUp == true ? " !" : ""),
             ])
         }
@@ -71,11 +72,22 @@ struct BackupList: AsyncParsableCommand {
             shown.count < catalog.backups.count
             ? ["Add --wide to see the \(catalog.backups.count - shown.count) older ones."] : []
         if shown.contains(where: { !$0.exclude.isEmpty }) { lines.append("* This backup leaves out some models.") }
+        if let limit = catalog.bucketGraceMillisecondsMax {
+            lines.append(
+                "For backups that lack a deleted version, the bucket keeps it for up to \(Units.age(seconds: Double(limit) / 1e3))."
+            )
+        }
         if shown.contains(where: { $0.isGivenUp == true }) {
             lines.append("! This backup has writes that were given up in a forced promotion.")
         }
         let ranges = catalog.ranges.filter { $0.keysUntilMilliseconds / 1_000 >= ($0.fromMilliseconds + 999) / 1_000 }
-        if !ranges.isEmpty { lines += ["", "Every moment can be restored:"] }
+        let unsaved = catalog.ranges.flatMap { $0.unsavedVersions ?? [] }
+        let isWhole = unsaved.isEmpty && catalog.backups.allSatisfy { $0.lackingVersions == nil }
+        if !ranges.isEmpty {
+            lines += [
+                "", isWhole ? "Every moment can be restored:" : "These moments can be restored, but some lack models:",
+            ]
+        }
         var reached: UInt64?
         for range in ranges.suffix(Screen.isWide ? .max : 8) {
             if let reached, reached < range.fromMilliseconds, !hasSeveral { lines.append("  (a gap)") }
@@ -87,6 +99,12 @@ struct BackupList: AsyncParsableCommand {
                 lines.append(
                     "    with all models only until \(Units.time(milliseconds: range.modelsUntilMilliseconds))")
             }
+        }
+        lines += unsaved.suffix(Screen.isWide ? .max : 8).map {
+            "Revisions \($0.fromRevision) to \($0.throughRevision) lack \($0.version), which is deleted and in no backup."
+        }
+        if unsaved.count > 8, !Screen.isWide {
+            lines.append("Add --wide to see \(unsaved.count - 8) more such versions.")
         }
         for range in catalog.ranges.suffix(Screen.isWide ? .max : 8) {
             guard let first = range.givenUpFromRevision, let backup = range.lastBackup else { continue }
@@ -123,7 +141,17 @@ struct BackupList: AsyncParsableCommand {
         lines += catalog.backups.compactMap { backup in
             backup.damage.map { "WARNING: Backup \(backup.id) is damaged. \($0)" }
         }.suffix(5)
+        lines += catalog.backups.compactMap(\.incompleteWarning).suffix(5)
         return lines + (own?.warnings ?? [])
+    }
+}
+
+extension BackupSummary {
+    /// Names what an incomplete backup lacks.
+    var incompleteWarning: String? {
+        lackingVersions.map {
+            "WARNING: Backup \(id) is incomplete. The cluster lacked parts of \($0.joined(separator: ", "))."
+        }
     }
 }
 
@@ -192,6 +220,7 @@ struct BackupShow: AsyncParsableCommand {
                 "proven    " + (backup.damage.map { "DAMAGED. \($0)" } ?? backup.proven?.rawValue ?? "not yet"),
             ]
             if backup.isGivenUp == true { lines.append("history   given up in a forced promotion") }
+            if let warning = backup.incompleteWarning { lines.append(warning) }
             for (id, settings) in nodes {
                 lines.append(
                     "node \(id)\(String(repeating: " ", count: max(1, 5 - id.count)))\(settings["listen", default: ""])"

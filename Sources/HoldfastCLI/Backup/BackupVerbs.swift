@@ -43,17 +43,25 @@ struct BackupRun: AsyncParsableCommand {
                 let made = try await BackupCommand.showing("backup run", json: global.json) {
                     try await store.backUp(to: backups, options, progress: $0)
                 }
-                if global.json { return StandardOutput.json(RepositoryDocument(repository: own?.name, body: made)) }
-                Report.print(
-                    [
-                        "Made the \(made.kind.rawValue) backup \(made.id)\(own.map { " in '\($0.name)'" } ?? "").",
-                        "It has revision \(made.revision) and \(Report.count(made.versions, "version")), \(Units.bytes(made.bytes)) in all. "
-                            + "It sent \(Units.bytes(made.sentBytes)) in \(Units.seconds(Double(made.milliseconds) / 1e3)).",
-                    ]
-                        + (made.exclude.isEmpty
-                            ? [] : ["It leaves out the bytes of \(made.exclude.joined(separator: ", "))."]))
+                if global.json {
+                    StandardOutput.json(RepositoryDocument(repository: own?.name, body: made))
+                } else {
+                    Report.print(lines(of: made, in: own))
+                }
+                guard made.lackingVersions == nil else { throw ExitCode(ExitStatus.failed) }
             }
         }
+    }
+
+    private func lines(of made: BackupSummary, in own: BackupRepository?) -> [String] {
+        var lines = [
+            "Made the \(made.kind.rawValue) backup \(made.id)\(own.map { " in '\($0.name)'" } ?? "").",
+            "It has revision \(made.revision) and \(Report.count(made.versions, "version")), \(Units.bytes(made.bytes)) in all. "
+                + "It sent \(Units.bytes(made.sentBytes)) in \(Units.seconds(Double(made.milliseconds) / 1e3)).",
+        ]
+        if !made.exclude.isEmpty { lines.append("It leaves out the bytes of \(made.exclude.joined(separator: ", ")).") }
+        if let warning = made.incompleteWarning { lines.append(warning + " Push that again, or delete it.") }
+        return lines
     }
 }
 
@@ -112,6 +120,12 @@ struct BackupVerify: AsyncParsableCommand {
             lines.append(
                 "The copy had the recorded hash\(verdict.loadedModel.map { ", loaded \($0)," } ?? "") and took a write."
             )
+        }
+        if let count = verdict.excludedVersions, verdict.hasPassed {
+            let found = verdict.versionsInBucket.map { "The drill found \($0) of them in the bucket." }
+            lines.append(
+                "The backup leaves out \(Report.count(count, "version")). "
+                    + (found ?? "The drill has no key of a bucket, so it proves nothing about them."))
         }
         lines += verdict.failed.sorted { $0.key < $1.key }.map { "DAMAGED: backup \($0.key). \($0.value)" }
         if verdict.hasDamagedArchive {

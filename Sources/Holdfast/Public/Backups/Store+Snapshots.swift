@@ -108,7 +108,7 @@ private struct SnapshotFile {
             let copies = Array(inventory.all)
             // Beside the objects, there are the head, the manifest and the claim.
             guard let backup = catalog.backups.first, try await vault.list("").count == copies.count + 3,
-                try await repository.needs(of: [backup.id]).allSatisfy({ inventory.sound($0) != nil }),
+                try await repository.hasObjects(of: backup.id),
                 try await repository.claim(of: backup.id) != nil
             else { throw damaged }
             try await forEach(copies, window: BackupLimits.window) { (copy) throws(HoldfastError) in

@@ -105,14 +105,18 @@ extension Store {
             try await restoration.copy(lacking) { (chunk, bytes) throws(HoldfastError) in
                 try await plane.send(upload, ordinal: chunk.place, id: chunk.reference.hash, bytes: bytes)
             }
-            do throws(HoldfastError) {
-                return try await plane.publish(
-                    upload, name: target.name, version: target.version, root: version.root, totals: totals)
-            } catch {
-                // The name of a deleted version is never used again.
-                guard error.code == .alreadyExists, mayRenumber, target.version != nil else { throw error }
-                return try await plane.publish(
-                    upload, name: target.name, version: nil, root: version.root, totals: totals)
+            var (word, number) = (target.version, 1)
+            while true {
+                do throws(HoldfastError) {
+                    return try await plane.publish(
+                        upload, name: target.name, version: word, root: version.root, totals: totals)
+                } catch {
+                    // The name of a deleted version is never used again.
+                    guard error.code == .alreadyExists, mayRenumber, word != nil else { throw error }
+                    // With a plain number, a fetched version would count as pushed, and gateways would fetch no more.
+                    number += 1
+                    word = version.fetched.map { "\($0.commit).\(number)" }
+                }
             }
         }
     }

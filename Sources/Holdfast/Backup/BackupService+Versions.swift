@@ -1,0 +1,55 @@
+internal import ReplicaCore
+
+// What the backups mean for the versions of this cluster.
+extension BackupService {
+    /// For each freed version, the backups whose restore would list it without having its bytes, as `ID in 'NAME'`.
+    /// It reads every repository, and throws if one of them does not tell.
+    func backups(lacking versions: [StoredVersion]) async throws(HoldfastError) -> [[String]] {
+        try await refresh()
+        guard let owner = timeline?.owner, !node.member.now.isStopped else {
+            throw HoldfastError(.unavailable, "This node is starting or stopping. Try again.")
+        }
+        let leapt = try await node.answering { () throws(Refusal) in
+            try await node.read { try Leaps.newest(at: ReadPoint(AppliedState(loading: $0)), rows: $0).first?.after }
+        }
+        var labels = versions.map { _ in [String]() }
+        for (name, settings) in settings.sorted(by: { $0.key < $1.key }) {
+            let keeper = try keeper(of: name)
+            try await keeper.requireRepository()
+            let catalog = try await keeper.repository.catalog()
+            let archives = settings.schedule.keepMomentsSeconds > 0 && settings.owner == owner
+            let lacking = await keeper.repository.vault.threads.compute {
+                catalog.backups(lacking: versions.map(VersionLife.init), growing: archives ? owner : nil)
+            }
+            let kin = [owner, settings.owner] + (settings.succeeds?.owners ?? [])
+            for (place, version) in versions.enumerated() {
+                // Clusters that no settings name may share the history before a restore.
+                let isInherited = version.publishedRevision <= leapt ?? 0
+                labels[place] += lacking[place].filter { isInherited || kin.contains($0.timeline.owner) }
+                    .map { "\($0.id) in '\(name)'" }
+            }
+        }
+        return labels
+    }
+
+    /// Answers `backup.list`.
+    func summary(of keeper: BackupKeeper) async throws(HoldfastError) -> BackupCatalog {
+        let catalog = try await keeper.catalog()
+        let freed = try await node.answering { () throws(Refusal) in
+            try await node.read { rows in
+                try ModelReader.list(at: ReadPoint(AppliedState(loading: rows)), rows: rows)
+                    .filter { $0.record.state == .freed }.map(VersionLife.init)
+            }
+        }
+        var summary = catalog.summary(for: timeline?.owner, exclude: keeper.settings.schedule.exclude, freed: freed)
+        summary.bucketGraceMillisecondsMax = bucket?.graceMillisecondsMax
+        return summary
+    }
+
+    /// What a backup notes of the cluster's bucket.
+    var bucket: BackupManifest.Bucket? {
+        node.state.bucket.map {
+            .init(url: $0.url, graceMillisecondsMax: UInt64(configuration.bucketGraceMillisecondsMax))
+        }
+    }
+}

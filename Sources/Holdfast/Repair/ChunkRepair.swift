@@ -1,0 +1,112 @@
+internal import ChunkReplication
+internal import NIOCore
+internal import ReplicaCore
+
+/// Brings back lost chunks of published versions: from the members, else from the other site, else from the backups.
+///
+/// The leader does it, at a standby and at a primary alike. The other members and the bucket get them from the leader,
+/// as they get all that they lack.
+struct ChunkRepair: Sendable {
+    let node: NodeServices
+    let site: SiteLeader<NodeServices>
+    let backups: BackupService
+
+    /// After a failure, the pause grows up to so many seconds. A new loss ends it.
+    private static let pauseMax = 60
+
+    /// Works while this node leads, until the task is cancelled.
+    func run() async {
+        var (pause, waited, known) = (1, 0, [StoredVersion]())
+        while await node.sleeps(.seconds(1)) {
+            waited += 1
+            let lost = node.chunks.lostVersions
+            guard waited >= pause || !Set(lost).isSubset(of: known) else { continue }
+            (waited, known) = (0, lost)
+            do throws(Refusal) {
+                try await repairOnce()
+                pause = 1
+            } catch {
+                pause = min(pause * 2, Self.pauseMax)
+                node.log(
+                    .warning, "Parts of models are missing here, and no other copy delivers them.",
+                    ["error": error.message])
+            }
+        }
+    }
+
+    /// Tries every version, and then throws why one of them is still not whole.
+    private func repairOnce() async throws(Refusal) {
+        guard node.leads else { return }
+        if node.state.site.peer != nil { _ = try await site.missingVersions() }
+        let (whole, missingBytes) = node.chunks.completeness
+        let (peer, repositories) = (site.snapshot.link == .connected ? node.state.site.peer : nil, backups.keepers)
+        guard missingBytes > 0, peer != nil || !repositories.isEmpty else { return }
+        let versions = try await node.read { rows in
+            try ModelReader.list(at: ReadPoint(AppliedState(loading: rows)), rows: rows).filter {
+                $0.record.state != .freed && $0.publishedRevision > whole
+            }
+        }
+        var failure: Refusal?
+        for version in versions where node.leads && !Task.isCancelled {
+            do throws(Refusal) { try await repair(version, from: peer, repositories) } catch { failure = error }
+        }
+        if let failure { throw failure }
+    }
+
+    private func repair(_ version: StoredVersion, from peer: SitePeer?, _ repositories: [BackupKeeper])
+        async throws(Refusal)
+    {
+        let (all, window) = (
+            try await node.read { try ModelReader.chunks(of: version.record, rows: $0) }, ChunkLimits.ensureWindow
+        )
+        var (failure, mended) = (Refusal?.none, 0)
+        for start in stride(from: 0, to: all.count, by: window) {
+            let lost = try await lacking(Array(all[start...].prefix(window)), of: version)
+            var (rest, reason) = (lost, Refusal(.notFound, "No backup has them."))
+            if let peer, !rest.isEmpty {
+                do throws(Refusal) { try await node.gather(rest, from: peer, isEarly: false) } catch { reason = error }
+                rest = try await lacking(rest, of: version)
+            }
+            for keeper in repositories where !rest.isEmpty {
+                do throws(Refusal) { try await take(rest, from: keeper.repository) } catch { reason = error }
+                rest = try await lacking(rest, of: version)
+            }
+            mended += lost.count - rest.count
+            if !rest.isEmpty { failure = reason }
+        }
+        if mended > 0 {
+            node.log(
+                .notice, "The other site or a backup delivered parts of models that no node here had.",
+                ["model": "\(version.name)@\(version.version)", "chunks": "\(mended)"])
+        }
+        if let failure { throw failure }
+    }
+
+    /// Fetches what the members have, and returns the chunks that are still not safe here.
+    private func lacking(_ ids: [ChunkID], of version: StoredVersion) async throws(Refusal) -> [ChunkID] {
+        let (keeper, revision) = (node.chunks.keeper, version.publishedRevision)
+        return try await node.refusing { () async throws(HoldfastError) -> [ChunkID] in
+            _ = try await node.chunks.fetcher.ensure(ids, from: [], since: revision)
+            return try await keeper.readers.run { () throws(HoldfastError) -> [ChunkID] in
+                var lacking: [ChunkID] = []
+                for id in ids where try !keeper.isSafe(id, since: revision) { lacking.append(id) }
+                return lacking
+            }
+        }
+    }
+
+    /// Writes those of these chunks that a repository has.
+    private func take(_ ids: [ChunkID], from repository: Repository) async throws(Refusal) {
+        var copy = node.chunks.keeper.fetching { (id) throws(HoldfastError) in
+            guard let bytes = try await repository.chunk(id) else { throw ChunkFault.missing(id) }
+            return bytes
+        }
+        copy.write = { [cache = node.chunks.cache, write = copy.write] (id, bytes) throws(HoldfastError) in
+            try await cache.waitForRoom(for: bytes.readableBytes)
+            defer { cache.wrote(bytes.readableBytes) }
+            try await write(id, bytes)
+        }
+        copy.failed = { (_, error) throws(HoldfastError) in if error.code != .notFound { throw error } }
+        try await node.refusing { () throws(HoldfastError) in try await copy.copy(ids) }
+    }
+}
