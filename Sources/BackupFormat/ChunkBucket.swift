@@ -128,6 +128,10 @@ package struct ChunkBucket: Sendable {
         }
     }
 
+    package func list(of chunk: ChunkID) async throws(HoldfastError) -> [ListedObject] {
+        try await list(below: prefix(of: chunk))
+    }
+
     /// Names of another form are not ours.
     private func list(below prefix: String) async throws(HoldfastError) -> [ListedObject] {
         try await vault.list(prefix).compactMap { object in

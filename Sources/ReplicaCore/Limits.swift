@@ -44,6 +44,15 @@ package enum Limits {
     package static let uploadAddMax = 16_384
     /// Chunks in one command about the bucket. Each costs the apply thread a few reads.
     package static let bucketBatchMax = 256
+    /// Objects that the leader deletes after one look at the holds.
+    static let bucketSweepMax = 4_096
+    /// Other clusters' holds whose age the log keeps. Further ones begin to expire when these have gone.
+    static let holdsMax = 64
+    /// The log knows so many of its last holds, even if the bucket does not show them: a put may be late.
+    static let holdTokensRecent = 16
+    /// What one hold names. Beyond that, it holds everything.
+    static let holdVersionsMax = 65_536
+    static let holdChunksMax = 16_384
     /// Chunks of one upload: 16 TiB in chunks of 4 MiB.
     package static let uploadChunksMax: UInt64 = 4 << 20
     /// Separate ordinal ranges of an open upload: 1,024 × 20 bytes is a 20 KiB row.

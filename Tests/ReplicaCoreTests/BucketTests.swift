@@ -128,22 +128,22 @@ import Testing
 }
 
 extension TestSite {
-    fileprivate var bucketRecord: BucketRecord { get throws { try #require(replica.applier.bucket) } }
-    fileprivate var bucketRows: [BucketRow] {
+    var bucketRecord: BucketRecord { get throws { try #require(replica.applier.bucket) } }
+    var bucketRows: [BucketRow] {
         get throws { try bucketRecord.page(from: .zero, limit: .max, in: replica.rows) }
     }
-    fileprivate var uploadNumber: UInt64 {
+    var uploadNumber: UInt64 {
         get throws {
             try #require(try ModelReader.list(at: replica.point, rows: replica.rows).first).record.uploadNumber
         }
     }
 
     @discardableResult
-    fileprivate mutating func bucket(_ command: BucketCommand) throws -> Outcome {
+    mutating func bucket(_ command: BucketCommand) throws -> Outcome {
         try run(.bucket(replica.applier.bucket?.number ?? 0, command))
     }
 
-    fileprivate func newRows(of chunks: [ChunkID], random: UInt64 = 1) throws -> [BucketRow] {
+    func newRows(of chunks: [ChunkID], random: UInt64 = 1) throws -> [BucketRow] {
         let generation = try bucketRecord.generation
         return chunks.map {
             BucketRow(BucketObject(chunk: $0, generation: generation, random: random), rawBytes: 5, storedBytes: 4)

@@ -41,7 +41,8 @@ func run(_ seed: UInt64, _ options: Options, teller: ((String) -> Void)? = nil) 
     let violation = world.run()
     let bucket = world.bucketTally.map {
         " puts=\($0.puts) deletions=\($0.deletions) late=\($0.lateChanges) evictions=\($0.evictions) "
-            + "restores=\($0.restores) take-overs=\($0.takeOvers) leavings=\($0.leavings)"
+            + "restores=\($0.restores) take-overs=\($0.takeOvers) leavings=\($0.leavings) "
+            + "clones=\($0.clones) held=\($0.held)"
     }
     return Result(
         line: line(world.events, world.faults, violation) + (bucket ?? ""), violation: violation, hash: world.traceHash)

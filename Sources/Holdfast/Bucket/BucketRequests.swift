@@ -9,6 +9,8 @@ enum BucketRequests {
     static let set = job("bucket.set", BucketWish.self, answers: BucketSetup.self)
     static let leave = job("bucket.leave", Nothing.self, answers: Nothing.self)
     static let check = job("bucket.check", BucketCheckWish.self, answers: BucketCheck.self)
+    static let purge = job("bucket.purge", BucketPurge.Wish.self, answers: BucketPurge.self)
+    static let `import` = job("bucket.import", BucketImportWish.self, answers: BucketImport.self)
 
     // Between nodes.
 
@@ -29,6 +31,8 @@ enum BucketRequests {
             },
             handler(check) { (wish, service) throws(HoldfastError) in try await service.check(readsAll: wish.readsAll)
             },
+            handler(purge) { (wish, service) throws(HoldfastError) in try await service.purge(wish) },
+            handler(`import`) { (wish, service) throws(HoldfastError) in try await service.importVersions(wish) },
             .task(node) { _, call in call.parts.bucket.report },
             .task(visit) { (asked, call) async throws(HoldfastError) in
                 try await call.parts.bucket.visit(asked)
@@ -65,6 +69,15 @@ struct BucketWish: Codable, Sendable {
     /// The key is only a proposal for a bucket that the cluster does not have yet.
     var isKeyNew: Bool
     var takesOver: Bool
+    /// Takes a place that lacks some of the cluster's chunks, or that is another cluster's bucket.
+    var isForced: Bool?
+    /// The place must have records of versions.
+    var needsRecords: Bool?
+}
+
+struct BucketImportWish: Codable, Sendable {
+    var names: [String]
+    var history: String?
 }
 
 struct SecretsName: Codable, Sendable {

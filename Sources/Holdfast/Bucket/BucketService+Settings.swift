@@ -17,43 +17,61 @@ extension BucketService {
         let old = wish.takesOver ? try record() : node.state.bucket
         let location = try await complete(wish, for: old)
         let isKeyUnknown = wish.isKeyNew && location.key == wish.location.key
-        let (claim, findings) = try await location.withVaults { (vault, other, address) throws(HoldfastError) in
+        let secrets = Identifier(random() | 1, random())
+        var (command, findings) = try await location.withVaults { (vault, other, address) throws(HoldfastError) in
             let bucket = ChunkBucket(vault)
-            let highest = try await requireFit(bucket, at: location.url, for: old)
-            let standing = try await standing(of: old, at: location.url, highest: highest)
+            let place = try await examine(bucket, at: location, for: old, wish)
+            if place.isForeign {
+                return (BucketCommand.attach(url: location.url, secrets: secrets, era: place.era), place.findings)
+            }
+            let standing = try await standing(of: old, at: location.url, highest: place.highest)
+            let unclaimed = BucketCommand.set(url: location.url, secrets: secrets, claim: nil)
             // A copy only reads, so it must not try the store out.
-            guard standing != .copy || wish.takesOver else { return (BucketClaim?.none, [String]()) }
+            guard standing != .copy || wish.takesOver else { return (unclaimed, place.findings) }
             let probe = try await vault.probe(beside: other, at: address, holdsChunks: true)
             guard probe.deletes else {
                 throw HoldfastError(
                     .permissionDenied,
                     "\(address) allows no deletions, so it would only grow. Allow them, and try again.")
             }
-            if standing == .owner { return (nil, probe.findings) }
-            let claim = BucketClaim(era: max(highest?.era ?? 0, old?.era ?? 0) + 1, random: random())
+            if standing == .owner { return (unclaimed, probe.findings + place.findings) }
+            let claim = BucketClaim(era: max(place.era, old?.era ?? 0) + 1, random: random())
             try await mayLeaveKey(isKeyUnknown) { () throws(HoldfastError) in try await bucket.put(claim) }
-            return (claim, probe.findings)
+            return (.set(url: location.url, secrets: secrets, claim: claim), probe.findings + place.findings)
         }
-        let secrets = Identifier(random() | 1, random())
-        var warnings: [String] = []
+        var now: BucketStatus?
         try await mayLeaveKey(isKeyUnknown) { () throws(HoldfastError) in
             // The members have the secrets before the record names them.
             keepNewSecrets()
             try await backups.secrets.change { $0[secrets.hex] = location }
-            warnings = await findingsOfMembers(secrets)
-            if claim != nil { _ = try await isCopied(adopting: true) }
-            try await propose(.set(url: location.url, secrets: secrets, claim: claim), of: old)
+            findings += await findingsOfMembers(secrets)
+            if case .set(_, _, .some) = command { _ = try await isCopied(adopting: true) }
+            try await propose(command, of: old)
+            findings += try await findingsOfFirstLook(hasMoved: old != nil && old?.url != location.url)
+            now = try await status()
         }
-        if old != nil, case let count = try await adopt(), count > 0 {
-            warnings.append("The cluster has found \(count) objects that the former owner stored for its versions.")
-        }
-        return BucketSetup(url: location.url, hasSentKey: isKeyUnknown, findings: findings + warnings)
+        return BucketSetup(url: location.url, hasSentKey: isKeyUnknown, findings: findings, status: now)
     }
 
-    private func adopt() async throws(HoldfastError) -> Int {
+    /// Waits for the cluster's hold, and looks for the chunks that its versions lack.
+    private func findingsOfFirstLook(hasMoved: Bool) async throws(HoldfastError) -> [String] {
         try await node.replica.barrier(deadline: .now() + .seconds(10))
-        let record = try record()
-        return try await node.answering { () throws(ReplicaCore.Refusal) in try await keeper.adopt(record) }
+        let (record, end) = (try record(), NIODeadline.now() + .seconds(10))
+        while node.state.featureVersion >= FeatureVersion.fifth, renewal == nil, NIODeadline.now() < end,
+            await node.sleeps(.milliseconds(20))
+        {}
+        var findings = holdConditions.map { "WARNING: " + $0.text }
+        let (bad, found) = try await node.answering { () throws(ReplicaCore.Refusal) in
+            (hasMoved ? try await keeper.list(record).bad : 0, try await keeper.findLost(record))
+        }
+        if found > 0 { findings.append("The cluster has found \(found) objects that its versions lacked.") }
+        if bad > found {
+            findings.append("WARNING: Objects are missing there. Keep the old place, and see: holdfast status")
+        }
+        if !record.isOwn {
+            findings.append("This cluster only reads the bucket. If its owner is gone, type: holdfast bucket take-over")
+        }
+        return findings
     }
 
     private enum Standing {
@@ -87,61 +105,19 @@ extension BucketService {
         }
         guard let old else {
             guard location.key == nil else { return location }
-            throw HoldfastError(.invalidArgument, "A bucket is always encrypted, so it needs a key.")
+            throw HoldfastError(.invalidArgument, "A bucket is always encrypted, so it needs a key: --key FILE")
         }
         try await fetchSecrets(of: old)
         let known = try await backups.secrets.all()[old.secrets.hex]
         if wish.isKeyNew || location.key == nil { location.key = known?.key }
-        if wish.takesOver, location.credentials == nil { location.credentials = known?.credentials }
+        if wish.takesOver || wish.needsRecords == true && location.url == old.url, location.credentials == nil {
+            location.credentials = known?.credentials
+        }
         guard location.key == nil else { return location }
         throw HoldfastError(
             .preconditionFailed,
             "This cluster has the bucket \(old.url), but not its key. Name the file with the key: --key FILE. To stop "
                 + "using that bucket instead, type: holdfast bucket leave")
-    }
-
-    /// Throws unless the place is empty, or is the cluster's bucket. Returns its highest claim.
-    private func requireFit(_ bucket: ChunkBucket, at url: String, for old: BucketRecord?) async throws(HoldfastError)
-        -> BucketClaim?
-    {
-        let taken = HoldfastError(
-            .alreadyExists, "\(url) holds the chunks or the backups of a cluster already. Choose an empty prefix.")
-        let other = HoldfastError(
-            .alreadyExists,
-            "The cluster has the bucket \(old?.url ?? "") already. Leave it first: holdfast bucket leave")
-        let highest: BucketClaim?
-        do throws(HoldfastError) {
-            highest = try await bucket.claims().max()
-        } catch {
-            guard error.code == .unauthenticated else { throw error }
-            guard let old else { throw taken }
-            guard old.url == url else { throw other }
-            throw HoldfastError(
-                .invalidArgument,
-                "This key does not open \(url). Name the key that 'bucket set' has printed: --key FILE")
-        }
-        guard let old else {
-            // A claim without progress is that of an attempt that has failed.
-            guard highest?.progress ?? 0 == 0, try await !bucket.isInUse else { throw taken }
-            return highest
-        }
-        // The bucket may have moved with all its objects.
-        guard old.url == url || highest.map({ ($0.era, $0.random) == (old.era, old.claim) || !old.isOwn }) == true
-        else {
-            throw other
-        }
-        // Without a claim, nothing would show that the key is wrong.
-        if highest == nil, old.objects > 0, try await backups.secrets.all()[old.secrets.hex] == nil {
-            try await requireKey(of: bucket, for: old)
-        }
-        return highest
-    }
-
-    private func requireKey(of bucket: ChunkBucket, for record: BucketRecord) async throws(HoldfastError) {
-        let row = try await node.chunks.keeper.readers.run { [node] () throws(HoldfastError) in
-            try node.chunks.keeper.rows { try record.page(from: .zero, limit: 1, in: $0).first }
-        }
-        if let row { _ = try await bucket.read(row.object) }
     }
 
     /// Marks the errors after which the bucket may have a claim with the caller's new key.
@@ -185,7 +161,9 @@ extension BucketService {
         try await changing.take(1)
         defer { changing.give(1) }
         // Only chunks with rows come back.
-        _ = try await adopt()
+        try await node.replica.barrier(deadline: .now() + .seconds(10))
+        let known = try record()
+        _ = try await node.answering { () throws(ReplicaCore.Refusal) in try await keeper.findLost(known) }
         guard let status = try await status(), let record = node.state.bucket, !record.isLeaving else {
             return _ = try record()
         }
@@ -207,30 +185,12 @@ extension BucketService {
         try await propose(.leave, of: record)
     }
 
-    /// Lists the bucket now, and reads all of it if that is asked for.
-    func check(readsAll: Bool) async throws(HoldfastError) -> BucketCheck {
-        try await node.replica.barrier(deadline: .now() + .seconds(10))
-        let record = try record()
-        guard record.takesChunks else {
-            throw HoldfastError(
-                .preconditionFailed,
-                "The cluster only reads its bucket now, so it does not check it. See: holdfast bucket status")
-        }
-        let findings = try await node.answering { () throws(ReplicaCore.Refusal) in
-            var findings = try await keeper.list(record)
-            if readsAll { findings.bad += try await keeper.readAll(record, isPaced: false) }
-            return findings
-        }
-        return BucketCheck(
-            objects: findings.objects, deletedObjects: findings.deleted, badObjects: findings.bad)
-    }
-
-    private func record() throws(HoldfastError) -> BucketRecord {
+    func record() throws(HoldfastError) -> BucketRecord {
         if let record = node.state.bucket { return record }
         throw HoldfastError(.notFound, "The cluster has no bucket, so every node holds everything.")
     }
 
-    private func propose(_ command: BucketCommand, of record: BucketRecord?) async throws(HoldfastError) {
+    func propose(_ command: BucketCommand, of record: BucketRecord?) async throws(HoldfastError) {
         let outcome = try await node.commands.propose(
             .bucket(record?.number ?? 0, command), deadline: .now() + .seconds(10))
         if case .refused(let refusal) = outcome { throw HoldfastError(refusal) }

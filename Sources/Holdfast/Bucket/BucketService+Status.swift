@@ -52,14 +52,27 @@ extension BucketService {
         if node.chunks.cache.bytes == nil, node.state.members.everyone.count == 1 { try await node.chunks.cache.look() }
         let (reports, waiting) = (await reports(), try await waitingBytes())
         guard let record = node.state.bucket else { return nil }
-        return BucketStatus(
+        let ledger = try await node.answering { () throws(ReplicaCore.Refusal) in
+            try await node.read { try record.ledger(in: $0) }
+        }
+        var status = BucketStatus(
             url: record.url, isOwn: record.isOwn, isLeaving: record.isLeaving, objects: record.objects,
             bytes: record.rawBytes, storedBytes: record.storedBytes, waitingBytes: waiting,
             delayMilliseconds: settings.delayMilliseconds, badObjects: record.doubted,
             trouble: record.trouble.isEmpty ? nil : record.trouble,
             listedMilliseconds: record.listedAt == 0 ? nil : record.listedAt,
-            readRoundSeconds: max(record.storedBytes, record.objects << 18) / settings.readBytesPerSecond,
+            readRoundSeconds: settings.readPercent == 0
+                ? 0 : max(record.storedBytes, record.objects << 18) / settings.readBytesPerSecond,
             nodes: node.state.members.everyone.map { reports[$0]?.node ?? BucketStatus.Node(id: $0, answers: false) })
+        (status.markedObjects, status.markedBytes) = record.isOwn ? (ledger.markedObjects, ledger.markedBytes) : (0, 0)
+        (status.graceMilliseconds, status.scrubPercent) = (settings.graceMilliseconds, settings.readPercent)
+        status.scrubBytesPerMonth = settings.scrubBytesPerMonth(of: record.storedBytes + waiting)
+        status.scrubBytesPerMonthAtTerabyte = settings.scrubBytesPerMonth(of: 1_000_000_000_000)
+        status.holds = ledger.renewal.others.map {
+            BucketStatus.Hold(id: BucketHold.label($0.id), isSilent: $0.isSilent(at: ledger.clock))
+        }
+        if case .failure(let error) = renewal { status.holdTrouble = error.message }
+        return status
     }
 
     /// The bytes of the chunks that the bucket lacks. After a limit, whole versions count without a look.
@@ -89,7 +102,29 @@ extension BucketService {
                 }
             }
         }
-        return sum
+        // A version also waits for its record.
+        let versions = node.state.bucket?.takesChunks == true ? uploads.count { $0.revision != nil } : 0
+        return max(sum, UInt64(versions) * Self.recordBytesMin)
+    }
+
+    private static let recordBytesMin: UInt64 = 500
+
+    /// What the leader's last renewal of its hold has shown.
+    var holdConditions: [Condition] {
+        guard let record = node.state.bucket else { return [] }
+        switch renewal {
+        case .success(let ledger) where ledger.renewal.others.contains { !$0.isSilent(at: ledger.clock) }:
+            let text =
+                "Another cluster uses this bucket too, such as a clone or a restored copy. Nothing is deleted there that "
+                + "either may need."
+            return [Condition(.bucketShared, node: nil, text, "holdfast bucket status")]
+        case .failure(let error)
+        where record.trouble.isEmpty && readTrouble == nil && (record.isOwn || record.objects > 0):
+            let text =
+                "The leader cannot renew its hold in the bucket, so another cluster may delete what this one needs. "
+            return [Condition(.bucketNotHeld, node: nil, text + error.message, "holdfast bucket status")]
+        default: return []
+        }
     }
 
     /// What is wrong with the bucket. Only the leader speaks for the cluster.
@@ -125,9 +160,9 @@ extension BucketService {
         } else if !record.isOwn {
             add(
                 .bucketReadOnly,
-                "This cluster was restored, recovered, copied or replaced, so it only reads its bucket. New models stay on "
+                "This cluster only reads its bucket, because it is a copy or another one owns it. New models stay on "
                     + "its disks.")
         }
-        return found
+        return found + holdConditions
     }
 }

@@ -14,6 +14,8 @@ final class BucketService: Sendable {
         var broughtBack: [UInt64]?
         /// Why some chunks have not come back.
         var obstacle: String?
+        /// How the last renewal of the hold went, with the term and the secrets that it had.
+        var renewal: (term: UInt64?, secrets: Identifier?, result: Result<BucketLedger, ReplicaCore.Refusal>)?
     }
 
     let node: NodeServices
@@ -33,11 +35,7 @@ final class BucketService: Sendable {
         configuration: NodeConfiguration
     ) {
         (self.node, self.link, self.peers, self.backups, self.space) = (node, link, peers, backups, space)
-        var settings = BucketSettings()
-        settings.delayMilliseconds = UInt64(configuration.bucketDelayMilliseconds)
-        settings.checkMilliseconds = UInt64(max(configuration.scrubMilliseconds, 1))
-        settings.readBytesPerSecond = UInt64(configuration.bucketScrubBytesPerSecond)
-        (self.settings, cacheBytes) = (settings, configuration.cacheBytes)
+        (settings, cacheBytes) = (BucketSettings(configuration), configuration.cacheBytes)
     }
 
     var keeper: BucketKeeper<BucketService> { BucketKeeper(at: self, settings: settings) }
@@ -47,6 +45,7 @@ final class BucketService: Sendable {
         await withDiscardingTaskGroup { group in
             group.addTask { await self.keeper.run() }
             group.addTask { await self.keepBringingBack() }
+            group.addTask { await self.handOverWhileCutOff() }
             group.addTask { while await self.node.sleeps(.seconds(1)) { self.jobs.review(leads: self.node.leads) } }
             await keepLinked()
         }
@@ -76,6 +75,39 @@ final class BucketService: Sendable {
     /// Asks the other members for the key and the credentials, unless this node has them.
     func fetchSecrets(of record: BucketRecord) async throws(HoldfastError) {
         if try await link.opened(record) == nil { _ = try await backups.secrets.fetch(record.secrets) }
+    }
+
+    /// How this leader's last renewal of its hold went; nil before the first one.
+    var renewal: Result<BucketLedger, ReplicaCore.Refusal>? {
+        guard let last = state.withLock({ $0.renewal }), node.leads else { return nil }
+        return last.term == node.ledTerm && last.secrets == node.state.bucket?.secrets ? last.result : nil
+    }
+
+    /// Gives the leadership to a voter that reaches the bucket, while this node does not.
+    private func handOverWhileCutOff() async {
+        var pause = Duration.seconds(2)
+        while await node.sleeps(exchange(&pause, with: .seconds(2))) {
+            guard case .failure(let reason) = renewal, let record = node.state.bucket,
+                node.state.automation.pause == nil
+            else { continue }
+            for voter in node.state.members.voters where voter != node.commands.node && node.state.isComplete(voter) {
+                do throws(HoldfastError) {
+                    _ = try await peers.ask(
+                        voter, BucketRequests.visit, SecretsName(id: record.secrets), deadline: .now() + .seconds(5))
+                    // An outage for all nodes may just have ended.
+                    if reason.code != .permissionDenied, (try? await link.open(record).claims()) != nil { break }
+                    try await node.replica.ask { .transfer($0, to: voter) }
+                    node.log(
+                        .warning, "Node \(voter) leads now, because this node cannot use the bucket.",
+                        ["reason": reason.message])
+                    // If no node may write there, the leadership must not go round quickly.
+                    pause = .seconds((try? await link.open(record).claims()) == nil ? 10 : 3_600)
+                    break
+                } catch {
+                    node.log(.debug, "Node \(voter) cannot take over for the bucket.", ["reason": error.message])
+                }
+            }
+        }
     }
 
     // MARK: Copies
@@ -164,47 +196,38 @@ extension BucketService: BucketServices {
     func hasEverything(_ member: UInt64, leaving: [UInt64]) async -> Bool {
         await report(of: member)?.broughtBack == leaving
     }
+
+    func backups(lacking versions: [StoredVersion]) async -> [[String]] {
+        do throws(HoldfastError) {
+            return try await backups.backups(lacking: versions)
+        } catch {
+            node.log(.warning, "The leader cannot tell which backups need the bucket.", ["reason": error.message])
+            return versions.map { _ in ["(unknown: a repository cannot be read)"] }
+        }
+    }
+
+    func noteRenewal(_ result: Result<BucketLedger, ReplicaCore.Refusal>, of record: BucketRecord) {
+        state.withLock { $0.renewal = (node.ledTerm, record.secrets, result) }
+    }
 }
 
-/// The bucket as `BucketKeeper` uses it: the bytes of chunks come from the members' disks.
-private struct LeadersBucket: OpenBucket {
-    let bucket: ChunkBucket
-    let node: NodeServices
-
-    func name(of object: BucketObject) -> String { bucket.name(of: object) }
-    func name(of claim: BucketClaim) -> String { bucket.name(of: claim) }
-
-    func claims() async throws(ReplicaCore.Refusal) -> [BucketClaim] { try await node.refusing(bucket.claims) }
-
-    func put(_ claim: BucketClaim) async throws(ReplicaCore.Refusal) {
-        try await node.refusing { () throws(HoldfastError) in try await bucket.put(claim) }
+extension BucketSettings {
+    init(_ configuration: NodeConfiguration) {
+        self.init()
+        delayMilliseconds = UInt64(clamping: configuration.bucketDelayMilliseconds)
+        checkMilliseconds = UInt64(max(configuration.scrubMilliseconds, 1))
+        readBytesPerSecond = UInt64(max(configuration.bucketScrubBytesPerSecond, 1))
+        readPercent =
+            configuration.bucketScrubBytesPerSecond > 0 ? UInt64(clamping: configuration.bucketScrubPercent) : 0
+        graceMilliseconds = UInt64(clamping: configuration.bucketGraceMilliseconds)
+        graceMillisecondsMax = UInt64(clamping: configuration.bucketGraceMillisecondsMax)
+        holds = configuration.holdsBucket
     }
 
-    func store(_ object: BucketObject) async throws(ReplicaCore.Refusal) -> BucketRow? {
-        try await node.refusing { () throws(HoldfastError) in
-            guard let bytes = try await node.chunks.obtain(object.chunk) else { return nil }
-            return try await bucket.store(bytes, as: object)
-        }
-    }
-
-    func row(of object: BucketObject) async throws(ReplicaCore.Refusal) -> BucketRow? {
-        do throws(ReplicaCore.Refusal) {
-            return try await node.refusing { () throws(HoldfastError) in try await bucket.row(of: object) }
-        } catch {
-            guard error.code == .notFound else { throw error }
-            return nil
-        }
-    }
-
-    func objects(of chunk: ChunkID) async throws(ReplicaCore.Refusal) -> [BucketObject] {
-        try await node.refusing { () throws(HoldfastError) in try await bucket.objects(of: chunk) }
-    }
-
-    func list(_ part: BucketPart?) async throws(ReplicaCore.Refusal) -> [ListedObject] {
-        try await node.refusing { () throws(HoldfastError) in try await bucket.list(part) }
-    }
-
-    func delete(_ names: [String]) async throws(ReplicaCore.Refusal) {
-        try await node.refusing { () throws(HoldfastError) in try await bucket.vault.delete(names) }
+    /// What the regular check downloads in 30 days, from a bucket of this size.
+    func scrubBytesPerMonth(of bytes: UInt64) -> UInt64 {
+        let round = Double(bytes) * Double(readPercent) / 100
+        let seconds = round / Double(readBytesPerSecond) + Double(checkMilliseconds) / 1_000
+        return UInt64(min(round * 30 * 86_400 / seconds, 1e19))
     }
 }

@@ -60,13 +60,15 @@ struct ConditionFacts: Sendable {
         case bucketDamaged = "bucket-damaged"
         case bucketReadOnly = "bucket-read-only"
         case bucketLeaving = "bucket-leaving"
+        case bucketShared = "bucket-shared"
+        case bucketNotHeld = "bucket-not-held"
 
         var severity: Condition.Severity {
             switch self {
             case .renewalFailed: .warning
             case .automationPaused, .bucketLeaving: .info
             case .bucketUnavailable: .critical
-            case .bucketDamaged, .bucketReadOnly: .warning
+            case .bucketDamaged, .bucketReadOnly, .bucketShared, .bucketNotHeld: .warning
             case .diskFull, .historiesDiffer, .noLeader, .quarantined, .siteFenced, .sitesDiverged, .standbyStuck,
                 .quorumDiskFull, .addressClaimed, .oldDisk, .noQuorum, .siteReplaced, .linkBroken, .versionLost:
                 .critical

@@ -8,6 +8,7 @@ extension HoldfastNode {
     ) async throws(HoldfastError) -> Value {
         var configuration = NodeConfiguration(.local(directory: directory))
         configuration.rowCacheBytes = 4 << 20
+        configuration.holdsBucket = false
         // The lines of the copy would look like an election of this node. What goes wrong is in the result.
         let node = try HoldfastNode(configuration, logger: Logger(label: "drill") { _ in SwiftLogNoOpLogHandler() })
         try await node.start()

@@ -73,6 +73,10 @@ public struct NodeConfiguration: Sendable {
     public var bucketDelayMilliseconds = 600_000
     /// Bytes a second that the regular check reads from the bucket. The leader's setting counts.
     public var bucketScrubBytesPerSecond = 4 << 20
+    /// The share of the objects that the regular check reads, drawn at random. 0 turns it off, as a rate of 0 does.
+    public var bucketScrubPercent = 100
+    /// False for the copy that a drill makes. It writes no hold into the bucket.
+    var holdsBucket = true
     /// How long the objects of a freed version stay in the bucket, and how long a silent cluster's hold lasts. The
     /// leader's setting counts.
     public var bucketGraceMilliseconds = 7 * 86_400_000
@@ -173,10 +177,13 @@ public struct NodeConfiguration: Sendable {
             throw HoldfastError(
                 .invalidArgument, "bucketGraceMilliseconds and bucketGraceMillisecondsMax must be more than 0.")
         }
-        guard cacheBytes ?? 1 > 0, bucketDelayMilliseconds > 0, bucketScrubBytesPerSecond > 0 else {
+        guard cacheBytes ?? 1 > 0, bucketDelayMilliseconds > 0, bucketScrubBytesPerSecond >= 0,
+            (0...100).contains(bucketScrubPercent)
+        else {
             throw HoldfastError(
                 .invalidArgument,
-                "cacheBytes, bucketDelayMilliseconds and bucketScrubBytesPerSecond must be more than 0.")
+                "cacheBytes and bucketDelayMilliseconds must be more than 0, bucketScrubBytesPerSecond at least 0, and "
+                    + "bucketScrubPercent from 0 to 100.")
         }
     }
 

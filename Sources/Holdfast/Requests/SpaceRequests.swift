@@ -28,6 +28,7 @@ enum SpaceRequests {
                     NIODeadline.now()
                     + min(CostQuestion.timeMax, .nanoseconds((call.deadline - .now()).nanoseconds / 2))
                 var answer = CostAnswer(bytes: [], hasSecondSite: call.parts.state.now.site.peer != nil)
+                answer.hasBucket = call.parts.state.now.replicated.bucket != nil
                 for group in asked.groups {
                     let bytes = try await call.parts.chunks.keeper.ownBytes(
                         of: group.name, group.versions, isNow: asked.isNow, for: call.gate.rights, deadline: deadline)
@@ -90,6 +91,7 @@ struct CostAnswer: Codable, Sendable {
     /// For the first groups; for all, unless the time ran out.
     var bytes: [UInt64]
     var hasSecondSite: Bool
+    var hasBucket: Bool?
 }
 
 struct NodeNeeds: Codable, Sendable {

@@ -7,7 +7,7 @@ struct BucketCommand: AsyncParsableCommand {
         commandName: "bucket",
         abstract: "Keep more models than one disk holds, in an S3 bucket.",
         discussion: "Example:\n  holdfast bucket status",
-        subcommands: [SetVerb.self, Status.self, Check.self, Leave.self, TakeOver.self])
+        subcommands: [SetVerb.self, Status.self, Check.self, Purge.self, Leave.self, TakeOver.self, Import.self])
 
     /// `bucket set URL`.
     struct SetVerb: AsyncParsableCommand {
@@ -16,7 +16,8 @@ struct BucketCommand: AsyncParsableCommand {
             abstract: "Move the models to a bucket. The disks become a cache.",
             discussion: """
                 The URL names an empty prefix. The credentials are as for 'backup init'. To replace them, run this \
-                again. A node drops nothing until it has --cache-bytes.
+                again. A node drops nothing until it has --cache-bytes. With --key, the URL may name \
+                another cluster's bucket, which this one then only reads.
 
                 The command prints the key once. Nobody can read the bucket without it.
 
@@ -28,6 +29,8 @@ struct BucketCommand: AsyncParsableCommand {
         var url: String
         @Option(help: BucketCommand.keyHelp, completion: .file())
         var key: String?
+        @Flag(help: "Move even to a place that lacks some of the cluster's objects.")
+        var force = false
         @OptionGroup(title: "Global options")
         var global: GlobalOptions
 
@@ -35,19 +38,17 @@ struct BucketCommand: AsyncParsableCommand {
             var url: String
             var key: String?
             var findings: [String]
+            var scrubBytesPerMonth: UInt64?
         }
 
         func run() async throws {
-            guard url.hasPrefix("s3://") else {
-                throw Failure.usage("This is not the address of a bucket. Write s3://BUCKET/PREFIX?endpoint=URL.")
-            }
             var location = try BucketCommand.location(url, key: key)
             let newKey = key == nil ? BackupLocation.newKey() : nil
             location.key = location.key ?? newKey
             let setup: BucketSetup
             do {
                 setup = try await global.withStore(showing: "bucket set") { [location] store, _ in
-                    try await store.setBucket(location, isKeyNew: newKey != nil)
+                    try await store.setBucket(location, isKeyNew: newKey != nil, force: force)
                 }
             } catch let error as HoldfastError where error.details[Store.mayHaveKeyDetail] != nil {
                 if let newKey {
@@ -55,9 +56,12 @@ struct BucketCommand: AsyncParsableCommand {
                 }
                 throw error
             }
-            let document = Document(url: setup.url, key: setup.hasSentKey ? newKey : nil, findings: setup.findings)
+            let document = Document(
+                url: setup.url, key: setup.hasSentKey ? newKey : nil, findings: setup.findings,
+                scrubBytesPerMonth: setup.status?.scrubBytesPerMonth)
             if global.json { return StandardOutput.json(document) }
-            Report.print(["The bucket is set."] + setup.findings.map { "- " + $0 })
+            Report.print(
+                ["The bucket is set."] + (setup.findings + (setup.status?.scrubSentences ?? [])).map { "- " + $0 })
             if let key = document.key {
                 Report.print([
                     "", "This is the key. It is printed only now, and nobody can read the bucket without it.", "",
@@ -96,9 +100,9 @@ struct BucketCommand: AsyncParsableCommand {
     /// `bucket check`.
     struct Check: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Look for missing and damaged objects, and delete unused ones.",
+            abstract: "Look for bad objects, and erase what 'delete --now' has freed.",
             discussion: """
-                The leader does the same every week. The status is 1 if an object is bad.
+                The leader looks every week too, but erases nothing early. The status is 1 if an object is bad.
 
                 Example:
                   holdfast bucket check --all
@@ -117,13 +121,14 @@ struct BucketCommand: AsyncParsableCommand {
                 StandardOutput.json(found)
             } else {
                 let checked = "\(all ? "Read" : "Listed") \(Report.count(found.objects, "object"))"
-                Report.print([
-                    "\(checked), and deleted \(found.deletedObjects) left over from freed versions or interrupted uploads.",
-                    found.badObjects == 0
-                        ? "Nothing is wrong."
-                        : "FAILED: Missing, damaged or archived: \(found.badObjects). The leader stores again what a node "
-                            + "or the other site has. See what is left with: holdfast status",
-                ])
+                Report.print(
+                    [
+                        "\(checked), and deleted \(found.deletedObjects) of versions that 'delete --now' has freed.",
+                        found.badObjects == 0
+                            ? "Nothing is wrong."
+                            : "FAILED: Missing, damaged or archived: \(found.badObjects). The leader stores again what a node "
+                                + "or the other site has. See what is left with: holdfast status",
+                    ] + (found.findings ?? []))
             }
             if found.badObjects > 0 { throw ExitCode(ExitStatus.failed) }
         }
@@ -179,8 +184,8 @@ struct BucketCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Let a restored, recovered or copied cluster write to its bucket.",
             discussion: """
-                Do this only if the former cluster is gone for good. This cluster then deletes every object that it \
-                does not need, so the former one loses its models. A restored cluster needs the key and the credentials.
+                It deletes nothing. If the former owner still runs, it only reads from then on. A restored cluster \
+                needs the key and the credentials.
 
                 Example:
                   holdfast bucket take-over --key bucket.key
@@ -188,26 +193,40 @@ struct BucketCommand: AsyncParsableCommand {
 
         @Option(help: BucketCommand.keyHelp, completion: .file())
         var key: String?
+        @Flag(help: "Do not ask. Without a terminal, it never asks.")
+        var yes = false
         @OptionGroup(title: "Global options")
         var global: GlobalOptions
 
+        private static let change =
+            "It stores its new models there. The former owner only reads, and keeps its new models on its disks. "
+            + "Nothing is deleted."
+
         func run() async throws {
+            guard let status = try await global.withStore({ try await $0.bucketStatus() }) else {
+                throw HoldfastError(.notFound, "The cluster has no bucket, so every node holds everything.")
+            }
+            let location = try BucketCommand.location(status.url, key: key)
+            if !yes, Input.isTerminal {
+                StandardError.text("This cluster becomes the owner of \(status.url). \(Self.change)")
+                for line in status.holdSentences { StandardError.text(line) }
+                guard Input.isConfirmed() else { throw HoldfastError(.preconditionFailed, "Nothing has changed.") }
+            }
             let setup = try await global.withStore(showing: "bucket take-over") { store, _ in
-                guard let url = try await store.bucketStatus()?.url else {
-                    throw HoldfastError(
-                        .notFound, "The cluster has no bucket, so every node holds everything.")
-                }
-                return try await store.takeOverBucket(try BucketCommand.location(url, key: key))
+                try await store.takeOverBucket(location)
             }
             if global.json { return StandardOutput.json(["url": setup.url]) }
-            Report.print(["This cluster owns \(setup.url) now."] + setup.findings.map { "- " + $0 })
+            Report.print(["This cluster owns \(setup.url) now.", Self.change] + setup.findings.map { "- " + $0 })
         }
     }
 
-    private static let keyHelp = ArgumentHelp(
+    static let keyHelp = ArgumentHelp(
         "The key that 'bucket set' has printed, or your own from age-keygen.", valueName: "file")
 
-    private static func location(_ url: String, key: String?) throws -> BackupLocation {
+    static func location(_ url: String, key: String?) throws -> BackupLocation {
+        guard url.hasPrefix("s3://") else {
+            throw Failure.usage("This is not the address of a bucket. Write s3://BUCKET/PREFIX?endpoint=URL.")
+        }
         var options = try RepositoryOptions.parse([])
         options.key = key
         return try options.location(url)

@@ -10,8 +10,14 @@ extension BucketStatus {
         let delay = Units.span(seconds: delayMilliseconds / 1_000)
         let when = isOwn && !isLeaving ? "; a version goes after \(delay), or when a cache needs the room" : ""
         lines.append("waiting  " + (waitingBytes == 0 ? "nothing" : Units.bytes(waitingBytes) + when))
+        if let markedBytes, let graceMilliseconds, isOwn {
+            let grace = Units.span(seconds: graceMilliseconds / 1_000)
+            let text = "\(Units.bytes(markedBytes)) wait for deletion: for \(grace), or longer for a backup or a hold"
+            lines.append("marked   " + (markedBytes == 0 ? "nothing" : text))
+        }
         let listed = listedMilliseconds.map { "at \(Units.time(milliseconds: $0))" } ?? "not yet"
-        lines.append("checked  \(listed); to read all takes \(Units.age(seconds: Double(readRoundSeconds)))")
+        let round = "to read all takes \(Units.age(seconds: Double(readRoundSeconds)))"
+        lines.append("checked  \(listed); \(scrubPercent == 0 ? "the scrub is turned off" : round)")
         var table = Table([
             ("NODE", .right), ("CACHE", .right), ("LIMIT", .right), ("READS", .right), ("FROM CACHE", .right),
         ])
@@ -32,8 +38,29 @@ extension BucketStatus {
         }
     }
 
+    /// What the regular check costs.
+    var scrubSentences: [String] {
+        guard isOwn, let now = scrubBytesPerMonth, let later = scrubBytesPerMonthAtTerabyte else { return [] }
+        guard scrubPercent != 0 else { return ["The scrub is turned off, so it downloads 0 B a month."] }
+        return [
+            "The scrub downloads \(Units.bytes(now)) a month for today's models, and \(Units.bytes(later)) a month for 1 TB. "
+                + "If traffic costs money, lower the nodes' bucketScrubPercent; 0 turns the scrub off."
+        ]
+    }
+
+    var holdSentences: [String] {
+        (holds ?? []).map { hold in
+            guard hold.isSilent else { return "WARNING: Another cluster uses the bucket too. Its hold is \(hold.id)." }
+            return "The hold \(hold.id) of another cluster is silent, and ends after the grace period."
+                + (isOwn ? " If that cluster is gone for good, type: holdfast bucket purge --hold \(hold.id)" : "")
+        }
+    }
+
     private var advice: [String] {
-        var lines: [String] = []
+        var lines = holdSentences
+        if let holdTrouble, trouble == nil, obstacles.isEmpty {
+            lines.append("WARNING: The leader cannot renew its hold. \(holdTrouble)")
+        }
         if let trouble { lines.append("WARNING: The leader cannot store chunks. \(trouble)") }
         lines += obstacles.filter { obstacle in trouble.map { !obstacle.hasSuffix($0) } ?? true }.map {
             "WARNING: " + $0
@@ -46,8 +73,8 @@ extension BucketStatus {
             lines.append("The cluster is leaving the bucket. Every node fetches all models.")
         } else if !isOwn {
             lines.append(
-                "This cluster only reads the bucket, because it was restored, recovered, copied or replaced. If the "
-                    + "former owner is gone for good, type: holdfast bucket take-over")
+                "This cluster only reads the bucket, because it is a copy, or another cluster has taken over. If "
+                    + "that owner is gone for good, type: holdfast bucket take-over")
         } else if nodes.contains(where: { $0.answers && $0.cacheBytesMax == nil }) {
             lines.append("A node without a limit drops nothing. Start it with --cache-bytes SIZE.")
         }

@@ -60,7 +60,7 @@ struct RecoverVerb: AsyncParsableCommand {
             try await HoldfastNode.survey(directory: data, logger: logger)
         }
         StandardError.text(Report.fitted(Self.warning(survivor)))
-        guard yes || confirmed() else {
+        guard yes || Input.isConfirmed() else {
             throw HoldfastError(
                 .preconditionFailed,
                 "Nothing was changed, because you did not confirm. Answer yes, or add --yes.")
@@ -140,13 +140,5 @@ struct RecoverVerb: AsyncParsableCommand {
                     + survivor.otherSite.joined(separator: ","))
         }
         return lines
-    }
-
-    /// Asks on standard error and reads one line of standard input.
-    private func confirmed() -> Bool {
-        StandardError.write("Type yes to go on: ")
-        let answer = readLine(strippingNewline: true)
-        if answer == nil { StandardError.write("\n") }
-        return answer == "yes"
     }
 }

@@ -97,6 +97,8 @@ struct DeletionDocument: Encodable {
     var bytes: UInt64?
     var freedAfterMilliseconds: UInt64?
     var secondSite: Bool
+    /// Absent without a bucket.
+    var bucket: Bool?
 
     init(_ deletion: ModelDeletion) {
         name = deletion.name
@@ -105,6 +107,7 @@ struct DeletionDocument: Encodable {
         bytes = deletion.bytes
         freedAfterMilliseconds = deletion.freedAfterMilliseconds
         secondSite = deletion.hasSecondSite
+        bucket = deletion.hasBucket ? true : nil
     }
 }
 
@@ -123,6 +126,11 @@ extension ModelDeletion {
                 : "Each node frees \(bytes.map(Units.bytes) ?? "the bytes") \(when).")
         if hasSecondSite { StandardOutput.line("The second site deletes its copy too, once it has caught up.") }
         StandardOutput.line("Copies remain in backups, saved snapshots and pulled directories.")
+        if hasBucket {
+            let step = (["holdfast bucket check"] + GlobalOptions.placeWords(in: CommandLine.arguments).map(Shell.word))
+            let advice = freedAfterMilliseconds == nil ? " Erase them now with: \(step.joined(separator: " "))" : ""
+            StandardOutput.line("The bucket keeps freed bytes for its grace period." + advice)
+        }
         guard freedAfterMilliseconds != nil else { return }
         let target = versions.count == 1 ? "\(name)@\(versions[0])" : name
         let rest = [target] + GlobalOptions.placeWords(in: CommandLine.arguments)

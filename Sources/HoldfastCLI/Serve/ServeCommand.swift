@@ -65,6 +65,8 @@ struct ServeCommand: AsyncParsableCommand {
     var bucketGraceMillisecondsMax: String?
     @Option(help: ArgumentHelp("How fast the regular check reads the bucket.", valueName: "n", visibility: .hidden))
     var bucketScrubBytesPerSecond: String?
+    @Option(help: ArgumentHelp("How many percent of it the check reads.", valueName: "n", visibility: .hidden))
+    var bucketScrubPercent: String?
     @Flag(help: "Suspend tokens that act as if they were stolen.")
     var autoSuspend = false
     @Option(
@@ -176,6 +178,7 @@ struct ServeCommand: AsyncParsableCommand {
         flags[.bucketGraceMilliseconds] = bucketGraceMilliseconds
         flags[.bucketGraceMillisecondsMax] = bucketGraceMillisecondsMax
         flags[.bucketScrubBytesPerSecond] = bucketScrubBytesPerSecond
+        flags[.bucketScrubPercent] = bucketScrubPercent
         flags[.alertCommand] = alertCommand
         flags[.listen] = listen
         flags[.advertise] = advertise

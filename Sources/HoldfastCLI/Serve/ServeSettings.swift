@@ -16,7 +16,7 @@ struct ServeSettings {
         case alertCommand, joinToken, certificateMilliseconds, certificateNames
         case scrubMilliseconds, scrubBytesPerSecond, autoSuspend, chunkForm
         case cacheBytes, bucketDelayMilliseconds, bucketScrubBytesPerSecond
-        case bucketGraceMilliseconds, bucketGraceMillisecondsMax
+        case bucketScrubPercent, bucketGraceMilliseconds, bucketGraceMillisecondsMax
         case slowLearningMilliseconds, slowSampleMilliseconds
         case featureVersionMax, logLevel
 
@@ -110,6 +110,7 @@ struct ServeSettings {
         try set(.bucketGraceMilliseconds, &configuration.bucketGraceMilliseconds)
         try set(.bucketGraceMillisecondsMax, &configuration.bucketGraceMillisecondsMax)
         try set(.bucketScrubBytesPerSecond, &configuration.bucketScrubBytesPerSecond)
+        try set(.bucketScrubPercent, &configuration.bucketScrubPercent)
         if let text = values[.alertCommand]?.text, !text.isEmpty {
             let command = AlertCommand(text: text)
             configuration.onConditionChange = { try await command.send($0, of: $1) }
@@ -152,12 +153,15 @@ struct ServeSettings {
                 Units.milliseconds(in: value.text)
             } else if name.rawValue.hasSuffix("BytesPerSecond") {
                 Units.bytesPerSecond(in: value.text)
+            } else if name == .bucketScrubPercent, value.text.hasSuffix("%") {
+                UInt64(value.text.dropLast().filter { $0 != " " })
             } else {
                 name.rawValue.contains("Bytes") ? Units.bytes(in: value.text) : nil
             }
-        guard let number = Int(value.text) ?? withUnit.flatMap({ Int(exactly: $0) }), number > 0 else {
+        let least = [.bucketScrubBytesPerSecond, .bucketScrubPercent].contains(name) ? 0 : 1
+        guard let number = Int(value.text) ?? withUnit.flatMap({ Int(exactly: $0) }), number >= least else {
             let size = name.rawValue.contains("Bytes") ? " A size may have a unit, as in 500MB or 1.5GB." : ""
-            throw .usage("\(value.origin) is '\(value.text)'. It must be a whole number of 1 or more.\(size)")
+            throw .usage("\(value.origin) is '\(value.text)'. It must be a whole number of \(least) or more.\(size)")
         }
         return number
     }

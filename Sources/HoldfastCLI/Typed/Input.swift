@@ -51,3 +51,15 @@ enum Input {
         return bytes
     }
 }
+
+extension Input {
+    static var isTerminal: Bool { isatty(STDIN_FILENO) == 1 }
+
+    /// Asks on standard error and reads one line of standard input.
+    static func isConfirmed() -> Bool {
+        StandardError.write("Type yes to go on: ")
+        let answer = readLine(strippingNewline: true)
+        if answer == nil { StandardError.write("\n") }
+        return answer == "yes"
+    }
+}

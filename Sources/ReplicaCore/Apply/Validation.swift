@@ -25,7 +25,7 @@ extension Command {
             return nil
         case .uploadReserve, .uploadReceived: return nil
         case .quota(let quota): return quota.refusal
-        case .publish(let publication):
+        case .publish(let publication), .bucket(_, .revive(let publication, _)):
             if publication.durableOn.count > Limits.membersMax {
                 return Refusal(.invalidArgument, "\(publication.durableOn.count) receipts; a cluster is smaller")
             }

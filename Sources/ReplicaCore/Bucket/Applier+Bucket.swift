@@ -2,21 +2,28 @@
 //
 // Invariants:
 // 1. A row goes only if nothing names its chunk, or if a row with a newer object takes its place.
-// 2. An object gets a row at most once, and only in its own generation. So an object that has lost its row, and an
-//    object of an older generation without a row, may be deleted at any time. The exception: an inherited object may
-//    get a row while the record is adopting.
+// 2. An object of this owner gets a row at most once, and only while its mark is pending. No object has both a row and
+//    a mark. So a late deletion hits no object for which a node has given up its copy.
 // 3. While an upload is marked as whole, the row of each of its chunks counts.
 extension Applier {
     mutating func perform(
         _ command: BucketCommand, of number: UInt64, _ group: inout ApplyGroup
     ) throws(RowError) -> Outcome {
-        guard featureVersion >= FeatureVersion.fourth else { return .refused(.needsUpgrade("A bucket")) }
-        if bucket == nil, number == 0, case .set(let url, let secrets, .some) = command {
+        guard featureVersion >= command.featureVersion else {
+            return .refused(.needsUpgrade("A bucket", to: command.featureVersion))
+        }
+        switch (bucket, number, command) {
+        case (nil, 0, .set(let url, let secrets, .some)), (nil, 0, .attach(let url, let secrets, _)):
             bucket = BucketRecord(
                 number: state.commands, url: url, secrets: secrets, claim: 0, generation: 0, listedAt: group.time,
                 readAt: group.time)
-        } else if bucket?.number != number {
-            return .refused(.bucketChanged)
+        default: guard bucket?.number == number else { return .refused(.bucketChanged) }
+        }
+        if case .revive(var publication, let time) = command {
+            guard bucket?.isLeaving == false else { return .refused(.bucketChanged) }
+            // Its chunks have rows, so they are safe at every member.
+            publication.durableOn = members.everyone.map { .init(node: $0, incarnation: .zero) }
+            if case .refused(let refusal) = try publish(publication, firstAt: time, &group) { return .refused(refusal) }
         }
         group.overlay.settle()
         guard var record = bucket, try change(&record, by: command, &group) else { return .refused(.bucketChanged) }
@@ -49,18 +56,54 @@ extension Applier {
                     record.listedAt = 0
                 }
                 (record.isOwn, record.claim, record.generation) = (true, claim.random, claim.era << 32)
+                try dropMarks(before: record, &group)
             }
+            if url != record.url { askForListing(&record) }
             (record.url, record.secrets, record.isLeaving) = (url, secrets, false)
             record.hurries += 1
             group.action = AuditAction(isTakeOver ? "bucket.take-over" : "bucket.set", url)
         case .disown(let claim):
             guard record.isOwn, claim == record.claim else { return false }
             record.disown(at: state.revision)
+            askForListing(&record)
+        case .attach(let url, let secrets, let era):
+            record.disown(at: state.revision)
+            (record.url, record.secrets, record.isLeaving, record.listedAt) = (url, secrets, false, 0)
+            record.generation = max(record.generation, era << 32, 1 << 32)
+            group.action = AuditAction("bucket.set", url, "for reading")
+        case .intend(let objects):
+            guard record.takesChunks, !objects.contains(where: { record.hasInherited($0.generation) }) else {
+                return false
+            }
+            for object in objects {
+                try changeMark(of: object, in: record, &group) {
+                    $0 = BucketMark(object: object, bytes: 0, since: $1, isPending: true)
+                }
+            }
+        case .keep(let rows):
+            guard record.takesChunks else { return false }
+            record.batches += 1
+            for row in rows { try keep(row, in: &record, &group) }
+        case .abandon(let objects):
+            guard record.isOwn else { return false }
+            for object in objects {
+                try changeMark(of: object, in: record, &group) { mark, _ in mark?.isPending = false }
+            }
+        case .unmark(let objects):
+            guard record.isOwn else { return false }
+            for object in objects { try changeMark(of: object, in: record, &group) { mark, _ in mark = nil } }
+        case .found(let rows):
+            for row in rows { try takeFound(row, into: &record, &group) }
+        case .hold(let clock, let renewal):
+            try changeLedger(of: record, &group) { ($0.clock, $0.renewal) = (max($0.clock, clock), renewal) }
+        case .revive:
+            record.inheritedThrough = state.revision
+            record.hurries += 1
+        case .purge(let names): group.action = AuditAction("bucket.purge", record.url, names)
         case .raise:
             guard record.takesChunks else { return false }
             record.generation += 1
         case .stored(let batch, let rows):
-            // Keeps (2).
             guard record.takesChunks, batch == record.batches else { return false }
             guard rows.allSatisfy({ $0.object.generation == record.generation }) else { return false }
             record.batches += 1
@@ -100,7 +143,6 @@ extension Applier {
             }
             (group.output.hasForgotten, group.output.hasDoubted) = (true, true)
         case .adopt(let losses, let rows):
-            // Keeps (2).
             guard record.isAdopting, !record.isLeaving, losses == record.losses,
                 rows.allSatisfy({ record.hasInherited($0.object.generation) })
             else { return false }
@@ -110,24 +152,54 @@ extension Applier {
             guard record.isAdopting, record.takesChunks, era == record.era, losses == record.losses else {
                 return false
             }
-            // The next listing deletes the inherited objects that the others have spared.
             (record.isAdopting, record.listedAt) = (false, 0)
         }
         return true
     }
 
-    /// An object that gets no row, or whose row is replaced, stays until the next listing.
-    private func take(_ row: BucketRow, into record: inout BucketRecord, _ group: inout ApplyGroup) throws(RowError) {
+    private func askForListing(_ record: inout BucketRecord) {
+        if featureVersion >= FeatureVersion.fifth { record.listedAt = 0 }
+    }
+
+    private func keep(_ row: BucketRow, in record: inout BucketRecord, _ group: inout ApplyGroup) throws(RowError) {
+        group.overlay.settle()
+        // Keeps (2).
+        guard try record.mark(of: row.object, in: group.overlay)?.isPending == true else { return }
+        guard try take(row, into: &record, &group) else { return try mark(row, in: record, &group) }
+        try changeMark(of: row.object, in: record, &group) { mark, _ in mark = nil }
+    }
+
+    private func takeFound(_ row: BucketRow, into record: inout BucketRecord, _ group: inout ApplyGroup)
+        throws(RowError)
+    {
+        group.overlay.settle()
+        // Keeps (2). A member that has fetched everything for a leaving would not know of a new row.
+        guard !record.isLeaving, record.hasInherited(row.object.generation), row.object.generation >> 32 < 1 << 30,
+            try record.mark(of: row.object, in: group.overlay) == nil, try take(row, into: &record, &group)
+        else { return }
+        // A take-over must begin an era that no object has.
+        if !record.isOwn { record.generation = max(record.generation, row.object.generation) }
+    }
+
+    /// Returns whether the object has got the row of its chunk. An own object that it replaces is marked.
+    @discardableResult
+    private func take(_ row: BucketRow, into record: inout BucketRecord, _ group: inout ApplyGroup) throws(RowError)
+        -> Bool
+    {
         let chunk = row.object.chunk
         group.overlay.settle()
-        guard !row.isDoubted, try Pins.isPinned(chunk, at: readPoint, rows: group.overlay) else { return }
+        guard !row.isDoubted, try Pins.isPinned(chunk, at: readPoint, rows: group.overlay) else { return false }
         if let old = try record.row(of: chunk, in: group.overlay) {
-            guard !record.counts(old, since: nil) else { return }
-            if record.hasInherited(row.object.generation), !record.mayReplaceByInherited(old) { return }
+            guard !record.counts(old, since: nil) else { return false }
+            let wasInherited = record.hasInherited(old.object.generation)
+            // An inherited object would not serve the newer versions of an own one.
+            if record.hasInherited(row.object.generation), !(old.isDoubted && wasInherited) { return false }
             record.subtract(old)
+            if !wasInherited { try mark(old, in: record, &group) }
         }
         record.add(row)
         group.overlay.put(RowKey.object(of: chunk, in: record.number), row.value)
+        return true
     }
 
     private func forget(_ chunk: ChunkID, in record: inout BucketRecord, _ group: inout ApplyGroup) throws(RowError) {
@@ -137,6 +209,7 @@ extension Applier {
         guard try !Pins.isPinned(chunk, at: readPoint, rows: group.overlay) else { return }
         record.subtract(row)
         group.overlay.delete(RowKey.object(of: chunk, in: record.number))
+        try mark(row, in: record, &group)
     }
 
     private func doubt(
@@ -147,6 +220,7 @@ extension Applier {
             return
         }
         row.isDoubted = true
+        askForListing(&record)
         record.doubted += 1
         record.losses += 1
         record.hurries += 1
@@ -157,7 +231,7 @@ extension Applier {
 
     private func unmarkOwners(of chunk: ChunkID, in record: BucketRecord, _ group: inout ApplyGroup) throws(RowError) {
         group.overlay.settle()
-        for mark in try record.marks(ofOwnersOf: chunk, in: group.overlay) { group.overlay.delete(mark) }
+        for key in try record.wholeKeys(ofOwnersOf: chunk, in: group.overlay) { group.overlay.delete(key) }
     }
 }
 

@@ -13,12 +13,13 @@ package struct BucketRecord: Sendable, Hashable {
     package var isLeaving = false
     /// The upper 32 bits are the era: the number of the cluster's claim. So no former owner ever reaches this number.
     package var generation: UInt64
-    /// The revision at which the cluster last stopped being the owner. Only older versions rely on inherited objects.
+    /// The members keep newer versions on their disks, even if inherited objects have the same chunks. No deletion
+    /// depends on it.
     package var inheritedThrough: UInt64 = 0
-    /// Whether those versions may need inherited objects that have no rows. No listing deletes one meanwhile.
-    package var isAdopting = false
+    /// Only the commands of feature version 4 read this.
+    var isAdopting = false
 
-    /// Counts the `stored` commands, the commands that took rows or doubted them, and the calls to store at once.
+    /// Counts the batches of puts, the commands that took rows or doubted them, and the calls to store at once.
     package var batches: UInt64 = 0
     package var losses: UInt64 = 0
     package var hurries: UInt64 = 0
@@ -31,7 +32,8 @@ package struct BucketRecord: Sendable, Hashable {
 
     /// Why the leader cannot store chunks; empty if it can.
     package var trouble = ""
-    /// When the bucket was last listed, and last read to its end: milliseconds since 1970.
+    /// When the bucket was last listed, and last read to its end: milliseconds since 1970. While `listedAt` is 0, a
+    /// listing is due, and nothing is evicted.
     package var listedAt: UInt64
     package var readAt: UInt64
     /// The chunk at which the reading of all objects goes on; zero if none is under way.

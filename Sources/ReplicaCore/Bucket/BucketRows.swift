@@ -43,9 +43,6 @@ extension BucketRecord {
         return isOwnObject || revision <= inheritedThrough
     }
 
-    /// Whether an adopted object may take the place of a row's. It would not serve the newer versions of an own one.
-    func mayReplaceByInherited(_ row: BucketRow) -> Bool { row.isDoubted && hasInherited(row.object.generation) }
-
     /// The row of a chunk, if it `counts`.
     package func countingRow(
         of chunk: ChunkID, since revision: UInt64?, in rows: borrowing some RowReader & ~Copyable
@@ -88,11 +85,6 @@ extension BucketRecord {
         return waiting + open.map { LiveUpload(id: $0.id, number: $0.number, time: $0.begun, bytes: $0.statedBytes) }
     }
 
-    /// The versions up to `inheritedThrough` that the bucket may not have whole.
-    func waitingHeirs(in rows: borrowing some RowReader & ~Copyable) throws(RowError) -> [LiveUpload] {
-        try waitingUploads(open: [], in: rows).filter { $0.revision ?? .max <= inheritedThrough }
-    }
-
     /// The rows of those chunks that nothing names any more.
     func unneeded(among chunks: [ChunkID], at point: ReadPoint, in rows: ErasedRows) throws(RowError) -> [BucketRow] {
         var found: [BucketRow] = []
@@ -105,16 +97,16 @@ extension BucketRecord {
         return found
     }
 
-    /// The rows to forget in the next piece of a dead upload's list, and where the next call goes on. Nil at the end.
+    /// The rows to forget in the next piece of a dead upload's list, with that piece. Nil at the end.
     func unneeded(
         from cursor: [UInt8], in rows: borrowing some RowReader & ~Copyable
-    ) throws(RowError) -> (rows: [BucketRow], next: [UInt8])? {
+    ) throws(RowError) -> (rows: [BucketRow], piece: ChunkList.Piece)? {
         try ErasedRows.with(rows) { rows throws(RowError) in
             let point = ReadPoint(try AppliedState(loading: rows))
             var cursor = cursor
             while let piece = try ChunkList.Piece(from: cursor, below: RowKey.chunkLists.below, in: rows) {
                 guard try Pins.isLive(piece.id, piece.number, at: point, rows: rows) else {
-                    return (try unneeded(among: piece.chunks(in: rows), at: point, in: rows), piece.key + [0])
+                    return (try unneeded(among: piece.chunks(in: rows), at: point, in: rows), piece)
                 }
                 cursor = RowKey.chunkList(piece.id, piece.number, from: .max)
             }
@@ -132,21 +124,26 @@ extension BucketRecord {
             guard let row = try row(of: chunk, in: rows) else { continue }
             subtract(row)
             batch.delete(RowKey.object(of: chunk, in: number))
-            marks.formUnion(try self.marks(ofOwnersOf: chunk, in: rows))
+            marks.formUnion(try wholeKeys(ofOwnersOf: chunk, in: rows))
         }
         for mark in marks { batch.delete(mark) }
         batch.put(RowKey.bucket, encoded())
     }
 
     /// The keys of the rows that would say that an upload with this chunk is whole.
-    func marks(ofOwnersOf chunk: ChunkID, in rows: borrowing some RowReader & ~Copyable) throws(RowError) -> [[UInt8]] {
+    func wholeKeys(ofOwnersOf chunk: ChunkID, in rows: borrowing some RowReader & ~Copyable) throws(RowError)
+        -> [[UInt8]]
+    {
         try Pins.owners(of: chunk, rows: rows).map { RowKey.wholeUpload($0, number: $1, in: number) }
     }
 
     /// Makes a copy of a cluster leave the original's bucket alone.
     static func disown(in rows: borrowing some RowReader & ~Copyable, into batch: inout WriteBatch) throws(RowError) {
         guard var record = try read(from: rows) else { return }
-        if record.isOwn { record.disown(at: try AppliedState(loading: rows).revision) }
+        record.disown(at: try AppliedState(loading: rows).revision)
+        record.listedAt = 0
+        // The holds that these rows call their own are the original's.
+        batch.delete(RowKey.ledger(ofBucket: record.number))
         batch.put(RowKey.bucket, record.encoded())
     }
 }

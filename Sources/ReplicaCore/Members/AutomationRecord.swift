@@ -46,10 +46,10 @@ extension ReplicatedState {
 
 extension Refusal {
     /// The refusal of something that not every member may know yet.
-    package static func needsUpgrade(_ what: String) -> Refusal {
+    package static func needsUpgrade(_ what: String, to version: UInt32 = FeatureVersion.fourth) -> Refusal {
         Refusal(
             .preconditionFailed,
-            "\(what) needs feature version \(FeatureVersion.fourth). Upgrade all nodes first: holdfast cluster status")
+            "\(what) needs feature version \(version). Upgrade all nodes first: holdfast cluster status")
     }
 }
 

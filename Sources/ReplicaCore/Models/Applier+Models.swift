@@ -1,6 +1,9 @@
 // Models: a version becomes visible when a quorum holds every byte, and stays as it is until it is deleted.
 extension Applier {
-    mutating func publish(_ wanted: Publication, _ group: inout ApplyGroup) throws(RowError) -> Outcome {
+    /// - Parameter time: when a version that comes back from a bucket was first published.
+    mutating func publish(
+        _ wanted: Publication, firstAt time: UInt64? = nil, _ group: inout ApplyGroup
+    ) throws(RowError) -> Outcome {
         guard let place = openPlace(of: wanted.upload) else { return try publishAgain(wanted, &group) }
         let upload = uploads[place]
         if let refusal = try refusal(of: wanted, from: upload, &group) { return .refused(refusal) }
@@ -58,7 +61,7 @@ extension Applier {
         uploads[place] = counted
         let record = ModelRecord(
             root: wanted.root, bytes: wanted.bytes, chunks: wanted.chunks, files: wanted.files, upload: upload.id,
-            uploadNumber: upload.number, time: group.time, notes: wanted.notes, marks: wanted.marks)
+            uploadNumber: upload.number, time: time ?? group.time, notes: wanted.notes, marks: wanted.marks)
         let model = try write(record, wanted.signed, wanted.name, version, &group)
         close(place, as: version, &group)
         try countInQuotas(model, &group)

@@ -96,6 +96,16 @@ package enum ModelReader {
             .isEmpty
     }
 
+    /// The version that an upload has brought, in whatever state it is now.
+    static func version<Rows: RowReader & ~Copyable>(
+        broughtBy id: UploadID, number: UInt64, rows: borrowing Rows
+    ) throws(RowError) -> StoredVersion? {
+        guard let upload = try rows.value(UploadRecord.self, at: RowKey.upload(id)), let label = upload.version,
+            let found = try version(upload.name, label, at: AppliedState(loading: rows).revision, rows: rows)
+        else { return nil }
+        return (found.record.upload, found.record.uploadNumber) == (id, number) ? found : nil
+    }
+
     /// One open upload.
     package static func upload<Rows: RowReader & ~Copyable>(
         _ id: UploadID,

@@ -12,6 +12,7 @@ enum RowKey {
     private static let orphanPinByte = UInt8(ascii: "O")
     private static let objectByte = UInt8(ascii: "b")
     private static let wholeUploadByte = UInt8(ascii: "B")
+    private static let markByte = UInt8(ascii: "d")
     private static let localByte = UInt8(ascii: "l")
 
     /// Bytes of the inverted revision that ends a version row's key.
@@ -207,9 +208,19 @@ enum RowKey {
         return row
     }
 
-    /// All rows of these two kinds.
+    /// The `BucketLedger`.
+    static func ledger(ofBucket number: UInt64) -> [UInt8] { numbered(markByte, number) }
+
+    /// What the keys of one owner's marks begin with.
+    static func marks(in bucket: UInt64, era: UInt64) -> [UInt8] {
+        var row = numbered(markByte, bucket)
+        row.appendBigEndian(era)
+        return row
+    }
+
+    /// All rows of these kinds.
     static func rows(ofBucket number: UInt64) -> [(from: [UInt8], below: [UInt8])] {
-        [objectByte, wholeUploadByte].map { (numbered($0, number), numbered($0, number + 1)) }
+        [objectByte, wholeUploadByte, markByte].map { (numbered($0, number), numbered($0, number + 1)) }
     }
 
     // MARK: the rest

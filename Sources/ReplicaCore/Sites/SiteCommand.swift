@@ -179,6 +179,7 @@ extension Command {
         case .put, .delete, .transaction, .compact, .uploadBegin, .uploadAdd, .uploadAbort, .publish, .deletion, .free,
             .alias:
             true
+        case .bucket(_, .revive): true
         case .audit, .automation, .bucket: false
         case .backup(let command): command.isWrite
         case .openSession, .closeSession, .lineage, .trust, .uploadExpire, .complete, .raiseFeatures, .site: false

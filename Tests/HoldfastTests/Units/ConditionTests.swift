@@ -63,7 +63,8 @@ import Transport
             "node-suspected", "node-slow", "link-slow", "cluster-slow", "disk-filling", "memory-high",
             "open-files-high",
             "token-ending", "short-token-ending", "automation-paused",
-            "bucket-unavailable", "bucket-damaged", "bucket-read-only", "bucket-leaving",
+            "bucket-unavailable", "bucket-damaged", "bucket-read-only", "bucket-leaving", "bucket-shared",
+            "bucket-not-held",
         ]
         let expected = Set(ConditionFacts.Kind.allCases.map(\.rawValue)).subtracting(passedOn)
         #expect(Set(found.map(\.id)) == expected)

@@ -247,6 +247,13 @@ import Testing
             try job(
                 BucketRequests.set, #"{"isKeyNew":true,"location":{"key":"k","url":"u"},"takesOver":false}"#,
                 #"{"findings":["f"],"hasSentKey":true,"url":"u"}"#),
+            try job(
+                BucketRequests.purge, #"{"confirmed":["m@1"],"holds":["h"],"isDryRun":true,"names":["m"]}"#,
+                #"{"bytes":1,"heldObjects":2,"holds":["h"],"objects":3,"versions":[{"backups":["b"],"bytes":1,"isChosen":true,"name":"m@1","staysBecause":"s"}]}"#
+            ),
+            try job(
+                BucketRequests.import, #"{"history":"h","names":["m"]}"#,
+                #"{"deleted":["a"],"failed":[{"name":"b","reason":"r"}],"imported":["c"],"present":["d"]}"#),
             try job(BucketRequests.leave, "{}", "{}"),
             try job(BucketRequests.check, #"{"readsAll":true}"#, #"{"badObjects":1,"deletedObjects":2,"objects":3}"#),
             try same(

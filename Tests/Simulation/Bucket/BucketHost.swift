@@ -3,27 +3,60 @@ internal import ReplicaCore
 /// What `BucketKeeper` has of a simulated node.
 ///
 /// It is `Sendable` because everything in a world runs on one thread.
-struct BucketHost: BucketServices, @unchecked Sendable {
-    let node: SimulatedServices
+struct BucketHost<Node: Services>: BucketServices, @unchecked Sendable {
+    let node: Node
+    /// The node itself, or the one that a clone was made from.
+    let timers: SimulatedServices
     let bucket: SimulatedBucket
 
-    func start() { node.run { await BucketKeeper(at: self, settings: bucket.settings).run() } }
+    private var clone: ClonedCluster? { node as? ClonedCluster }
+    private var runs: Bool { timers.ended == nil && clone?.runs != false }
+
+    func start() {
+        let keeper = BucketKeeper(at: self, settings: bucket.settings)
+        timers.run { await keeper.run() }
+        timers.run { await keepPurging(with: keeper) }
+    }
+
+    /// An operator erases and purges now and then, and names every version that only the bucket has.
+    private func keepPurging(with keeper: BucketKeeper<Self>) async {
+        while await node.sleeps(.seconds(1)), runs {
+            guard node.leads, let record = node.state.bucket, record.takesChunks,
+                timers.world.isCalm || clone != nil || bucket.dice.chance(perMille: 300)
+            else { continue }
+            var (dry, sweep) = (BucketSweep(.all), BucketSweep(bucket.dice.chance(perMille: 300) ? .erased : .all))
+            dry.isDry = true
+            do throws(Refusal) {
+                if bucket.dice.chance(perMille: 500) {
+                    sweep.names = try await keeper.sweep(dry, record).versions.values.map(\.stored.fullName).sorted()
+                }
+                let held = try await keeper.sweep(sweep, record).heldObjects
+                bucket.tally.held += Int(held)
+            } catch {
+                node.log(.debug, "a purge gives up", ["reason": error.message])
+            }
+        }
+    }
 
     func random() -> UInt64 { bucket.dice.next() }
 
     func open(_ record: BucketRecord) throws(Refusal) -> any OpenBucket { Opened(host: self, url: record.url) }
 
     func obtainable(_ chunks: [ChunkID]) throws(Refusal) -> [ChunkID] {
-        guard node.ended == nil else { throw .stopping }
-        let members = node.state.members.everyone.map(node.world.node).filter(\.isRunning)
+        guard runs else { throw .stopping }
+        if let clone { return chunks.filter(clone.files.contains) }
+        let members = node.state.members.everyone.map(timers.world.node).filter(\.isRunning)
         return chunks.filter { chunk in members.contains { $0.chunks.holds(chunk) } }
     }
 
     func isHeld(_ chunk: ChunkID) -> Bool { false }
     func isCopy(of record: BucketRecord) -> Bool? { false }
+    func backups(lacking versions: [StoredVersion]) -> [[String]] { versions.map { _ in [] } }
+    func noteRenewal(_ result: Result<BucketLedger, Refusal>, of record: BucketRecord) {}
 
     func hasEverything(_ member: UInt64, leaving: [UInt64]) async -> Bool {
-        let answer = try? await node.ask(member, patience: .milliseconds(500)) { there throws(Refusal) in
+        guard clone == nil else { return false }
+        let answer = try? await timers.ask(member, patience: .milliseconds(500)) { there throws(Refusal) in
             guard there.ended == nil, let record = there.state.bucket else { return false }
             return record.leaving == leaving && there.process.evictedChunks().isEmpty
         }
@@ -35,7 +68,8 @@ struct BucketHost: BucketServices, @unchecked Sendable {
         let url: String
 
         private var bucket: SimulatedBucket { host.bucket }
-        private var node: SimulatedServices { host.node }
+        private var node: SimulatedServices { host.timers }
+        var serverMilliseconds: UInt64? { nil }
 
         func name(of object: BucketObject) -> String { SimulatedBucket.name(of: object) }
         func name(of claim: BucketClaim) -> String { SimulatedBucket.name(of: claim) }
@@ -48,8 +82,9 @@ struct BucketHost: BucketServices, @unchecked Sendable {
             try await change("puts \(name(of: claim))") { $0.claims[SimulatedBucket.name(of: claim)] = claim }
         }
 
-        func store(_ object: BucketObject) async throws(Refusal) -> BucketRow? {
-            guard try !host.obtainable([object.chunk]).isEmpty else { return nil }
+        func store(_ object: BucketObject, from source: BucketObject?) async throws(Refusal) -> BucketRow? {
+            if let source, try await row(of: source) == nil { return nil }
+            if source == nil, try host.obtainable([object.chunk]).isEmpty { return nil }
             try await change("puts \(name(of: object))") { $0.objects[SimulatedBucket.name(of: object)] = object }
             guard let row = try await row(of: object) else {
                 throw Refusal(.unavailable, "the bucket did not keep an object")
@@ -63,10 +98,26 @@ struct BucketHost: BucketServices, @unchecked Sendable {
             return isWhole ? BucketRow(object, rawBytes: 1, storedBytes: 1) : nil
         }
 
-        func objects(of chunk: ChunkID) async throws(Refusal) -> [BucketObject] {
-            try await look { place in
-                place.objects.sorted { $0.key < $1.key }.map(\.value).filter { $0.chunk == chunk && !goesWrong(100) }
-            }
+        func isReadable(_ row: BucketRow) async throws(Refusal) -> Bool { try await self.row(of: row.object) != nil }
+
+        func list(of chunk: ChunkID) async throws(Refusal) -> [ListedObject] {
+            try await list(nil).filter { tag(inName: $0.name) == keyedHash(chunk.bytes) }
+        }
+
+        func keyedHash(_ bytes: [UInt8]) -> UInt64 { SimulatedBucket.hash(bytes) }
+        func tag(inName name: String) -> UInt64 { name.split(separator: ".").last.flatMap { UInt64($0) } ?? 0 }
+
+        func names(below prefix: String) async throws(Refusal) -> [String] {
+            try await look { $0.documents.keys.filter { $0.hasPrefix(prefix) }.sorted() }
+        }
+
+        func document(at name: String) async throws(Refusal) -> [UInt8]? { try await look { $0.documents[name] } }
+
+        func put(_ document: [UInt8], at name: String) async throws(Refusal) {
+            let isHold = name.hasPrefix("holds/")
+            try await change("puts \(name)", isHold: isHold) { $0.documents[name] = document }
+            guard isHold, bucket.places[url]?.documents[name] == document else { return }
+            if let clone = host.clone { clone.noteHold() } else { bucket.places[url]?.heldAt.append(node.world.now) }
         }
 
         func list(_ part: BucketPart?) async throws(Refusal) -> [ListedObject] {
@@ -78,13 +129,13 @@ struct BucketHost: BucketServices, @unchecked Sendable {
         }
 
         func delete(_ names: [String]) async throws(Refusal) {
-            for name in names where node.ended == nil {
-                guard let object = bucket.places[url]?.objects[name], node.process.mayAdopt(object) else { continue }
-                node.world.fail("node \(node.process.id) deletes \(name), which an inherited version needs")
+            for name in names where host.runs && host.clone == nil && bucket.clone?.needs(name) == true {
+                node.world.fail("node \(node.process.id) deletes \(name), which a clone holds")
             }
-            try await change("deletes \(names)") { [unowned bucket] place in
+            let isHold = names.allSatisfy { $0.hasPrefix("holds/") }
+            try await change("deletes \(names)", isHold: isHold) { [unowned bucket] place in
                 for name in names {
-                    place.claims[name] = nil
+                    (place.claims[name], place.documents[name]) = (nil, nil)
                     if place.objects.removeValue(forKey: name) != nil { bucket.tally.deletions += 1 }
                 }
             }
@@ -96,9 +147,9 @@ struct BucketHost: BucketServices, @unchecked Sendable {
 
         /// One way between the node and the server. Some take long.
         private func travel() async throws(Refusal) {
-            guard node.ended == nil else { throw .stopping }
+            guard host.runs else { throw .stopping }
             let time = bucket.dice.between(500, goesWrong(100) ? 1_500_000 : 30_000)
-            guard await node.sleeps(.microseconds(time)), node.ended == nil else { throw .stopping }
+            guard await node.sleeps(.microseconds(time)), host.runs else { throw .stopping }
             if goesWrong(3) { bucket.downUntil = node.world.now + bucket.dice.between(100_000, 5_000_000) }
             guard node.world.isCalm || node.world.now >= bucket.downUntil else {
                 throw Refusal(.unavailable, "the bucket is down")
@@ -112,11 +163,13 @@ struct BucketHost: BucketServices, @unchecked Sendable {
             return value
         }
 
-        private func change(_ text: String, _ body: @escaping (inout SimulatedBucket.Place) -> Void)
+        private func change(
+            _ text: String, isHold: Bool = false, _ body: @escaping (inout SimulatedBucket.Place) -> Void
+        )
             async throws(Refusal)
         {
-            guard node.ended == nil else { throw .stopping }
-            if !bucket.mayChange { node.world.fail("node \(node.process.id) of a copy \(text)") }
+            guard host.runs else { throw .stopping }
+            if !bucket.mayChange, !isHold { node.world.fail("node \(node.process.id) of a copy \(text)") }
             try await travel()
             let (world, rate) = (node.world, bucket.faultsPerMille)
             let land = { [unowned world, unowned bucket, url, body] in

@@ -22,22 +22,20 @@ extension Process {
             .map(\.object.chunk).filter { isNamed($0) && !node.chunks.holds($0) }
     }
 
-    /// Whether an inherited version needs the chunk of an inherited object, and has no row for it.
-    func mayAdopt(_ object: BucketObject) -> Bool {
-        guard let record = applier.bucket, record.hasInherited(object.generation) else { return false }
-        return read(false) { rows throws(RowError) in
-            guard try record.row(of: object.chunk, in: rows) == nil else { return false }
-            return try record.waitingUploads(open: [], in: rows).contains { upload in
-                upload.revision ?? .max <= record.inheritedThrough
-                    && list(upload.id, upload.number, from: 0, limit: .max).contains { $0.id == object.chunk }
-            }
-        }
-    }
-
     func careForBucket() {
         guard let bucket = world.bucket else { return }
         if raft.role == .leader { operate(bucket) }
         guard let record = applier.bucket else { return }
+        if bucket.hasClones, bucket.clone?.runs != true, !world.isCalm, record.takesChunks, record.objects > 0,
+            bucket.dice.chance(perMille: 150)
+        {
+            bucket.clone = read(nil) { _ throws(RowError) in
+                try ClonedCluster(of: self, url: record.url, bucket: bucket)
+            }
+            bucket.clone?.begin()
+            bucket.tally.clones += 1
+            world.note { "a clone of node \(self.id) starts" }
+        }
         // A reader brings an evicted chunk back.
         for chunk in evictedChunks() where record.isLeaving || bucket.dice.chance(perMille: 50) { fetch(chunk) }
         guard record.takesChunks, appliedIndex >= startIndex, !world.isCalm else { return }
@@ -71,7 +69,9 @@ extension Process {
                 bucket.tally.leavings += 1
                 tell(.leave, record)
             }
-        } else if record?.isLeaving != true, world.isCalm || bucket.dice.chance(perMille: 300) {
+        } else if record?.isLeaving != true,
+            world.isCalm || bucket.dice.chance(perMille: bucket.clone?.runs == true ? 50 : 300)
+        {
             let url = record?.url ?? "place-\(bucket.places.count)"
             let era = max(bucket.places[url]?.claims.values.max()?.era ?? 0, record?.era ?? 0) + 1
             let claim = BucketClaim(era: era, random: bucket.dice.next())
@@ -89,7 +89,7 @@ extension Process {
         func isLost(_ upload: UploadID, _ number: UInt64) -> Bool {
             list(upload, number, from: 0, limit: .max).contains { chunk in
                 !applier.members.everyone.contains { !world.node($0).isGone && world.holds(chunk.id, at: $0) }
-                    && !objects.contains { $0.chunk == chunk.id && mayAdopt($0) }
+                    && !objects.contains { $0.chunk == chunk.id }
             }
         }
         for model in models()

@@ -7,6 +7,9 @@ final class SimulatedBucket {
     struct Place {
         var objects: [String: BucketObject] = [:]
         var claims: [String: BucketClaim] = [:]
+        var documents: [String: [UInt8]] = [:]
+        /// When the cluster has renewed its hold.
+        var heldAt: [Instant] = []
     }
 
     var dice: Dice
@@ -24,6 +27,8 @@ final class SimulatedBucket {
     private(set) var newest: (index: UInt64, record: BucketRecord?, names: [ChunkID: String]) = (0, nil, [:])
     /// Older rows, from which the cluster may be restored.
     var backup: SimulatedRows?
+    let hasClones: Bool
+    var clone: ClonedCluster?
     var tally = BucketTally()
 
     init(seed: UInt64) {
@@ -37,12 +42,15 @@ final class SimulatedBucket {
         settings.readBytesPerSecond = 1 << 20
         (settings.tickMilliseconds, settings.lookMilliseconds) = (150, 1_000)
         (settings.window, settings.batch) = (2, dice.pick([1, 3]))
+        settings.graceMilliseconds = dice.pick([4_000, 8_000])
+        hasClones = dice.chance(perMille: 500)
         (self.settings, self.dice) = (settings, dice)
     }
 
     static func name(of object: BucketObject) -> String {
-        "\(object.chunk.word3).\(object.generation).\(object.random)"
+        "\(object.chunk.word3).\(object.generation).\(object.random).\(hash(object.chunk.bytes))"
     }
+    static func hash(_ bytes: [UInt8]) -> UInt64 { bytes.withUnsafeBytes { mix(1, bytes: $0) } }
     static func name(of claim: BucketClaim) -> String { "owner.\(claim.era).\(claim.random).\(claim.progress)" }
 
     func has(_ object: BucketObject, in record: BucketRecord) -> Bool {
@@ -80,6 +88,9 @@ package struct BucketTally: Sendable {
     package var takeOvers = 0
     package var restores = 0
     package var leavings = 0
+    package var clones = 0
+    /// Objects that a purge has spared for another cluster.
+    package var held = 0
 }
 
 extension World {
@@ -91,7 +102,7 @@ extension World {
         node(id).chunks.holds(chunk) || bucket?.has(chunk) == true
     }
 
-    /// Why the bucket is not at rest: in the end it has every kept version, and nothing else.
+    /// Why the bucket is not at rest: in the end it has every kept version, and after a purge nothing else.
     func objection(ofBucketAt leader: Process) -> String? {
         guard let bucket else { return nil }
         guard let record = leader.applier.bucket, record.takesChunks else { return "the cluster owns no bucket" }

@@ -20,6 +20,14 @@ public struct BucketStatus: Codable, Sendable, Hashable {
         public var trouble: String?
     }
 
+    /// Another cluster that uses the bucket. Nothing is deleted that it may need.
+    public struct Hold: Codable, Sendable, Hashable {
+        /// It changes with that cluster's leader.
+        public var id: String
+        /// Whether nobody renews it. It then ends after the grace period.
+        public var isSilent: Bool
+    }
+
     /// Where the bucket is.
     public var url: String
     /// False if the cluster only reads there: see `Store.takeOverBucket`.
@@ -40,12 +48,36 @@ public struct BucketStatus: Codable, Sendable, Hashable {
     public var badObjects: UInt64
     /// Why the leader cannot store chunks there; nil if it can.
     public var trouble: String?
-    /// When the bucket was set or last listed: milliseconds since 1970. Nil after a take-over, until the next listing.
+    /// When the bucket was set or last listed: milliseconds since 1970. Nil while a listing is due.
     public var listedMilliseconds: UInt64?
-    /// How long the regular check takes to read every object.
+    /// How long the regular check takes to read every object; 0 if it is turned off.
     public var readRoundSeconds: UInt64
     /// The members, ascending by ID.
     public var nodes: [Node]
+
+    // A leader of release 0.2.0 gives none of the following.
+
+    /// The objects that wait for their deletion.
+    public var markedObjects: UInt64?
+    /// What they take.
+    public var markedBytes: UInt64?
+    /// How long they wait at least.
+    public var graceMilliseconds: UInt64?
+    /// The other clusters that use the bucket.
+    public var holds: [Hold]?
+    /// Why the leader cannot renew this cluster's hold; nil if it can.
+    public var holdTrouble: String?
+    /// The share of the objects that the regular check reads.
+    public var scrubPercent: UInt64?
+    /// What that check downloads in 30 days, once the bucket has all that waits.
+    public var scrubBytesPerMonth: UInt64?
+    /// The same for a bucket of 1 TB.
+    public var scrubBytesPerMonthAtTerabyte: UInt64?
+
+    /// What the regular check would download in 30 days, from a bucket of this size.
+    public static func scrubBytesPerMonth(of bytes: UInt64, with configuration: NodeConfiguration) -> UInt64 {
+        BucketSettings(configuration).scrubBytesPerMonth(of: bytes)
+    }
 }
 
 /// What came of `Store.setBucket` or `Store.takeOverBucket`.
@@ -56,16 +88,22 @@ public struct BucketSetup: Codable, Sendable, Hashable {
     public var hasSentKey: Bool
     /// What the cluster has found out about the store, in sentences.
     public var findings: [String]
+    /// The status just afterwards; nil from a leader of release 0.2.0.
+    public var status: BucketStatus?
 }
 
 /// What `Store.checkBucket` has found.
 public struct BucketCheck: Codable, Sendable, Hashable {
     /// The objects that the cluster needs.
     public var objects: UInt64
-    /// Objects that nothing needed, and that were deleted.
+    /// The deleted objects of versions that were freed with `now`.
     public var deletedObjects: UInt64
     /// Objects that are missing, damaged or archived. The leader stores again what a node or the other site has.
     public var badObjects: UInt64
+    /// Objects of such versions that stay, because another cluster may need them.
+    public var heldObjects: UInt64?
+    /// Which versions are erased, and why others are not, in sentences.
+    public var findings: [String]?
 }
 
 // The bucket of this site. Only the status needs no administrator.
@@ -76,14 +114,30 @@ extension Store {
     }
 
     /// Makes an empty prefix of an S3 bucket the home of the chunks. The leader tries the store out, and then moves the
-    /// chunks there in the background. For the bucket that the cluster has, this replaces the credentials.
+    /// chunks there in the background. For the bucket that the cluster has, this replaces the credentials. Another
+    /// cluster's bucket is attached for reading, if the key opens it.
     ///
     /// - Parameter isKeyNew: the key is only a proposal. A bucket that the cluster has keeps its key.
     /// - Throws: with the detail `mayHaveKeyDetail` if the bucket may have been set with that key.
     public func setBucket(_ location: BackupLocation, isKeyNew: Bool = false) async throws(HoldfastError) -> BucketSetup
     {
+        try await setBucket(location, isKeyNew: isKeyNew, force: false)
+    }
+
+    /// The same. With `force`, the cluster moves to a place that lacks some of its chunks, or to another cluster's bucket.
+    public func setBucket(_ location: BackupLocation, isKeyNew: Bool = false, force: Bool) async throws(HoldfastError)
+        -> BucketSetup
+    {
+        try await set(BucketWish(location: location, isKeyNew: isKeyNew, takesOver: false, isForced: force))
+    }
+
+    /// The same for a bucket to import from. Throws `notFound`, and changes nothing, if it has no records of versions.
+    public func attachBucket(_ location: BackupLocation) async throws(HoldfastError) -> BucketSetup {
+        try await set(BucketWish(location: location, isKeyNew: false, takesOver: false, needsRecords: true))
+    }
+
+    private func set(_ wish: BucketWish) async throws(HoldfastError) -> BucketSetup {
         _ = try await bucketStatus()
-        let wish = BucketWish(location: location, isKeyNew: isKeyNew, takesOver: false)
         let result: Result<BucketSetup, HoldfastError>
         do throws(HoldfastError) {
             result = try await job(BucketRequests.set, wish)
@@ -96,8 +150,8 @@ extension Store {
         return try result.get()
     }
 
-    /// Lets a restored, recovered or copied cluster write to its bucket and delete there. The former owner loses the
-    /// bucket, with every object that this cluster does not need.
+    /// Lets a restored, recovered or copied cluster write to its bucket. This deletes nothing. The former owner only
+    /// reads from then on.
     ///
     /// - Parameter location: a key or credentials that it lacks are those that the cluster has.
     public func takeOverBucket(_ location: BackupLocation) async throws(HoldfastError) -> BucketSetup {
@@ -109,7 +163,8 @@ extension Store {
     /// - Throws: `resourceExhausted` if the models do not fit on some node's disk.
     public func leaveBucket() async throws(HoldfastError) { _ = try await job(BucketRequests.leave, Nothing()).get() }
 
-    /// Compares a listing of the bucket with what the cluster needs, and deletes the objects that nothing needs.
+    /// Compares a listing of the bucket with what the cluster needs, and erases the versions that were freed
+    /// with `now`, unless another cluster holds them.
     ///
     /// - Parameter readingAll: also reads every object, as fast as the bucket gives them.
     public func checkBucket(readingAll: Bool = false) async throws(HoldfastError) -> BucketCheck {

@@ -15,6 +15,8 @@ public struct ModelDeletion: Sendable, Hashable {
     public var freedAfterMilliseconds: UInt64?
     /// Whether there is a second site. Then both sites keep the bytes until the second one has the deletion.
     public var hasSecondSite = false
+    /// Whether the cluster has a bucket. It keeps the bytes for a grace period; see `Store.checkBucket`.
+    public var hasBucket = false
 }
 
 extension Store {
@@ -144,7 +146,7 @@ extension Store {
         return ModelDeletion(
             name: name, versions: versions, aliases: models.flatMap(\.aliases), bytes: cost.bytes.first,
             freedAfterMilliseconds: now ? nil : (changed + models).compactMap(\.freedAfterMilliseconds).min(),
-            hasSecondSite: cost.hasSecondSite)
+            hasSecondSite: cost.hasSecondSite, hasBucket: cost.hasBucket == true)
     }
 
     /// Returns one version of each step.

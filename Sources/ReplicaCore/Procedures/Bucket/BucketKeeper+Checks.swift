@@ -2,19 +2,14 @@
 package struct BucketFindings: Sendable {
     /// Objects that were compared with their rows.
     package var objects: UInt64 = 0
-    /// Objects without a row that were deleted.
-    package var deleted: UInt64 = 0
     /// Rows that were doubted before, or now.
     package var bad: UInt64 = 0
-    /// Whether there were inherited objects without a row, which a version may still need.
-    var hasSpared = false
 }
 
 // Comparing the bucket with the rows.
 extension BucketKeeper {
     /// A listing that is under way.
     private struct Listing {
-        /// The record after the generation had risen.
         var begun: BucketRecord
         /// The parts that are left; nil stands for all chunks.
         var parts: ArraySlice<BucketPart?>
@@ -22,17 +17,17 @@ extension BucketKeeper {
     }
 
     func keepListing() async {
-        // It goes on after a failure. A new generation at each try would void every batch that is on its way.
+        // It goes on after a failure.
         var listing: Listing?
         await whileLeading("list the bucket", every: min(settings.checkMilliseconds, settings.lookMilliseconds)) {
             _, record in
-            [record.isAdopting ? 1 : 0]
+            [record.listedAt == 0 ? record.losses + 1 : 0]
         } work: { record, _ throws(Refusal) in
-            guard record.takesChunks, isDue(since: record.listedAt) else { return listing = nil }
+            guard !record.isLeaving, record.listedAt == 0 || isDue(since: record.listedAt) else { return listing = nil }
             let isCurrent =
                 listing.map { ($0.begun.number, $0.begun.era, $0.begun.url) == (record.number, record.era, record.url) }
                 == true
-            var own = if isCurrent, let listing { listing } else { try await beginListing(record) }
+            var own = if isCurrent, let listing { listing } else { beginListing(record) }
             do throws(Refusal) {
                 try await finish(&own)
                 listing = nil
@@ -46,7 +41,8 @@ extension BucketKeeper {
     func keepReading() async {
         await whileLeading("check the bucket", every: min(settings.checkMilliseconds, settings.lookMilliseconds)) {
             record, _ throws(Refusal) in
-            guard record.takesChunks, record.readFrom != .zero || isDue(since: record.readAt) else { return }
+            guard record.takesChunks, settings.readPercent > 0, record.readFrom != .zero || isDue(since: record.readAt)
+            else { return }
             try await readAll(record, isPaced: true)
         }
     }
@@ -56,89 +52,116 @@ extension BucketKeeper {
         return max(now, time) - min(now, time) >= settings.checkMilliseconds
     }
 
-    /// Lists the bucket. It doubts the rows whose objects are not there, deletes old objects without a row, and forgets
-    /// the rows that nothing names.
+    /// Lists the bucket, and doubts the rows whose objects are not there. It deletes nothing.
     package func list(_ record: BucketRecord) async throws(Refusal) -> BucketFindings {
-        var listing = try await beginListing(record)
+        var listing = beginListing(record)
         try await finish(&listing)
         return listing.findings
     }
 
-    private func beginListing(_ record: BucketRecord) async throws(Refusal) -> Listing {
-        try await confirm(record, try await host.open(record))
-        guard try await propose(.raise, record) else { throw .bucketChanged }
-        let begun = try await read(record) { now, _ in now }
-        let parts = begun.objects > settings.listedAtOnceMax ? BucketPart.all.map(Optional.some) : [nil]
-        return Listing(begun: begun, parts: parts[...])
+    private func beginListing(_ record: BucketRecord) -> Listing {
+        Listing(begun: record, parts: settings.parts(for: record.objects)[...])
     }
 
     private func finish(_ listing: inout Listing) async throws(Refusal) {
         // The credentials may be newer than the listing.
-        let bucket = try await host.open(try await read(listing.begun) { now, _ in now })
-        while let part = listing.parts.first {
-            try await compare(part, of: bucket, listing.begun, &listing.findings)
-            listing.parts.removeFirst()
-        }
         let now = try await read(listing.begun) { now, _ in now }
-        if listing.findings.hasSpared { try await adopt(now) }
-        // If the adopting has ended meanwhile, another listing is due.
-        if now.isAdopting == listing.begun.isAdopting { try await propose(.listed, listing.begun) }
+        // A restored cluster without rows needs no key.
+        if now.isOwn || now.objects > 0 {
+            let bucket = try await host.open(now)
+            if now.takesChunks { try await confirm(now, bucket) }
+            while let part = listing.parts.first {
+                try await compare(part, of: bucket, listing.begun, &listing.findings)
+                listing.parts.removeFirst()
+            }
+        }
+        guard node.state.bucket?.url == listing.begun.url else { throw .bucketChanged }
+        try await propose(.listed, listing.begun)
     }
 
-    /// Only objects of generations before that of `begun` are judged. The others may be on their way to a row.
     private func compare(
         _ part: BucketPart?, of bucket: any OpenBucket, _ begun: BucketRecord, _ findings: inout BucketFindings
     ) async throws(Refusal) {
-        guard node.leads else { throw .notLeader }
-        var strays: [[UInt64]: ListedObject] = [:]
-        for object in try await bucket.list(part) where object.generation < begun.generation {
-            strays[[object.generation, object.random]] = object
+        try node.requireLeader()
+        var sizes: [[UInt64]: UInt64] = [:]
+        for object in try await bucket.list(part) { sizes[[object.generation, object.random]] = object.readableBytes }
+        func unreadable(_ rows: [BucketRow]) async throws(Refusal) -> [BucketObject] {
+            let (bad, failure) = await rows.gather(window: settings.window) { row throws(Refusal) in
+                try await bucket.isReadable(row) ? nil : row.object
+            }
+            if let failure { throw failure }
+            return bad
         }
-        var (next, doomed) = (ChunkID?.some(part?.first ?? .zero), [BucketObject]())
+        var next = ChunkID?.some(part?.first ?? .zero)
         while let first = next {
-            let (page, unneeded) = try await read(begun) { now, rows in
-                let page = try now.page(
-                    from: first, through: part?.last ?? .last, limit: Limits.bucketBatchMax, in: rows)
-                let point = ReadPoint(try AppliedState(loading: rows))
-                return (page, try page.filter { try !Pins.isPinned($0.object.chunk, at: point, rows: rows) })
+            let (page, unnamed) = try await namedRows(from: first, in: part, begun)
+            next = (page + unnamed).map(\.object.chunk).max()?.successor
+            let trusted = page.filter { !$0.isDoubted }
+            func isListed(_ row: BucketRow) -> Bool {
+                sizes[[row.object.generation, row.object.random]] == row.storedBytes
             }
-            next = page.last?.object.chunk.successor
-            var lacking: [BucketObject] = []
-            for row in page where row.object.generation < begun.generation {
-                let listed = strays.removeValue(forKey: [row.object.generation, row.object.random])
-                if listed?.readableBytes != row.storedBytes, !row.isDoubted { lacking.append(row.object) }
-            }
+            // A row may be newer than the listing. And a server may list what it cannot read, so samples are tried.
+            var bad = try await unreadable(trusted.filter { !isListed($0) })
+            let listed = trusted.filter(isListed)
+            let count = findings.objects == 0 ? settings.batch : 1
+            let sample = listed.map { ($0, host.random()) }.sorted { $0.1 < $1.1 }.prefix(count).map(\.0)
+            let failed = try await unreadable(sample)
+            if !failed.isEmpty { bad += try await failed + unreadable(listed.filter { !sample.contains($0) }) }
             findings.objects += UInt64(page.count)
-            findings.bad += UInt64(lacking.count + page.count(where: \.isDoubted))
-            try await doubt(lacking, in: bucket, begun)
-            try await forget(unneeded, begun, doomed: &doomed)
+            findings.bad += UInt64(bad.count + page.count - trusted.count)
+            try await doubt(bad, in: bucket, begun)
+            guard hasMarks, !unnamed.isEmpty else { continue }
+            try await forgetUnnamed(begun)
+            try await forget(unnamed, begun)
         }
-        // Keeps (2): these rows were read after the generation had risen.
-        let unneeded = strays.values.filter { !begun.isAdopting || !begun.hasInherited($0.generation) }
-        if unneeded.count < strays.count { findings.hasSpared = true }
-        for names in unneeded.map(\.name).sorted().batches {
-            try await confirm(begun, bucket)
-            try await bucket.delete(names)
-            findings.deleted += UInt64(names.count)
+    }
+
+    /// One page of rows: those whose chunks are named, and the others.
+    private func namedRows(from first: ChunkID, in part: BucketPart?, _ record: BucketRecord) async throws(Refusal)
+        -> (named: [BucketRow], unnamed: [BucketRow])
+    {
+        try await read(record) { now, rows in
+            var page = try now.page(from: first, through: part?.last ?? .last, limit: Limits.bucketBatchMax, in: rows)
+            let point = ReadPoint(try AppliedState(loading: rows))
+            let border = try page.partition { try !Pins.isPinned($0.object.chunk, at: point, rows: rows) }
+            return (Array(page[..<border]), Array(page[border...]))
         }
+    }
+
+    /// How many of the chunks in the cluster's bucket another place lacks.
+    package func lacking(in other: any OpenBucket, _ record: BucketRecord) async throws(Refusal) -> Int {
+        var count = 0
+        for part in settings.parts(for: record.objects) {
+            let listed = Set(try await other.list(part).map { [other.tag(inName: $0.name), $0.readableBytes ?? 0] })
+            var next = ChunkID?.some(part?.first ?? .zero)
+            while let first = next {
+                let (page, unnamed) = try await namedRows(from: first, in: part, record)
+                next = (page + unnamed).map(\.object.chunk).max()?.successor
+                count += page.count {
+                    !$0.isDoubted && !listed.contains([other.tag(of: $0.object.chunk), $0.storedBytes])
+                }
+            }
+        }
+        return count
     }
 
     /// Reads every object, and doubts those that are not whole. Returns their number.
     ///
-    /// - Parameter isPaced: reads at the set rate, and goes on where the last leader has stopped.
+    /// - Parameter isPaced: reads the set share at the set rate, and goes on where the last leader has stopped.
     @discardableResult
     package func readAll(_ record: BucketRecord, isPaced: Bool) async throws(Refusal) -> UInt64 {
         var count: UInt64 = 0
         let bucket = try await host.open(record)
         var (next, noted) = (ChunkID?.some(isPaced ? record.readFrom : .zero), node.now)
         while let first = next {
-            guard node.leads, let now = node.state.bucket, now.takesChunks, now.secrets == record.secrets else {
+            guard node.leads, let now = node.state.bucket, !now.isLeaving, now.secrets == record.secrets else {
                 throw .bucketChanged
             }
             let page = try await read(record) { [limit = isPaced ? 1 : settings.batch] in
                 try $0.page(from: first, limit: limit, in: $1)
             }
             next = page.last?.object.chunk.successor
+            if isPaced, host.random() % 100 >= settings.readPercent { continue }
             let (bad, failure) = await page.filter { !$0.isDoubted }.gather(window: settings.window) {
                 row throws(Refusal) in try await bucket.row(of: row.object) == nil ? row.object : nil
             }
@@ -146,7 +169,7 @@ extension BucketKeeper {
             count += UInt64(bad.count)
             if let failure {
                 // One object that the server never gives must not hold up the rest. In an outage, this throws.
-                try await confirm(record, bucket)
+                _ = try await bucket.claims()
                 if isPaced { try await propose(.read(next ?? .zero), record) }
                 throw failure
             }
@@ -157,6 +180,7 @@ extension BucketKeeper {
             noted = node.now
             try await propose(.read(next), record)
         }
+        if hasMarks, record.takesChunks { try await updateRecords(record, bucket, verifies: true) }
         try await propose(.read(.zero), record)
         return count
     }
@@ -166,7 +190,7 @@ extension BucketKeeper {
     {
         guard !objects.isEmpty else { return }
         // A server that has lost sight of the whole bucket has not lost these objects.
-        try await confirm(record, bucket)
+        guard try await !bucket.claims().isEmpty else { throw .claimMissing }
         try await propose(.doubt(objects), record)
         node.log(.warning, "Objects in the bucket are missing, damaged or archived.", ["objects": "\(objects.count)"])
     }

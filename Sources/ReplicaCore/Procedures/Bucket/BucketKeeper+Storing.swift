@@ -5,21 +5,19 @@ extension BucketKeeper {
         var served: [UInt64] = []
         let interval = min(settings.delayMilliseconds / 2, settings.lookMilliseconds)
         await whileLeading("store chunks in the bucket", every: interval) { _, record in
-            [record.hurries, record.isAdopting ? record.listedAt : 0]
+            [record.hurries]
         } work: { record, failures throws(Refusal) in
             guard !record.isLeaving else { return }
             let hurries = [record.number, record.hurries]
             do throws(Refusal) {
                 try await storeWaiting(record, isHurried: hurries != served)
             } catch {
-                let isNews = failures > 0 && error.code != .notLeader && error != .bucketChanged
-                if isNews, node.state.bucket?.trouble.isEmpty == true {
+                if failures > 0, error.isAboutBucket, node.state.bucket?.trouble.isEmpty == true {
                     try await propose(.trouble(error.message), record)
                 }
                 throw error
             }
             served = hurries
-            try await settleIfWhole(record)
             if !record.trouble.isEmpty { try await propose(.trouble(""), record) }
         }
     }
@@ -32,11 +30,13 @@ extension BucketKeeper {
             let (open, now) = (node.state.uploads.all, node.clocks.timeOfDay / 1_000_000)
             for upload in try await read(record, { try $0.waitingUploads(open: open, in: $1) }) {
                 // A time in the future comes from a wrong clock, and must not keep a version waiting.
-                guard isHurried || now < upload.time || now - upload.time >= settings.delayMilliseconds else {
-                    continue
+                let isDue = isHurried || now < upload.time || now - upload.time >= settings.delayMilliseconds
+                if isDue, let bucket, try await store(upload, record, bucket) {
+                    hasStored = true
+                    // Not after each batch: in a bucket with versions, every old claim leaves a delete marker.
+                    try await renewClaim(record, bucket)
                 }
-                if let bucket, try await store(upload, record, bucket) { hasStored = true }
-                try await markIfWhole(upload, record)
+                try await markIfWhole(upload, record, bucket)
             }
         }
     }
@@ -52,27 +52,36 @@ extension BucketKeeper {
             guard !lacking.isEmpty else { continue }
             for chunks in try await host.obtainable(lacking).pieces(of: settings.batch) {
                 guard try await read(record, { try upload.isLive(in: $1) }) else { return hasStored }
-                let now = try await renewClaim(record, bucket)
-                // Keeps (1).
-                let objects = chunks.map { BucketObject(chunk: $0, generation: now.generation, random: host.random()) }
-                let (rows, failure) = await objects.gather(window: settings.window) { object throws(Refusal) in
-                    try await bucket.store(object)
-                }
-                if !rows.isEmpty {
-                    // If a listing has begun meanwhile, the command is refused, and the next pass stores them again.
-                    hasStored = true
-                    let isTaken = try await propose(.stored(batch: now.batches, rows), now)
-                    if isTaken { try await renewClaim(record, bucket) }
-                    if isTaken, failure == nil, !now.trouble.isEmpty { try await propose(.trouble(""), now) }
-                }
-                if let failure { throw failure }
+                if try await put(chunks.map { ($0, nil) }, record, bucket) { hasStored = true }
             }
         }
         return hasStored
     }
 
-    /// Saves every later look at the chunks of this upload.
-    private func markIfWhole(_ upload: LiveUpload, _ record: BucketRecord) async throws(Refusal) {
+    /// Stores one batch of chunks, each from another object or from a disk. Returns whether the bucket took any.
+    func put(_ chunks: [(id: ChunkID, source: BucketObject?)], _ record: BucketRecord, _ bucket: any OpenBucket)
+        async throws(Refusal) -> Bool
+    {
+        let (now, hasMarks) = (try await confirm(record, bucket).record, hasMarks)
+        // Keeps (1).
+        let objects = chunks.map { BucketObject(chunk: $0.id, generation: now.generation, random: host.random()) }
+        if hasMarks, try await !propose(.intend(objects), now) { throw .bucketChanged }
+        let (rows, failure) = await Array(zip(objects, chunks)).gather(window: settings.window) {
+            object, chunk throws(Refusal) in try await bucket.store(object, from: chunk.source)
+        }
+        if !rows.isEmpty, try await propose(hasMarks ? .keep(rows) : .stored(batch: now.batches, rows), now),
+            failure == nil, !now.trouble.isEmpty
+        {
+            try await propose(.trouble(""), now)
+        }
+        if let failure { throw failure }
+        return !rows.isEmpty
+    }
+
+    /// Gives a stored version its record, and saves every later look at its chunks.
+    private func markIfWhole(_ upload: LiveUpload, _ record: BucketRecord, _ bucket: (any OpenBucket)?)
+        async throws(Refusal)
+    {
         guard let revision = upload.revision else { return }
         let losses = try await read(record) { now, _ in now.losses }
         var next: UInt64? = 0
@@ -80,6 +89,9 @@ extension BucketKeeper {
             let page = try await lacking(in: upload, from: first, since: revision, record)
             guard page.chunks.isEmpty else { return }
             next = page.next
+        }
+        if hasMarks, let bucket, let version = try await version(of: upload.id, number: upload.number, record) {
+            try await writeRecord(of: version, record, bucket)
         }
         try await propose(.whole(upload.id, number: upload.number, losses: losses), record)
     }
@@ -99,14 +111,12 @@ extension BucketKeeper {
         }
     }
 
-    /// Confirms the cluster's claim, and makes it show the newest progress. Returns the newest record.
-    @discardableResult
-    private func renewClaim(_ record: BucketRecord, _ bucket: any OpenBucket) async throws(Refusal) -> BucketRecord {
+    /// Confirms the cluster's claim, and makes it show the newest progress.
+    private func renewClaim(_ record: BucketRecord, _ bucket: any OpenBucket) async throws(Refusal) {
         let (now, claims) = try await confirm(record, bucket)
         if claims.max() != now.ownClaim { try await bucket.put(now.ownClaim) }
         // The highest claim that was listed stays, because the put may be lost.
         let older = claims.sorted().dropLast()
         if !older.isEmpty { try await bucket.delete(older.map { bucket.name(of: $0) }) }
-        return now
     }
 }

@@ -1,16 +1,19 @@
-/// Stores chunks in the bucket, deletes what nothing names, and checks the rest, whenever this node leads.
+/// Stores chunks in the bucket, deletes what it has marked, and checks the rest, whenever this node leads.
 /// `Docs/Design/Bucket.md` gives the reasons.
 ///
 /// Invariants:
 /// 1. Every put has a name that was never used.
 /// 2. An object is deleted only after the rows that are applied here have shown that it has no row and can get none.
-/// 3. Nothing is put or deleted unless the record and the bucket's highest claim say that this cluster owns it.
+/// 3. Apart from its hold, it puts and deletes nothing unless the record and the highest claim say that it is the owner.
+/// 4. That may be wrong. So it deletes no object that another cluster holds, or that the record of a version keeps.
 package struct BucketKeeper<Host: BucketServices>: Sendable {
     let host: Host
     let settings: BucketSettings
 
     var node: Host.Node { host.node }
-    private var milliseconds: UInt64 { node.now / 1_000_000 }
+    var milliseconds: UInt64 { node.now / 1_000_000 }
+    /// Until every member knows marks, the leader only stores and checks.
+    var hasMarks: Bool { node.state.featureVersion >= FeatureVersion.fifth }
 
     package init(at host: Host, settings: BucketSettings) { (self.host, self.settings) = (host, settings) }
 
@@ -21,13 +24,20 @@ package struct BucketKeeper<Host: BucketServices>: Sendable {
             group.addTask { await keepForgetting() }
             group.addTask { await keepListing() }
             group.addTask { await keepReading() }
+            group.addTask { await keepFinding() }
+            group.addTask { await keepRecording() }
+            group.addTask { await keepDeleting() }
+            if settings.holds { group.addTask { await keepHolding() } }
         }
     }
 
     /// Calls `work` when this node begins to lead, when `reasons` change, and every `interval` milliseconds. After a
     /// failure it calls again soon, and says how many there were in a row.
+    ///
+    /// - Parameter rests: work that takes long is followed by a longer pause.
     func whileLeading(
-        _ task: String, every interval: UInt64, reasons: (ReplicatedState, BucketRecord) -> [UInt64] = { _, _ in [] },
+        _ task: String, every interval: UInt64, rests: Bool = false,
+        reasons: (ReplicatedState, BucketRecord) -> [UInt64] = { _, _ in [] },
         work: (BucketRecord, _ failures: UInt64) async throws(Refusal) -> Void
     ) async {
         var (seen, due, failures) = ([UInt64](), UInt64(0), UInt64(0))
@@ -37,11 +47,17 @@ package struct BucketKeeper<Host: BucketServices>: Sendable {
             pause = settings.tickMilliseconds * 10
             guard let term = node.ledTerm, let record = state.bucket else { continue }
             pause = settings.tickMilliseconds
-            let now = [term, record.number, record.era, record.isLeaving ? 1 : 0] + reasons(state, record)
+            var now = [term, record.number, record.era, record.secrets.high, UInt64(state.featureVersion)]
+            now += [record.isLeaving ? 1 : 0, record.isOwn ? 1 : 0] + reasons(state, record)
             guard now != seen || milliseconds >= due else { continue }
             do throws(Refusal) {
+                let begun = milliseconds
                 try await work(record, failures)
-                (seen, due, failures) = (now, milliseconds + interval, 0)
+                let time = rests ? milliseconds - begun : 0
+                (seen, due, failures) = (
+                    now, milliseconds + max(interval, time < settings.lookMilliseconds * 4 ? 0 : time * 10), 0
+                )
+                pause = max(pause, min(time * 10, settings.lookMilliseconds / 6))
             } catch {
                 failures += 1
                 (seen, pause) = ([], settings.tickMilliseconds * min(failures * failures * 2, 30))
@@ -77,14 +93,16 @@ package struct BucketKeeper<Host: BucketServices>: Sendable {
     func confirm(
         _ record: BucketRecord, _ bucket: any OpenBucket
     ) async throws(Refusal) -> (record: BucketRecord, claims: [BucketClaim]) {
-        let claims = try await bucket.claims()
+        // First, so that a copy finds itself out while the bucket is down.
+        let isCopy = try await host.isCopy(of: record)
+        let claims = isCopy == true ? [record.ownClaim] : try await bucket.claims()
         // After the listing, because a newer leader may have written the claim.
         try await node.barrier(patience: .seconds(10))
         let now = try await read(record) { now, _ in now }
         guard node.leads else { throw .notLeader }
         guard now.takesChunks, now.era == record.era, now.url == record.url else { throw .bucketChanged }
         guard let highest = claims.max(), highest.era >= now.era else { throw .claimMissing }
-        guard let isCopy = try await host.isCopy(of: now) else {
+        guard let isCopy else {
             throw Refusal(.unavailable, "The leader's directory was moved or copied, and too few other nodes answer.")
         }
         guard isCopy || highest > now.ownClaim || highest.random != now.claim else { return (now, claims) }
@@ -98,44 +116,34 @@ package struct BucketKeeper<Host: BucketServices>: Sendable {
 
     /// Forgets the chunks of dead uploads. While the cluster leaves the bucket, this ends that instead.
     private func keepForgetting() async {
-        // What a former leader has not deleted, the next listing finds.
-        var doomed: [BucketObject] = []
-        var number: UInt64 = 0
         await whileLeading("clear the bucket", every: settings.lookMilliseconds * 2) { state, record in
             [state.applied.freedFloor, record.isLeaving ? milliseconds / (settings.tickMilliseconds * 5) : 0]
         } work: { record, _ throws(Refusal) in
             if let leaving = record.leaving { return try await close(record, leaving) }
-            if exchange(&number, with: record.number) != record.number { doomed = [] }
-            var cursor = RowKey.chunkLists.from
-            try await delete(&doomed, record)
-            while let found = try await read(record, { [cursor] in try $0.unneeded(from: cursor, in: $1) }) {
-                cursor = found.next
-                try await forget(found.rows, record, doomed: &doomed)
-            }
+            try await forgetUnnamed(record)
         }
     }
 
-    /// Removes these rows unless something names their chunks, and deletes their objects.
-    func forget(_ rows: [BucketRow], _ record: BucketRecord, doomed: inout [BucketObject]) async throws(Refusal) {
-        for batch in rows.map(\.object).filter({ !host.isHeld($0.chunk) }).batches {
-            try await propose(.forget(batch.map(\.chunk)), record)
-            // Keeps (2).
-            doomed += try await read(record) { now, rows in
-                var gone: [BucketObject] = []
-                for object in batch where try now.row(of: object.chunk, in: rows) == nil { gone.append(object) }
-                return gone
+    func forgetUnnamed(_ record: BucketRecord) async throws(Refusal) {
+        guard hasMarks else { return }
+        var (cursor, recorded) = (RowKey.chunkLists.from, UInt64?.none)
+        while let (rows, piece) = try await read(record, { [cursor] in try $0.unneeded(from: cursor, in: $1) }) {
+            cursor = piece.key + [0]
+            // Even a version that was only partly stored gets a record, so that it can be erased.
+            if record.takesChunks, !rows.isEmpty, exchange(&recorded, with: piece.number) != piece.number,
+                let version = try await version(of: piece.id, number: piece.number, record)
+            {
+                try await writeRecord(of: version, record, try await host.open(record))
             }
-            try await delete(&doomed, record)
+            try await forget(rows, record)
         }
     }
 
-    private func delete(_ doomed: inout [BucketObject], _ record: BucketRecord) async throws(Refusal) {
-        if !record.isOwn { doomed = [] }
-        guard !doomed.isEmpty else { return }
-        let bucket = try await host.open(try await read(record) { now, _ in now })
-        try await confirm(record, bucket)
-        try await bucket.delete(doomed.map { bucket.name(of: $0) })
-        doomed = []
+    /// Removes these rows unless something names their chunks.
+    func forget(_ rows: [BucketRow], _ record: BucketRecord) async throws(Refusal) {
+        for batch in rows.map(\.object.chunk).filter({ !host.isHeld($0) }).batches {
+            try await propose(.forget(batch), record)
+        }
     }
 
     private func close(_ record: BucketRecord, _ leaving: [UInt64]) async throws(Refusal) {
@@ -147,6 +155,9 @@ package struct BucketKeeper<Host: BucketServices>: Sendable {
 }
 
 extension Refusal {
+    /// False if the work only came too late.
+    var isAboutBucket: Bool { code != .notLeader && self != .bucketChanged }
+
     /// The bucket does not show whose it is. So nothing that it says about objects is believed.
     package static let claimMissing = Refusal(
         .unavailable,

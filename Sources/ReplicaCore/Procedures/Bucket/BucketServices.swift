@@ -15,6 +15,10 @@ package protocol BucketServices: Sendable {
     func isCopy(of record: BucketRecord) async throws(Refusal) -> Bool?
     /// Whether a member has had every chunk on its disk since this `BucketRecord.leaving` began.
     func hasEverything(_ member: UInt64, leaving: [UInt64]) async -> Bool
+    /// For each version, the backups that list it and lack its bytes. A repository that cannot be read counts as one.
+    func backups(lacking versions: [StoredVersion]) async -> [[String]]
+    /// The leader has renewed its hold, or has failed twice.
+    func noteRenewal(_ result: Result<BucketLedger, Refusal>, of record: BucketRecord)
 }
 
 /// A bucket with its key. It may lose, repeat and delay any put and any deletion.
@@ -23,15 +27,28 @@ package protocol OpenBucket: Sendable {
     func name(of claim: BucketClaim) -> String
     func claims() async throws(Refusal) -> [BucketClaim]
     func put(_ claim: BucketClaim) async throws(Refusal)
-    /// Puts a chunk from some member's disk, and reads it back. Nil if no member gives the chunk.
-    func store(_ object: BucketObject) async throws(Refusal) -> BucketRow?
+    /// Puts a chunk from another object, or else from some member's disk, and reads it back. Nil if it gets no bytes.
+    func store(_ object: BucketObject, from source: BucketObject?) async throws(Refusal) -> BucketRow?
     /// Reads an object. Nil if it is missing, damaged or archived.
     func row(of object: BucketObject) async throws(Refusal) -> BucketRow?
-    /// Lists the objects of one chunk.
-    func objects(of chunk: ChunkID) async throws(Refusal) -> [BucketObject]
+    /// Reads a few bytes of an object, and compares its size.
+    func isReadable(_ row: BucketRow) async throws(Refusal) -> Bool
+    func list(of chunk: ChunkID) async throws(Refusal) -> [ListedObject]
     /// The objects of the chunks in one part, or of all chunks.
     func list(_ part: BucketPart?) async throws(Refusal) -> [ListedObject]
     func delete(_ names: [String]) async throws(Refusal)
+
+    // Holds and records.
+
+    func names(below prefix: String) async throws(Refusal) -> [String]
+    /// Nil if there is none. Throws `corrupted` if it is damaged or archived.
+    func document(at name: String) async throws(Refusal) -> [UInt8]?
+    func put(_ document: [UInt8], at name: String) async throws(Refusal)
+    func keyedHash(_ bytes: [UInt8]) -> UInt64
+    /// The `keyedHash` of the chunk of a listed object.
+    func tag(inName name: String) -> UInt64
+    /// The server's clock at its last answer; nil if it does not say.
+    var serverMilliseconds: UInt64? { get }
 }
 
 /// The chunks that begin with the same twelve bits. The names of their objects begin alike too, so a listing and the
@@ -61,21 +78,42 @@ package struct ListedObject: Sendable {
     }
 }
 
-/// The pace of a `BucketKeeper`. No decision about an object depends on it.
+/// The pace of a `BucketKeeper`.
 package struct BucketSettings: Sendable {
     /// How long a version waits before it is stored, unless a cache is full.
     package var delayMilliseconds: UInt64 = 600_000
     /// How often the bucket is listed, and how long after one reading of all objects the next begins.
     package var checkMilliseconds: UInt64 = 7 * 86_400_000
     package var readBytesPerSecond: UInt64 = 4 << 20
+    /// The share of the objects that such a reading takes.
+    package var readPercent: UInt64 = 100
+    /// How long a marked object stays, and how long at most for a backup.
+    package var graceMilliseconds: UInt64 = 7 * 86_400_000
+    package var graceMillisecondsMax: UInt64 = 90 * 86_400_000
+    /// False for the copy that a drill makes.
+    package var holds = true
     /// How often the leader sees whether the state asks for work, and how often it looks without a reason.
     package var tickMilliseconds: UInt64 = 100
     package var lookMilliseconds: UInt64 = 30_000
     /// Up to so many objects, one listing covers all parts.
     package var listedAtOnceMax: UInt64 = 200_000
-    /// Objects under way at once, and objects in one `stored` command.
+    /// Objects under way at once, and objects in one batch of puts.
     package var window = 8
     package var batch = 32
 
     package init() {}
+
+    /// How often the leader renews its hold, and how often it looks for objects that are due.
+    var holdMilliseconds: UInt64 { min(max(graceMilliseconds / 10, 200), 10_000) }
+    var sweepMilliseconds: UInt64 { min(max(graceMilliseconds / 4, 500), 6 * 3_600_000) }
+    /// The most that one renewal adds to the clock.
+    var stepMillisecondsMax: UInt64 { max(2 * holdMilliseconds, 1_000) }
+
+    /// Whether a span has passed. The clock may have been one step behind at its beginning.
+    func isOver(_ span: UInt64, since: UInt64, at clock: UInt64) -> Bool {
+        clock >= since.plus(span).plus(stepMillisecondsMax)
+    }
+
+    /// The listings that cover so many objects; nil stands for all chunks.
+    func parts(for objects: UInt64) -> [BucketPart?] { objects > listedAtOnceMax ? BucketPart.all : [nil] }
 }

@@ -1,0 +1,108 @@
+internal import ObjectStores
+internal import ReplicaCore
+
+// Whether the cluster may use a place and a key. Nothing here writes.
+extension BucketService {
+    struct Place {
+        var highest: BucketClaim?
+        /// The highest era of its claims and records.
+        var era: UInt64
+        /// Whether it is another cluster's bucket, which this one may only attach for reading.
+        var isForeign = false
+        var findings: [String]
+    }
+
+    /// Throws unless the place is empty, or is a bucket that the key opens and that has the cluster's chunks.
+    func examine(_ bucket: ChunkBucket, at location: BackupLocation, for old: BucketRecord?, _ wish: BucketWish)
+        async throws(HoldfastError) -> Place
+    {
+        let (url, opened) = (location.url, LeadersBucket(bucket: bucket, node: node))
+        let findings = try await compareWithBackups(bucket, at: url, isKnown: old?.url == url)
+        let (highest, hasObjects) = try await tryKey(of: bucket, at: location, for: old, wish)
+        let eras = try await node.answering { () throws(Refusal) in
+            try await opened.records().values.joined().map(\.era)
+        }
+        if wish.needsRecords == true, eras.isEmpty {
+            throw HoldfastError(
+                .notFound,
+                "\(url) has no records of versions. Check the address. A bucket that only release 0.2.0 has used has "
+                    + "none, and needs a backup.")
+        }
+        var place = Place(highest: highest, era: max(highest?.era ?? 0, eras.max() ?? 0), findings: findings)
+        guard let old else {
+            // A claim with nothing else is that of an attempt that has failed.
+            let isHeld = try await !bucket.vault.list("holds/").isEmpty
+            place.isForeign = hasObjects || highest.map { $0.progress > 0 || isHeld } == true
+            return place
+        }
+        guard old.url != url else { return place }
+        place.isForeign = !old.isOwn || highest.map { ($0.era, $0.random) == (old.era, old.claim) } != true
+        guard highest != nil || hasObjects, !(old.isOwn && place.isForeign) || wish.isForced == true else {
+            throw Self.hasAnother(old)
+        }
+        let count = try await node.answering { () throws(Refusal) in try await keeper.lacking(in: opened, old) }
+        guard count == 0 || wish.isForced == true else {
+            throw HoldfastError(
+                .preconditionFailed,
+                "\(url) lacks \(count) of the cluster's objects, so the bucket stays where it is. Copy them, and try "
+                    + "again. If they are lost, add --force.")
+        }
+        return place
+    }
+
+    /// Returns the highest claim, and whether a key that is new to the cluster has opened an object.
+    private func tryKey(of bucket: ChunkBucket, at location: BackupLocation, for old: BucketRecord?, _ wish: BucketWish)
+        async throws(HoldfastError) -> (highest: BucketClaim?, hasObjects: Bool)
+    {
+        var (highest, fitsClaims) = (BucketClaim?.none, true)
+        do throws(HoldfastError) {
+            highest = try await bucket.claims().max()
+        } catch {
+            guard error.code == .unauthenticated else { throw error }
+            fitsClaims = false
+        }
+        let known = try await backups.secrets.all()[old?.secrets.hex ?? ""]?.key
+        if known == location.key, old?.url == location.url, fitsClaims { return (highest, false) }
+        // Objects count for more than claims, which somebody may have written with a wrong key.
+        let fits = try await bucket.fitsKey()
+        let isUntried = highest == nil && old?.objects ?? 0 > 0 && wish.isForced != true
+        if fits ?? (fitsClaims && !isUntried) { return (highest, fits == true) }
+        if let old, old.url != location.url, fits == nil || known == location.key { throw Self.hasAnother(old) }
+        if fits == nil, fitsClaims {
+            throw HoldfastError(
+                .preconditionFailed,
+                "\(location.url) shows no object to try this key on. Check its server. If all are lost, add --force.")
+        }
+        if old == nil, wish.needsRecords != true {
+            throw HoldfastError(
+                .alreadyExists,
+                "\(location.url) holds the chunks of a cluster already, under another key. Choose an empty prefix. To "
+                    + "read that bucket, name its key: --key FILE")
+        }
+        throw HoldfastError(
+            .invalidArgument,
+            "This key does not open \(location.url). Name the key that 'bucket set' has printed: --key FILE")
+    }
+
+    /// Throws for the prefix of a repository, and warns of another one in the same bucket.
+    private func compareWithBackups(_ bucket: ChunkBucket, at url: String, isKnown: Bool) async throws(HoldfastError)
+        -> [String]
+    {
+        let place = try await node.answering { () throws(Refusal) in try ChunkBucket.address(url) }
+        // A repository in a directory has no such address.
+        let near = backups.settings.values.compactMap { try? ChunkBucket.address($0.url) }.filter(place.sharesBucket)
+        // Release 0.2.0 allowed both in one prefix.
+        if !isKnown, try await bucket.holdsBackups || near.contains(where: place.overlaps),
+            try await bucket.vault.list("owners/").isEmpty
+        {
+            throw HoldfastError(
+                .alreadyExists, "\(url) holds the backups of a cluster already. Choose an empty prefix.")
+        }
+        return near.isEmpty ? [] : ["WARNING: The cluster's backups are in the same bucket, and would be lost with it."]
+    }
+
+    private static func hasAnother(_ old: BucketRecord) -> HoldfastError {
+        HoldfastError(
+            .alreadyExists, "The cluster has the bucket \(old.url) already. Leave it first: holdfast bucket leave")
+    }
+}

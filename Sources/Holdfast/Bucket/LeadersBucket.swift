@@ -1,0 +1,72 @@
+internal import ChunkReplication
+internal import NIOCore
+internal import ObjectStores
+internal import ReplicaCore
+
+/// The bucket as `BucketKeeper` uses it: the bytes of chunks come from the members' disks.
+struct LeadersBucket: OpenBucket {
+    typealias Refusal = ReplicaCore.Refusal
+
+    let bucket: ChunkBucket
+    let node: NodeServices
+
+    var serverMilliseconds: UInt64? {
+        (bucket.vault.store as? S3Store)?.serverSeconds.map { UInt64(clamping: $0) &* 1_000 }
+    }
+
+    func name(of object: BucketObject) -> String { bucket.name(of: object) }
+    func name(of claim: BucketClaim) -> String { bucket.name(of: claim) }
+    func keyedHash(_ bytes: [UInt8]) -> UInt64 { bucket.keyedHash(bytes) }
+    func tag(inName name: String) -> UInt64 { bucket.tag(inName: name) }
+
+    func claims() async throws(Refusal) -> [BucketClaim] { try await node.refusing(bucket.claims) }
+
+    func put(_ claim: BucketClaim) async throws(Refusal) {
+        try await node.refusing { () throws(HoldfastError) in try await bucket.put(claim) }
+    }
+
+    func store(_ object: BucketObject, from source: BucketObject?) async throws(Refusal) -> BucketRow? {
+        try await node.refusing { () throws(HoldfastError) in
+            if let source { return try await bucket.store(try await bucket.read(source), as: object) }
+            guard let bytes = try await node.chunks.obtain(object.chunk) else { return nil }
+            return try await bucket.store(bytes, as: object)
+        }
+    }
+
+    func row(of object: BucketObject) async throws(Refusal) -> BucketRow? {
+        do throws(Refusal) {
+            return try await node.refusing { () throws(HoldfastError) in try await bucket.row(of: object) }
+        } catch {
+            guard error.code == .notFound else { throw error }
+            return nil
+        }
+    }
+
+    func isReadable(_ row: BucketRow) async throws(Refusal) -> Bool {
+        try await node.refusing { () throws(HoldfastError) in try await bucket.isReadable(row) }
+    }
+
+    func list(of chunk: ChunkID) async throws(Refusal) -> [ListedObject] {
+        try await node.refusing { () throws(HoldfastError) in try await bucket.list(of: chunk) }
+    }
+
+    func list(_ part: BucketPart?) async throws(Refusal) -> [ListedObject] {
+        try await node.refusing { () throws(HoldfastError) in try await bucket.list(part) }
+    }
+
+    func delete(_ names: [String]) async throws(Refusal) {
+        try await node.refusing { () throws(HoldfastError) in try await bucket.vault.delete(names) }
+    }
+
+    func names(below prefix: String) async throws(Refusal) -> [String] {
+        try await node.refusing { () throws(HoldfastError) in try await bucket.vault.list(prefix).map(\.name) }
+    }
+
+    func document(at name: String) async throws(Refusal) -> [UInt8]? {
+        try await node.refusing { () throws(HoldfastError) in try await bucket.document(at: name) }
+    }
+
+    func put(_ document: [UInt8], at name: String) async throws(Refusal) {
+        try await node.refusing { () throws(HoldfastError) in try await bucket.put(document, at: name) }
+    }
+}

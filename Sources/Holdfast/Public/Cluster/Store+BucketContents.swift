@@ -1,0 +1,84 @@
+internal import ReplicaCore
+
+/// What `Store.purgeBucket` has deleted, or would delete.
+public struct BucketPurge: Codable, Sendable, Hashable {
+    /// What to purge besides the objects that nobody needs.
+    public struct Wish: Codable, Sendable, Hashable {
+        /// `NAME` or `NAME@VERSION`: versions that only the bucket has, and that go although nobody has deleted them.
+        public var names: [String] = []
+        /// The IDs of silent holds whose clusters are gone for good.
+        public var holds: [String] = []
+        /// Deletes nothing.
+        public var isDryRun = false
+        /// The only versions that may go, such as those that a dry run has shown to somebody.
+        public var confirmed: [String]?
+
+        /// Purges only what nobody needs.
+        public init() {}
+    }
+
+    /// A version that the bucket has, and the cluster does not keep.
+    public struct Version: Codable, Sendable, Hashable {
+        /// `NAME@VERSION`.
+        public var name: String
+        /// Whether the purge is meant to remove it.
+        public var isChosen: Bool
+        /// What its deleted objects took. A shared object counts for one version.
+        public var bytes: UInt64
+        /// The backups that list it and lack its bytes. Afterwards they cannot bring it back.
+        public var backups: [String]
+        /// Why some or all of it stays, as a sentence.
+        public var staysBecause: String?
+    }
+
+    /// Sorted by name.
+    public var versions: [Version]
+    /// All deleted objects, also those of no recorded version.
+    public var objects: UInt64
+    /// What they took.
+    public var bytes: UInt64
+    /// Objects that stay because another cluster may need them.
+    public var heldObjects: UInt64
+    /// The IDs of these clusters' holds.
+    public var holds: [String]
+}
+
+/// What `Store.importFromBucket` has done. Versions are `NAME@VERSION`.
+public struct BucketImport: Codable, Sendable, Hashable {
+    /// Something that did not come back.
+    public struct Failure: Codable, Sendable, Hashable {
+        /// A version, a model, or a record that cannot be read.
+        public var name: String
+        /// Why, in sentences.
+        public var reason: String
+    }
+
+    /// The versions that came back.
+    public var imported: [String]
+    /// Those that the cluster had already.
+    public var present: [String]
+    /// Those that were skipped because somebody had deleted them.
+    public var deleted: [String]
+    /// Everything else.
+    public var failed: [Failure]
+}
+
+extension Store {
+    /// Deletes the objects that wait for their grace period, and those that other owners have left. It spares what
+    /// another cluster holds, and the versions that nobody has deleted. This cannot be undone.
+    public func purgeBucket(_ wish: BucketPurge.Wish = .init()) async throws(HoldfastError) -> BucketPurge {
+        try await job(BucketRequests.purge, wish).get()
+    }
+
+    /// Publishes the versions of which the cluster's bucket has records. Their weights stay there. Aliases, policies,
+    /// keys and tokens do not come back. Call `attachBucket` with the key first.
+    ///
+    /// - Parameters:
+    ///   - names: only these, each `NAME` or `NAME@VERSION`. The second form also brings a deleted version back.
+    ///   - history: decides for the models that went on differently under two owners. Without it, they fail.
+    public func importFromBucket(_ names: [String] = [], history: String? = nil) async throws(HoldfastError)
+        -> BucketImport
+    {
+        try await job(BucketRequests.import, BucketImportWish(names: names, history: history)).get()
+    }
+}

@@ -1,0 +1,128 @@
+internal import ArgumentParser
+internal import Holdfast
+
+// The verbs that remove versions from the bucket, and bring them back.
+extension BucketCommand {
+    /// `bucket purge`.
+    struct Purge: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Delete what waits in the bucket, and what other owners left.",
+            discussion: """
+                It lists what would go, and asks. It spares what another cluster holds. It spares the versions that \
+                nobody has deleted, unless you name them.
+
+                Example:
+                  holdfast bucket purge --dry-run
+                """)
+
+        @Argument(help: ArgumentHelp("Also delete these, which only the bucket has.", valueName: "name[@version]"))
+        var models: [String] = []
+        @Option(help: ArgumentHelp("End the hold of a cluster that is gone for good.", valueName: "id"))
+        var hold: [String] = []
+        @Flag(help: "Only list what would go.")
+        var dryRun = false
+        @Flag(help: "Do not ask.")
+        var yes = false
+        @OptionGroup(title: "Global options")
+        var global: GlobalOptions
+
+        func run() async throws {
+            var wish = BucketPurge.Wish()
+            (wish.names, wish.holds, wish.isDryRun) = (try BucketCommand.names(models), hold, dryRun || !yes)
+            var purge = try await ask(wish)
+            let isEmpty = purge.objects == 0 && hold.isEmpty && purge.versions.allSatisfy { $0.staysBecause != nil }
+            if !dryRun, !yes, !isEmpty {
+                for line in purge.lines(isDone: false) + ["You cannot undo this."] { StandardError.text(line) }
+                guard Input.isConfirmed() else {
+                    throw HoldfastError(
+                        .preconditionFailed, "Nothing was deleted. To go on without the question, add --yes.")
+                }
+                (wish.isDryRun, wish.confirmed) = (false, purge.versions.filter(\.isChosen).map(\.name))
+                purge = try await ask(wish)
+            }
+            if global.json { StandardOutput.json(purge) } else { Report.print(purge.lines(isDone: !dryRun)) }
+        }
+
+        private func ask(_ wish: BucketPurge.Wish) async throws -> BucketPurge {
+            try await global.withStore(showing: "bucket purge") { store, _ in try await store.purgeBucket(wish) }
+        }
+    }
+
+    /// `bucket import URL`.
+    struct Import: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Bring the versions in a bucket back, without nodes or backups.",
+            discussion: """
+                It attaches the bucket for reading, and downloads no weights. It skips a deleted version unless you \
+                name it in full. The status is 1 if a version cannot come back.
+
+                Example:
+                  holdfast bucket import s3://models/cluster-1 --key bucket.key
+                """)
+
+        @Argument(help: "s3://BUCKET/PREFIX?endpoint=URL")
+        var url: String
+        @Argument(help: ArgumentHelp("Only these.", valueName: "name[@version]"))
+        var models: [String] = []
+        @Option(help: BucketCommand.keyHelp, completion: .file())
+        var key: String?
+        @Option(help: ArgumentHelp("Where a model has two histories, take this one.", valueName: "id"))
+        var history: String?
+        @OptionGroup(title: "Global options")
+        var global: GlobalOptions
+
+        func run() async throws {
+            let (location, names) = (try BucketCommand.location(url, key: key), try BucketCommand.names(models))
+            let (found, isOwn) = try await global.withStore(showing: "bucket import") { store, _ in
+                _ = try await store.attachBucket(location)
+                return (
+                    try await store.importFromBucket(names, history: history), try await store.bucketStatus()?.isOwn
+                )
+            }
+            if global.json {
+                StandardOutput.json(found)
+            } else {
+                var lines =
+                    found.imported.map { "Imported \($0)." } + found.deleted.map { "Skipped \($0): it was deleted." }
+                lines += found.failed.map { "FAILED: \($0.name): \($0.reason)" }
+                lines += [
+                    "\(Report.count(found.imported.count, "version")) came back, and the cluster had \(found.present.count) already.",
+                    "The bucket has no aliases, policies, quotas, keys, tokens or audit trail, and no version that was "
+                        + "still waiting for it.",
+                ]
+                if isOwn == false {
+                    lines.append(
+                        "This cluster only reads the bucket. If its owner is gone, type: holdfast bucket take-over")
+                }
+                Report.print(lines)
+            }
+            if !found.failed.isEmpty { throw ExitCode(ExitStatus.failed) }
+        }
+    }
+
+    private static func names(_ typed: [String]) throws -> [String] {
+        try typed.map { try ModelReference(parsing: $0).description }
+    }
+}
+
+extension BucketPurge {
+    fileprivate func lines(isDone: Bool) -> [String] {
+        var lines = versions.flatMap { version in
+            let goes = version.staysBecause == nil || version.bytes > 0
+            return (goes ? ["\(version.name): \(Units.bytes(version.bytes)) \(isDone ? "deleted" : "would go")."] : [])
+                + (version.staysBecause.map { ["\(goes ? "  The rest" : version.name) stays. \($0)"] } ?? [])
+                + version.backups.map { "  This breaks it in the backup \($0)." }
+        }
+        if case let rest = bytes - min(bytes, versions.reduce(0) { $0 + $1.bytes }), rest > 0 {
+            lines.append(
+                "Without a record: \(Units.bytes(rest)). These are second copies, interrupted uploads, or the versions of "
+                    + "a former owner that ran release 0.2.0.")
+        }
+        lines.append(
+            "\(isDone ? "Deleted" : "Would delete") \(Report.count(objects, "object")), \(Units.bytes(bytes)).")
+        if heldObjects > 0 {
+            lines.append("Another cluster holds \(Report.count(heldObjects, "object")). See: holdfast bucket status")
+        }
+        return lines
+    }
+}

@@ -1,0 +1,91 @@
+/// The bucket's own record of a version. With it, the bucket and its key are enough to bring the version back.
+package struct RecordedVersion: Sendable, Hashable {
+    /// What the name of a record says. A change makes a new name, and the highest one of a key counts.
+    package struct Entry: Sendable, Hashable, Comparable {
+        package enum State: String, Sendable, CaseIterable {
+            /// Freed by `delete --now`, or when the time for an undelete was over.
+            case erased, freed
+            case deleted, listed
+
+            var isFreed: Bool { self == .erased || self == .freed }
+        }
+
+        static let folder = "versions/"
+
+        /// A keyed hash of the model's name, the version's name and its content.
+        var key: UInt64
+        package var era: UInt64
+        var sequence: UInt64
+        package var state: State
+
+        var name: String { Self.folder + "\(BucketHold.label(key)).\(era).\(sequence).\(state.rawValue)" }
+
+        /// In a tie, the state that keeps more wins.
+        package static func < (left: Self, right: Self) -> Bool {
+            func rank(_ entry: Self) -> Int { State.allCases.firstIndex(of: entry.state) ?? 0 }
+            return (left.era, left.sequence, rank(left)) < (right.era, right.sequence, rank(right))
+        }
+    }
+
+    package var version: StoredVersion
+    var signed: Endorsement
+    /// The claims of the owners that have had this version.
+    var histories: [UInt64]
+    /// The writer's `BucketLedger.clock`.
+    var clock: UInt64
+    /// Its chunks in their order, with the objects that they had. Only a freed version may lack some.
+    var rows: [BucketRow]
+
+    var hasAllChunks: Bool { rows.count == version.record.chunks }
+}
+
+extension RecordedVersion.Entry {
+    /// Nil for a name of another form.
+    init?(name: String) {
+        let words = name.dropFirst(Self.folder.count).split(separator: ".")
+        guard words.count == 4, let key = UInt64(words[0], radix: 16), let era = UInt32(words[1]),
+            let sequence = UInt32(words[2]), let state = State(rawValue: String(words[3]))
+        else { return nil }
+        self.init(key: key, era: UInt64(era), sequence: UInt64(sequence), state: state)
+        guard self.name == name else { return nil }
+    }
+}
+
+extension StoredVersion {
+    /// `NAME@VERSION`.
+    package var fullName: String { "\(name)@\(version)" }
+
+    /// Whether a list of `NAME` and `NAME@VERSION` has it.
+    func isAmong(_ names: [String]) -> Bool { names.contains(name) || names.contains(fullName) }
+
+    /// What its record should say.
+    func recordedState(in rows: borrowing some RowReader & ~Copyable) throws -> RecordedVersion.Entry.State {
+        guard record.state == .freed else { return record.isDeleted ? .deleted : .listed }
+        let state = try AppliedState(loading: rows)
+        if isKept(at: ReadPoint(state)) { return .deleted }
+        // One revision has hidden and freed it, or a client has freed it later.
+        let hiding = ModelLog.key(name, ModelLog.Place(revision: modRevision, subject: version))
+        if try History.key(hiding, in: .system, at: state.revision, rows: rows) != nil { return .erased }
+        guard let row = try rows.get(RowKey.feed(modRevision)) else { return .freed }
+        let sender = Provenance(inRecord: try FeedRecord(decoding: row).provenance)?.sender.sender
+        return sender?.isMember == false ? .erased : .freed
+    }
+}
+
+extension RecordedVersion: Coded {
+    package static var codedName: String { "record of a version" }
+
+    package func encode(into writer: inout ByteWriter) {
+        version.encode(into: &writer)
+        signed.encode(into: &writer)
+        writer.numbers(histories)
+        writer.varint(clock)
+        rows.encode(into: &writer)
+    }
+
+    package static func decode(from reader: inout ByteReader) throws(DecodeError) -> RecordedVersion {
+        RecordedVersion(
+            version: try .decode(from: &reader), signed: try .decode(from: &reader), histories: try reader.numbers(),
+            clock: try reader.varint(), rows: try .decode(from: &reader))
+    }
+}

@@ -1,0 +1,135 @@
+// Every cluster makes itself known in the bucket, because none can know whether it is a copy.
+extension BucketKeeper {
+    /// What a leader remembers from one renewal to the next.
+    private struct Holder {
+        var place: [UInt64]
+        var id: UInt64
+        var clock = GraceClock()
+        var heldMilliseconds: UInt64 = 0
+        /// The keys of the records that the bucket had, and when they were listed.
+        var recorded: Set<UInt64> = []
+        var listedAt: UInt64?
+    }
+
+    func keepHolding() async {
+        var holder = Holder(place: [], id: 0)
+        await whileLeading("renew its hold in the bucket", every: settings.holdMilliseconds) {
+            record, failures throws(Refusal) in
+            guard hasMarks, let term = node.ledTerm else { return }
+            if holder.place != [record.number, term] {
+                holder = Holder(place: [record.number, term], id: host.random())
+            }
+            do throws(Refusal) {
+                try await renew(&holder, term: term, record)
+            } catch {
+                if failures > 0, error.isAboutBucket { host.noteRenewal(.failure(error), of: record) }
+                throw error
+            }
+        }
+    }
+
+    private func renew(_ holder: inout Holder, term: UInt64, _ record: BucketRecord) async throws(Refusal) {
+        let bucket = try await host.open(record)
+        let (holds, old) = try await holds(in: bucket, record)
+        let step = holder.clock.step(
+            uptime: milliseconds, server: bucket.serverMilliseconds, stepMax: settings.stepMillisecondsMax)
+        let (own, others) = (holds.filter(old.renewal.isOwn), holds.filter { !old.renewal.isOwn(id: $0, hold: $1) })
+        // A clone of a running machine has this ID too.
+        if others.contains(where: { $0.id == holder.id }) { holder.id = host.random() }
+
+        var hold = try await needs(record, bucket, recorded: holder.recorded)
+        var ledger = old
+        (hold.token, ledger.clock) = (host.random() | 1, old.clock.plus(step))
+        let tokens = old.renewal.tokens.enumerated().filter { place, token in
+            place < Limits.holdTokensRecent || own.contains { $0.hold.token == token }
+        }
+        let sightings = others.prefix(Limits.holdsMax).map { id, hold in
+            old.renewal.others.first { ($0.id, $0.token) == (id, hold.token) }
+                ?? .init(
+                    id: id, token: hold.token, since: ledger.clock,
+                    silentAt: ledger.clock.plus(hold.silenceMilliseconds))
+        }
+        ledger.renewal = HoldRenewal(
+            term: term, id: holder.id, tokens: [hold.token] + tokens.prefix(Limits.holdsMax - 1).map(\.element),
+            others: sightings)
+        guard try await propose(.hold(clock: ledger.clock, ledger.renewal), record) else { throw .bucketChanged }
+        try await bucket.put(hold.encoded(), at: BucketHold.name(holder.id))
+        host.noteRenewal(.success(ledger), of: record)
+
+        // The last leader's hold may be that of the original, which would rewrite it soon. Until that is clear, it
+        // stays, and so nothing is deleted.
+        if own.contains(where: { $0.id == holder.id }) { holder.heldMilliseconds += step }
+        let former = own.filter { $0.id != holder.id }
+        let waited = former.max { $0.hold.silenceMilliseconds < $1.hold.silenceMilliseconds }
+        var stale = former.filter { $0.id != waited?.id || holder.heldMilliseconds >= $0.hold.silenceMilliseconds }
+        // The put may be lost, and the cluster must never be without its newest hold.
+        if !stale.isEmpty, try await bucket.read(BucketHold.self, at: BucketHold.name(holder.id)) != hold { stale = [] }
+        if record.takesChunks, !others.isEmpty {
+            try await confirm(record, bucket)
+            stale += others.filter { hasExpired($0, ledger) }
+        }
+        if !stale.isEmpty { try await bucket.delete(stale.map { BucketHold.name($0.id) }) }
+        let pause = settings.holdMilliseconds * (hold.chunks.isEmpty && !hold.needsEverything ? 60 : 6)
+        if holder.listedAt.map({ milliseconds >= $0 + pause }) ?? true {
+            (holder.recorded, holder.listedAt) = (Set(try await bucket.records().keys), milliseconds)
+        }
+    }
+
+    /// The holds in the bucket, and a ledger that is newer than they are.
+    func holds(in bucket: any OpenBucket, _ record: BucketRecord) async throws(Refusal) -> (
+        holds: [(id: UInt64, hold: BucketHold)], ledger: BucketLedger
+    ) {
+        var holds: [(id: UInt64, hold: BucketHold)] = []
+        for name in try await bucket.names(below: BucketHold.folder) {
+            guard let id = UInt64(name.dropFirst(BucketHold.folder.count), radix: 16), BucketHold.name(id) == name
+            else { continue }
+            do throws(Refusal) {
+                // Its successor may be missing from the listing.
+                guard let hold = try await bucket.read(BucketHold.self, at: name) else { throw Refusal.bucketChanged }
+                holds.append((id, hold))
+            } catch {
+                guard error.code == .corrupted else { throw error }
+                holds.append((id, BucketHold()))
+            }
+        }
+        try await node.barrier(patience: .seconds(10))
+        return (holds, try await read(record) { try $0.ledger(in: $1) })
+    }
+
+    /// Whether another cluster's hold has not changed for its grace period, and for ours.
+    func hasExpired(_ other: (id: UInt64, hold: BucketHold), _ ledger: BucketLedger) -> Bool {
+        let grace = max(settings.graceMilliseconds, other.hold.graceMilliseconds, other.hold.silenceMilliseconds)
+        return ledger.renewal.others.contains {
+            ($0.id, $0.token) == (other.id, other.hold.token) && ledger.clock >= $0.since.plus(grace)
+        }
+    }
+
+    private func needs(_ record: BucketRecord, _ bucket: any OpenBucket, recorded: Set<UInt64>) async throws(Refusal)
+        -> BucketHold
+    {
+        try await read(record) { [settings, open = node.state.uploads.all] now, rows in
+            var hold = BucketHold(
+                intervalMilliseconds: settings.holdMilliseconds, graceMilliseconds: settings.graceMilliseconds,
+                era: now.isOwn ? now.era : 0, needsEverything: false)
+            let state = try AppliedState(loading: rows)
+            var covered: Set<UploadID> = []
+            for version in try ModelReader.list(at: ReadPoint(state), rows: rows)
+            where version.isKept(at: ReadPoint(state)) {
+                guard case let key = bucket.key(of: version), recorded.contains(key) else { continue }
+                hold.versions.append(key)
+                covered.insert(version.record.upload)
+            }
+            let kept = try ModelReader.kept(at: state, rows: rows).map { ($0.record.upload, $0.record.uploadNumber) }
+            var chunks: [ChunkID] = []
+            for (id, number) in kept + open.map({ ($0.id, $0.number) }) where !covered.contains(id) {
+                let room = Limits.holdChunksMax + 1 - chunks.count
+                chunks += try ModelReader.chunks(of: id, number: number, from: 0, limit: room, rows: rows).map(\.id)
+            }
+            if chunks.count > Limits.holdChunksMax || hold.versions.count > Limits.holdVersionsMax {
+                (hold.needsEverything, hold.versions, chunks) = (true, [], [])
+            }
+            hold.chunks = Set(chunks).map { bucket.tag(of: $0) }.sorted()
+            return hold
+        }
+    }
+}

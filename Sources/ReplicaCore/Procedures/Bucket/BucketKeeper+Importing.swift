@@ -1,0 +1,121 @@
+/// What an import has done with the records in a bucket. Versions are `NAME@VERSION`.
+package struct ImportOutcome: Sendable {
+    package var imported: [String] = []
+    package var present: [String] = []
+    package var deleted: [String] = []
+    package var failed: [(subject: String, reason: String)] = []
+}
+
+// Bringing versions back from their records.
+extension BucketKeeper {
+    private typealias Found = (entry: RecordedVersion.Entry, version: StoredVersion, histories: [UInt64])
+
+    /// Publishes the recorded versions that nobody has deleted. Their weights stay in the bucket.
+    ///
+    /// - Parameters:
+    ///   - names: limits it to these. A version that is named in full comes back even if it was deleted.
+    ///   - history: decides for the models that went on differently under two owners.
+    package func importVersions(_ names: [String], history: UInt64?, _ record: BucketRecord) async throws(Refusal)
+        -> ImportOutcome
+    {
+        let bucket = try await host.open(record)
+        var outcome = ImportOutcome()
+        let entries = try await bucket.records().values.compactMap(\.last)
+        let (all, failure) = await entries.gather(window: settings.window) { entry throws(Refusal) -> Found? in
+            try await bucket.soundRecord(entry).map { (entry, $0.version, $0.histories) }
+        }
+        if let failure { throw failure }
+        for name in Set(entries).subtracting(all.map(\.entry)).map(\.name).sorted() {
+            outcome.failed.append((name, "This record is damaged, or its owner has just replaced it."))
+        }
+        if let history, !all.contains(where: { $0.histories.contains(history) }) {
+            throw Refusal(.notFound, "The bucket has no history \(BucketHold.label(history)).")
+        }
+        for name in names where !all.contains(where: { $0.version.isAmong([name]) }) {
+            outcome.failed.append((name, "The bucket has no record of it."))
+        }
+        let models = Dictionary(grouping: all.filter { names.isEmpty || $0.version.isAmong(names) }, by: \.version.name)
+        for (name, found) in models.sorted(by: { $0.key < $1.key }) {
+            func isWanted(_ each: Found) -> Bool {
+                each.entry.state == .listed || names.contains(each.version.fullName)
+            }
+            var found = found.sorted { $0.version.record.time < $1.version.record.time }
+            if let history, found.contains(where: { $0.histories.contains(history) }) {
+                found.removeAll { !$0.histories.contains(history) }
+            }
+            let wanted = found.filter(isWanted)
+            let labels = Set(wanted.map(\.version.version))
+            if let reason = conflict(among: found.filter { labels.contains($0.version.version) }) {
+                outcome.failed.append((name, reason))
+                continue
+            }
+            outcome.deleted += found.filter { !isWanted($0) }.map(\.version.fullName)
+            for each in wanted {
+                do throws(Refusal) {
+                    if try await revive(each.entry, record, bucket) {
+                        outcome.imported.append(each.version.fullName)
+                    } else {
+                        outcome.present.append(each.version.fullName)
+                    }
+                } catch {
+                    guard error.code != .notLeader, error.code != .unavailable else { throw error }
+                    outcome.failed.append((each.version.fullName, error.message))
+                }
+            }
+        }
+        return outcome
+    }
+
+    /// Nil if one history has had all these versions of a model.
+    private func conflict(among found: [Found]) -> String? {
+        let histories = Set(found.flatMap(\.histories)).sorted()
+        let isOne = histories.contains { history in found.allSatisfy { $0.histories.contains(history) } }
+        if found.isEmpty || isOne && Set(found.map(\.version.version)).count == found.count { return nil }
+        let choices = histories.map { history in
+            let versions = found.filter { $0.histories.contains(history) }.suffix(4)
+            let texts = versions.map { "\($0.version.version) (content \($0.version.record.root.hex.prefix(12)))" }
+            return "History \(BucketHold.label(history)) ends with \(texts.joined(separator: ", "))."
+        }
+        return "Its histories differ. \(choices.joined(separator: " ")) Choose one with --history ID."
+    }
+
+    /// Returns false if the cluster has the version already.
+    private func revive(_ entry: RecordedVersion.Entry, _ record: BucketRecord, _ bucket: any OpenBucket)
+        async throws(Refusal) -> Bool
+    {
+        guard let recorded = try await bucket.soundRecord(entry), recorded.hasAllChunks else {
+            throw Refusal(.notFound, "The bucket has only a part of it.")
+        }
+        let (name, label, old) = (recorded.version.name, recorded.version.version, recorded.version.record)
+        if let own = try await read(record, { try ModelReader.version(name, label, at: .max, rows: $1) }) {
+            guard own.record.root == old.root else { throw .hasOtherContent(name, label) }
+            guard own.record.isDeleted else { return false }
+            throw Refusal(
+                .alreadyExists, "This cluster has deleted it. Undelete it, or import it into another cluster.")
+        }
+        func run(_ command: Command) async throws(Refusal) {
+            if case .refused(let refusal) = try await node.propose(command, patience: .seconds(10)) { throw refusal }
+        }
+        let (id, chunks) = (UploadID(host.random(), host.random()), recorded.rows.map(\.object.chunk))
+        try await run(.uploadBegin(id, name: name, version: label))
+        do throws(Refusal) {
+            for (place, piece) in chunks.pieces(of: Limits.uploadAddMax).enumerated() {
+                try await run(.uploadAdd(id, first: UInt64(place * Limits.uploadAddMax), ids: piece))
+                let unique = Set(piece).sorted()
+                guard try await find(unique, recorded: recorded.rows, record, bucket) == unique.count else {
+                    throw Refusal(.notFound, "Some of its objects are missing, damaged or archived.")
+                }
+            }
+            var publication = Publication(
+                upload: id, name: name, version: label, root: old.root, bytes: old.bytes, chunks: old.chunks,
+                files: old.files, durableOn: [])
+            (publication.notes, publication.marks, publication.signed) = (old.notes, old.marks, recorded.signed)
+            publication.storedBytes = recorded.rows.reduce(0) { $0 + $1.rawBytes }
+            try await run(.bucket(record.number, .revive(publication, time: old.time)))
+        } catch {
+            _ = try await node.propose(.uploadAbort(id), patience: .seconds(10))
+            throw error
+        }
+        return true
+    }
+}

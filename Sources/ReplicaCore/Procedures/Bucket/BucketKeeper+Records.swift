@@ -1,0 +1,148 @@
+// The owner keeps a record of each stored version in the bucket.
+extension BucketKeeper {
+    /// Follows deletions, and gives records to the versions of an earlier release or owner.
+    func keepRecording() async {
+        var done: (versions: [UInt64], at: UInt64) = ([], 0)
+        await whileLeading("record versions in the bucket", every: settings.lookMilliseconds, rests: true) {
+            state, record in
+            [state.applied.revision, state.applied.freedFloor, record.listedAt]
+        } work: { record, _ throws(Refusal) in
+            guard hasMarks, record.takesChunks else { return }
+            // Most revisions change no version, and a listing has its price.
+            var versions = [
+                node.ledTerm ?? 0, record.number, record.era, record.listedAt, node.state.applied.freedFloor,
+            ]
+            versions += try await self.versions(record).all.map(\.modRevision)
+            guard versions != done.versions || milliseconds >= done.at + settings.sweepMilliseconds else { return }
+            try await updateRecords(record, try await host.open(record))
+            done = (versions, milliseconds)
+        }
+    }
+
+    /// Every version that the rows know, freed ones too.
+    func versions(_ record: BucketRecord) async throws(Refusal) -> (all: [StoredVersion], point: ReadPoint) {
+        try await read(record) { _, rows in
+            let point = ReadPoint(try AppliedState(loading: rows))
+            return (try ModelReader.list(at: point, rows: rows), point)
+        }
+    }
+
+    /// The freed versions whose chunks stay until the other site has their deletion.
+    package func versionsWaitingForStandby(_ record: BucketRecord) async throws(Refusal) -> [String] {
+        let (all, point) = try await versions(record)
+        return all.filter { $0.record.state == .freed && $0.isKept(at: point) }.map(\.fullName)
+    }
+
+    /// Makes the records say what the rows say. It leaves those of unknown versions alone.
+    ///
+    /// - Parameter verifies: also reads the records of kept versions, and replaces those that are damaged.
+    func updateRecords(_ record: BucketRecord, _ bucket: any OpenBucket, verifies: Bool = false) async throws(Refusal) {
+        let records = try await bucket.records()
+        let (versions, point) = try await versions(record)
+        for version in versions {
+            let (entries, isKept) = (records[bucket.key(of: version)] ?? [], version.isKept(at: point))
+            var isDamaged = false
+            if let newest = entries.last {
+                if verifies, isKept { isDamaged = try await bucket.soundRecord(newest) == nil }
+                let state: RecordedVersion.Entry.State =
+                    !isKept ? .freed : version.record.isDeleted ? .deleted : .listed
+                if !isDamaged, entries.count == 1, says(newest, state, record) { continue }
+            } else {
+                let (id, number) = (version.record.upload, version.record.uploadNumber)
+                guard isKept, try await read(record, { try $0.hasWhole(id, number: number, in: $1) }) else { continue }
+            }
+            try await writeRecord(of: version, record, bucket, isForced: isDamaged)
+        }
+    }
+
+    /// What a former owner has freed stays that owner's, so only a purge removes it.
+    private func says(_ entry: RecordedVersion.Entry, _ state: RecordedVersion.Entry.State, _ record: BucketRecord)
+        -> Bool
+    {
+        state.isFreed ? entry.state.isFreed : entry.state == state && entry.era >= record.era
+    }
+
+    /// Brings the record of one version up to date, and deletes its older ones.
+    func writeRecord(
+        of known: StoredVersion, _ record: BucketRecord, _ bucket: any OpenBucket, isForced: Bool = false
+    ) async throws(Refusal) {
+        let key = bucket.key(of: known)
+        var entries = try await bucket.records(of: key)[key] ?? []
+        // After the listing, so that a higher name never has an older state.
+        try await confirm(record, bucket)
+        let found = try await read(record) { now, rows -> (RecordedVersion, RecordedVersion.Entry.State)? in
+            let revision = try AppliedState(loading: rows).revision
+            guard let version = try ModelReader.version(known.name, known.version, at: revision, rows: rows),
+                version.record.root == known.record.root
+            else { return nil }
+            var new = RecordedVersion(
+                version: version,
+                signed: try ModelReader.endorsement(known.name, known.version, at: revision, rows: rows),
+                histories: [now.claim], clock: try now.ledger(in: rows).clock, rows: [])
+            for chunk in try ModelReader.chunks(of: version.record, rows: rows) {
+                let none = BucketRow(BucketObject(chunk: chunk, generation: 0, random: 0), rawBytes: 0, storedBytes: 0)
+                new.rows.append(try now.row(of: chunk, in: rows) ?? none)
+            }
+            return (new, try version.recordedState(in: rows))
+        }
+        guard case (var new, let state)? = found else { return }
+        if isForced || entries.last.map({ says($0, state, record) }) != true {
+            if let last = entries.last, let old = try await bucket.soundRecord(last) {
+                new.histories = old.histories.filter { $0 != record.claim } + [record.claim]
+                if old.hasAllChunks { new.rows = old.rows }
+            }
+            let entry = RecordedVersion.Entry(
+                key: key, era: max(record.era, entries.last?.era ?? 0), sequence: (entries.last?.sequence ?? 0) + 1,
+                state: state)
+            try await bucket.put(new.encoded(), at: entry.name)
+            guard try await bucket.soundRecord(entry) != nil else {
+                // Another task may have replaced it already.
+                if try await bucket.records(of: key)[key]?.contains(where: { $0 > entry }) == true { return }
+                throw Refusal(.unavailable, "The bucket confirmed a write, but did not keep it. Check its server.")
+            }
+            entries.append(entry)
+        }
+        if entries.count > 1 { try await bucket.delete(entries.dropLast().map(\.name)) }
+    }
+
+    /// The version that an upload has brought; nil if it is open, aborted or undone.
+    func version(of id: UploadID, number: UInt64, _ record: BucketRecord) async throws(Refusal) -> StoredVersion? {
+        try await read(record) { _, rows in try ModelReader.version(broughtBy: id, number: number, rows: rows) }
+    }
+}
+
+extension OpenBucket {
+    /// The same in every cluster that has this version.
+    func key(of version: StoredVersion) -> UInt64 {
+        keyedHash(Array(version.fullName.utf8) + version.record.root.bytes)
+    }
+
+    /// What the names of a chunk's objects show of the chunk.
+    func tag(of chunk: ChunkID) -> UInt64 { keyedHash(chunk.bytes) }
+
+    /// The names of the records of one key or of all, the newest last.
+    package func records(of key: UInt64? = nil) async throws(Refusal) -> [UInt64: [RecordedVersion.Entry]] {
+        let names = try await names(below: RecordedVersion.Entry.folder + (key.map(BucketHold.label) ?? ""))
+        return Dictionary(grouping: names.compactMap(RecordedVersion.Entry.init(name:)).sorted(), by: \.key)
+    }
+
+    /// Nil if it is missing. Throws `corrupted` if it is damaged.
+    func read<Document: Coded>(_ type: Document.Type, at name: String) async throws(Refusal) -> Document? {
+        guard let bytes = try await document(at: name) else { return nil }
+        do throws(DecodeError) {
+            return try Document(decoding: bytes)
+        } catch {
+            throw Refusal(.corrupted, "This release cannot read \(name) in the bucket.")
+        }
+    }
+
+    /// Nil if it is missing or damaged.
+    func soundRecord(_ entry: RecordedVersion.Entry) async throws(Refusal) -> RecordedVersion? {
+        do throws(Refusal) {
+            return try await read(RecordedVersion.self, at: entry.name)
+        } catch {
+            guard error.code == .corrupted else { throw error }
+            return nil
+        }
+    }
+}

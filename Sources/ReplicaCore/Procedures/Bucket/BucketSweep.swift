@@ -1,0 +1,78 @@
+/// One pass that deletes objects: what is asked for, what it must spare, and what it has done.
+///
+/// Invariant: what it spares once, it spares to its end. So a later look at the bucket can only keep more.
+package struct BucketSweep: Sendable {
+    package enum Reach: Sendable {
+        /// What has waited for its grace period.
+        case due
+        /// The versions that `delete --now` has freed.
+        case erased
+        /// Everything that nobody needs.
+        case all
+    }
+
+    /// A version with a record, which this cluster does not keep.
+    package struct Version: Sendable {
+        package var stored: StoredVersion
+        var entries: [RecordedVersion.Entry]
+        /// Whether the sweep is meant to remove it.
+        package var isChosen: Bool
+        /// The backups that list it, and lack its bytes.
+        package var backups: [String] = []
+        package var bytes: UInt64 = 0
+        /// Whether objects of it stay for another cluster, for a reader, or for a version that only the bucket has.
+        package var isHeld = false
+        package var isInUse = false
+        package var isShared = false
+    }
+
+    enum Obstacle { case held, inUse, shared }
+
+    let reach: Reach
+    /// Versions that go although nobody has deleted them, and holds that do not count.
+    package var names: [String] = []
+    package var endedHolds: [UInt64] = []
+    /// The only versions that may go, if somebody has confirmed a list.
+    package var confirmed: [String]?
+    package var isDry = false
+
+    package internal(set) var versions: [UInt64: Version] = [:]
+    package internal(set) var holders: Set<UInt64> = []
+    package internal(set) var objects: UInt64 = 0
+    package internal(set) var bytes: UInt64 = 0
+    package internal(set) var heldObjects: UInt64 = 0
+
+    var holdsEverything = false
+    var heldEras: Set<UInt64> = []
+    var heldVersions: Set<UInt64> = []
+    /// Tags of chunks: those that other clusters hold, those of versions that stay, and those of the chosen ones.
+    var held: Set<UInt64> = []
+    var spared: Set<UInt64> = []
+    var chosen: [UInt64: [UInt64]] = [:]
+
+    package init(_ reach: Reach) { self.reach = reach }
+
+    /// Why the object of a chunk must stay, if so.
+    func obstacle(tag: UInt64, generation: UInt64) -> Obstacle? {
+        if holdsEverything || heldEras.contains(generation >> 32) || held.contains(tag) { return .held }
+        return spared.contains(tag) ? .shared : nil
+    }
+
+    mutating func note(_ obstacle: Obstacle, tag: UInt64) {
+        if obstacle == .held { heldObjects += 1 }
+        for key in chosen[tag] ?? [] {
+            switch obstacle {
+            case .held: versions[key]?.isHeld = true
+            case .inUse: versions[key]?.isInUse = true
+            case .shared: versions[key]?.isShared = true
+            }
+        }
+    }
+
+    /// An object that several versions share counts for the first one.
+    mutating func noteDeleted(tag: UInt64, bytes: UInt64) {
+        objects += 1
+        self.bytes += bytes
+        if let key = chosen[tag]?.first { versions[key]?.bytes += bytes }
+    }
+}
