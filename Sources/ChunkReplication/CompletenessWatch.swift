@@ -82,6 +82,13 @@ final class CompletenessWatch: Sendable {
         }
     }
 
+    /// See `NodeChunks.latestSurvey`.
+    var latest: (revision: UInt64, lacking: [UInt64], began: NIODeadline)? {
+        state.withLock { state in
+            state.last.map { ($0.revision, $0.lacks.map(\.record.uploadNumber), state.look?.began ?? .distantPast) }
+        }
+    }
+
     /// The versions with a chunk that neither this node nor another member has.
     var lostVersions: [StoredVersion] {
         state.withLock { state in

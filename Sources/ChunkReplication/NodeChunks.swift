@@ -284,6 +284,10 @@ package final class NodeChunks: Sendable {
         return (lacking.through ?? .max, lacking.missingBytes)
     }
 
+    /// The revision of the last survey, the numbers of the uploads that are not safe here, and when the last look at all
+    /// files began. Nil while the node does not know.
+    package var latestSurvey: (revision: UInt64, lacking: [UInt64], began: NIODeadline)? { watch.latest }
+
     /// The published versions with a chunk that no member has.
     package var lostVersions: [StoredVersion] { watch.lostVersions }
 

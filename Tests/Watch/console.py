@@ -11,7 +11,7 @@ from world import expect, same, test
 DATA = "/-/console/"
 MARKUP = '<img src=x onerror="document.title=1">'
 ROUTES = ["token", "overview", "hour", "events", "repositories", "backups?name=main", "models",
-          *(f"{part}?model=secret" for part in ("versions", "aliases", "followers", "files"))]
+          *(f"{part}?model=secret" for part in ("versions", "aliases", "followers", "files", "copies"))]
 
 
 def sign_in(tab, token):
@@ -65,7 +65,7 @@ def check_views(tab, site):
     tab.choose("Show more")
     tab.shows("part-119")
     tab.open(tab.value("location.href") + "@1")
-    tab.shows("Files of 1", MARKUP + ".txt", "label\\u{202e}", "follower " + MARKUP)
+    tab.shows("Files of 1", "Copies of 1", MARKUP + ".txt", "label\\u{202e}", "follower " + MARKUP)
     look(tab, "model")
     backup = site.back_up()["id"]
     tab.choose("Backups")

@@ -87,9 +87,12 @@ struct ConsoleDoor: Sendable {
         case "followers":
             let brief = caller.withTimeout(milliseconds: Self.quorumMilliseconds)
             return try .json(try await brief.serving(model, consistency: .stale))
-        case "files":
+        case "files", "copies":
             guard !model.isEmpty else { throw Refusal(.badRequest, "The address names no model. Add ?model=NAME.") }
             let reference = ModelReference(name: model, version: query["version"])
+            if name == "copies" {
+                return try .json(try await caller.copies(of: caller.resolve(reference, consistency: .stale)))
+            }
             return try await list(as: caller) {
                 let version = try await $0.resolve(reference, consistency: $1)
                 return try await catalog.open(version, as: caller).files.map { FileRow($0) }

@@ -32,7 +32,7 @@ extension ConsoleFiles {
               each.command && el("p", {}, "Type: ", el("code", {}, each.command)),
               el("p", {}, el("small", {}, each.id, each.since > 0 && [" since ", time(each.since)]))))),
             el("dl.grid", {}, all.lines.map(line => el("div.card", {}, el("dt", {}, line.title),
-              el("dd", {}, el("b", {}, line.value), el("p", {}, el("small", {}, line.detail)))))),
+              el("dd", {}, el(line.hasFault ? "b.warning" : "b", {}, line.value), el("p", {}, el("small", {}, line.detail)))))),
             all.status && [el("h2", {}, "Nodes and sites"), picture(all)]];
         }
 
@@ -109,6 +109,12 @@ extension ConsoleFiles {
           const files = section("files" + query, 30, list => table(`Files of ${version}`, list.items, "It has none.", {
             Path: each => [each.path, each.isMarked && ["\n", word("warning", "may run code")]],
             Size: each => size(each.bytes), "SHA-256": each => el("code", {}, each.sha256)}));
+          const copies = section("copies" + query, 30, ({isAvailable, places}) => [
+            !isAvailable && note("critical", "This version cannot be pulled now."),
+            table(`Copies of ${version}`, places, "This token may not see the status.", {
+              Place: each => `${each.kind === "site" ? "other site" : each.kind} ${each.name}`,
+              State: each => word({whole: "ok", evicted: "info"}[each.state] ?? "warning", each.state),
+              Verified: each => each.state === "whole" && time(each.verifiedMilliseconds)})]);
           const rest = [
             section("versions" + query, 10, list => [stale(list), table("Versions", list.items, "It has none.", {
               Version: each => each.isDeleted ? [each.version, " ", word("warning", "deleted")] : link(each.version),
@@ -124,7 +130,7 @@ extension ConsoleFiles {
                 State: each => [each.isSilent ? word("warning", "silent")
                   : each.isBehind ? word("warning", "behind") : word("ok", "current"), "\n", each.error]}),
               gaps.map(gap => note("info", gap.text))])];
-          return [reference, ...(reference.includes("@") ? [files, ...rest] : [...rest, files])];
+          return [reference, ...(reference.includes("@") ? [files, copies, ...rest] : [...rest, files, copies])];
         }
 
         function backups() {

@@ -143,8 +143,12 @@ struct ConditionFacts: Sendable {
         var knownFeatureVersion: UInt32 = 0
         /// Nil if the cluster belongs to no pair of sites.
         var site: SiteStatus?
+        /// See `SiteRecord.hasLostPeer`.
+        var hasLostPeer = false
         /// Published versions with a chunk that no member has.
         var lostVersions: [(name: String, version: String)] = []
+        /// The upstream's commit, if the first of them was fetched.
+        var lostCommit: String?
         /// Whether the leader is the only member of a cluster that had more.
         var isLastMember = false
         /// What the spares mean for a member that is silent.
@@ -225,15 +229,23 @@ struct ConditionFacts: Sendable {
             add(
                 .versionLost, node: nil,
                 "No node has all parts of \(SiteService.list(cluster.lostVersions.map { "\($0.name)@\($0.version)" })). "
-                    + "Backups and new nodes cannot become complete. Push the same files again, or delete what nobody has with "
+                    + "Backups and new nodes cannot become complete. "
+                    + "\(cluster.lostCommit == nil ? "Push" : "Import") the same files again, or delete what nobody has with "
                     + "'holdfast model delete \(name)@\(version) --now'.",
-                "holdfast model push \(name) DIR --version \(version)")
+                cluster.lostCommit.map { "holdfast model import hf://\(name)@\($0)" }
+                    ?? "holdfast model push \(name) DIR --version \(version)")
         }
         if cluster.isLastMember {
             add(
                 .lastMember, node: node,
                 "Node \(node) is the only member that is left, so no other member has its data. Add two nodes.",
                 "holdfast access token create --join")
+        }
+        if cluster.hasLostPeer {
+            add(
+                .noStandby, node: nil,
+                "This cluster had a second site before it was restored, and has none now. Enroll a new standby.",
+                "holdfast site enroll")
         }
         found += cluster.endingTokens
         if let site = cluster.site { found += site.conditions }

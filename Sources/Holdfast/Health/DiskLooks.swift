@@ -4,11 +4,13 @@ internal import RaftCore
 internal import ReplicaCore
 
 /// Asks members to look for their chunk files now. The leader does this before a member leaves the cluster. The
-/// members' earlier reports do not suffice, because files may have disappeared since.
+/// members' earlier reports do not suffice, because files may have disappeared since. An evicted version counts only
+/// if the member can read the bucket.
 struct DiskLooks: Sendable {
     let node: NodeID
     let chunks: NodeChunks
     let peers: Peers
+    let evicted: EvictedVersions
 
     /// The oldest look, in milliseconds, that an answer may be based on, whatever the question allows.
     private static let ageMax: UInt64 = 600_000
@@ -50,6 +52,7 @@ struct DiskLooks: Sendable {
 
     private func ownThrough(since: NIODeadline) async throws(HoldfastError) -> UInt64 {
         let survey = try await chunks.look(since: since)
-        return chunks.isQuarantined ? 0 : survey.through
+        let served = try await evicted.servedThrough(since: since)
+        return chunks.isQuarantined ? 0 : min(survey.through, served)
     }
 }

@@ -54,13 +54,15 @@ extension NodeParts {
             if growth.waitsForPartner == identity.node { facts.waitsForPartnerAt = now.endpoint(of: identity.node) }
         }
         if now.leadership.role == .leader {
+            let lost = chunks.lostVersions
             facts.cluster = ConditionFacts.ClusterFacts(
                 silentMembers: silentMembers.withLock { $0 }.map { ($0, now.endpoint(of: $0) ?? "") },
                 fullQuorum: space.fullQuorum(of: now.members),
                 areHistoriesTied: now.isFeedTied, isChangingMembers: now.members.isJoint, joining: growth.joining,
                 featureVersion: now.featureVersion, knownFeatureVersion: seal.known,
                 site: now.site.role == .alone ? nil : site.knownStatus(now.site, at: now.applied.revision),
-                lostVersions: chunks.lostVersions.map { ($0.name, $0.version) },
+                hasLostPeer: now.site.hasLostPeer,
+                lostVersions: lost.map { ($0.name, $0.version) }, lostCommit: lost.first?.fetched?.commit,
                 isLastMember: now.members.everyone.count == 1 && now.roster.hasShrunk,
                 spareAdvice: spareAdvice, automation: automation)
             facts.cluster?.endingTokens = state.access.endingTokens(

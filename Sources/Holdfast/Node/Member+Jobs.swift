@@ -27,6 +27,7 @@ extension Member {
             MemberJob("slow leader", isAwaited: false) { [parts] in await parts.handOverWhileSlow() },
             MemberJob("backups", isAwaited: true) { [backups] in await backups.run() },
             MemberJob("bucket", isAwaited: false) { [bucket = parts.bucket] in await bucket.run() },
+            MemberJob("evicted", isAwaited: false) { [services] in await services.looks.evicted.run(at: services) },
             MemberJob("trust", isAwaited: false) { [services] in await TrustKeeper(node: services).run() },
             MemberJob("S3 keys", isAwaited: false) { [s3 = service.s3] in await s3.run() },
             MemberJob("growth", isAwaited: false) { [services] in await Reconfiguration.keepGrowing(at: services) },

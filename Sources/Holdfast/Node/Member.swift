@@ -242,7 +242,8 @@ final class Member: Sendable {
         departure = Departure(directory: stores.directory, fault: fault)
 
         // The other site, changes of the members, and the requests about all of it.
-        let looks = DiskLooks(node: identity.node, chunks: chunks, peers: peers)
+        let looks = DiskLooks(
+            node: identity.node, chunks: chunks, peers: peers, evicted: EvictedVersions(chunks: chunks, link: link))
         services = NodeServices(
             directory: stores.directory, keyring: stores.keyring, replica: replica, member: state, commands: commands,
             chunks: chunks,

@@ -53,6 +53,7 @@ extension NodeParts {
             complete: now.standing == .confirmed && !isQuarantined && missing == 0 && through >= now.applied.revision,
             missingBytes: missing,
             quarantined: isQuarantined, feedHash: now.applied.feedHash.hex)
+        if services.looks.evicted.areUnverified { node.complete = false }
         node.full = isFull
         node.certificateDaysLeft = Int(keyring.daysLeft.rounded())
         node.freeBytes = freeBytes

@@ -31,7 +31,7 @@ struct RequestTable: Sendable {
 
     static var handlers: [Handler] {
         KeyRequests.handlers + ModelRequests.handlers + ClusterRequests.handlers + JoinRequests.handlers
-            + OverviewRequests.handlers + BaseRequests.handlers
+            + OverviewRequests.handlers + BaseRequests.handlers + CopiesRequests.handlers
             + NodeRequests.handlers + PolicyRequests.handlers + VitalsRequests.handlers
             + SiteRequests.handlers + LinkRequests.handlers + ModelLogRequests.handlers + SpaceRequests.handlers
             + AuditRequests.handlers + AccessRequests.handlers + BackupRequests.handlers + ActingRequests.handlers

@@ -8,7 +8,7 @@ extension NodeServices {
     /// Two megabytes of rows are read and hashed for one answer, and sent.
     private static let seedPatience = TimeAmount.seconds(30)
     /// How long to wait while the members of the other site look for their chunk files.
-    private static let lookPatience = TimeAmount.seconds(20)
+    static let lookPatience = TimeAmount.seconds(20)
 
     func answer(to poll: SitePoll, from peer: SitePeer) async throws(ReplicaCore.Refusal) -> SitePollAnswer {
         do throws(ReplicaCore.Refusal) {

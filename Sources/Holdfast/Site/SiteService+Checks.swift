@@ -116,6 +116,11 @@ extension SiteService {
             }
         }
         if result.failure.isEmpty {
+            // The fork reads only a sample. A drill must not pass where a switchover would be refused.
+            let missing = try await missingVersions(afterLooking: .now() + NodeServices.lookPatience)
+            if !missing.isEmpty { result.failure = "This site may lack parts of \(Self.list(missing))." }
+        }
+        if result.failure.isEmpty {
             logger.notice("A drill passed.", metadata: ["milliseconds": "\(result.milliseconds)"])
         } else {
             logger.error("A drill failed.", metadata: ["error": "\(result.failure)"])

@@ -1,19 +1,47 @@
-// The six lines of an overview.
+// The lines of an overview.
 extension OverviewFacts {
     private typealias Words = (value: String, details: [String])
 
     var lines: [Overview.Line] {
-        let all: [(id: String, title: String, words: Words)] = [
-            ("nodes", "Nodes", nodes), ("models", "Models", models),
-            ("followers", "Followers", Self.words(of: serving, followers)),
-            ("site", "Other site", Self.words(of: site, otherSite)),
-            ("backups", "Backups", Self.words(of: holdings, backups)), ("disks", "Disks", disks),
+        let all: [(id: String, title: String, words: Words?, hasFault: Bool)] = [
+            ("nodes", "Nodes", nodes, hasFaultyNodes), ("models", "Models", models, hasFaultyModels),
+            ("followers", "Followers", Self.words(of: serving, followers), hasFaultyFollowers),
+            ("site", "Other site", Self.words(of: site, otherSite), hasFaultySite),
+            ("backups", "Backups", Self.words(of: holdings, backups), warns(of: "backup-") || warns(of: "archive-")),
+            ("disks", "Disks", disks, warns(of: "disk-")),
+            ("bucket", "Bucket", copies?.bucket.map(bucket), bucketFault != nil || warns(of: "bucket-")),
         ]
-        return all.map {
-            Overview.Line(
-                id: $0.id, title: $0.title, value: $0.words.value, detail: $0.words.details.joined(separator: "; "))
+        return all.compactMap { line in
+            line.words.map {
+                Overview.Line(
+                    id: line.id, title: line.title, value: $0.value, detail: $0.details.joined(separator: "; "),
+                    hasFault: line.hasFault || $0.value == "unknown")
+            }
         }
     }
+
+    private func warns(of prefix: String) -> Bool {
+        status.conditions.contains { $0.id.hasPrefix(prefix) && $0.severity != .info }
+    }
+
+    private var hasFaultyNodes: Bool {
+        !status.hasLeader || status.nodes.contains { $0.role == .unreachable || $0.quarantined }
+            || (try? vitals.get())?.contains(where: \.isSlow) == true
+    }
+
+    private var hasFaultyModels: Bool { copies?.unavailable.isEmpty == false || !status.nodes.allSatisfy(\.complete) }
+
+    private var hasFaultyFollowers: Bool {
+        (try? serving.get()).map(Overview.Followers.init).map { $0.behind + $0.silent + $0.failing > 0 } ?? false
+    }
+
+    /// A standby that is some revisions behind is at work.
+    private var hasFaultySite: Bool {
+        status.has(.noStandby) || copies?.unavailableAtOtherSite.isEmpty == false
+            || (try? site.get())?.conditions.contains { $0.id != ConditionFacts.Kind.standbyBehind.rawValue } == true
+    }
+
+    private func age(_ time: UInt64) -> String { Wording.span(Double(now - min(now, time)) / 1_000) }
 
     private static let hidden: Words = ("hidden", ["this token may pull no model"])
 
@@ -54,8 +82,33 @@ extension OverviewFacts {
         }
         // Without a leader, a node cannot know what the others have published.
         guard status.hasLeader, counted.value != "none" else { return counted }
-        let whole = "whole on \(status.nodes.count { $0.complete }) of \(Wording.count(status.nodes.count, "node"))"
-        return (counted.value, [status.has(.versionLost) ? "some are not whole on any node" : whole] + counted.details)
+        if let count = copies?.unavailable.count, count > 0 {
+            return (counted.value, counted.details + ["\(count) cannot be pulled"])
+        }
+        if status.has(.versionLost) { return (counted.value, ["some are not whole on any node"] + counted.details) }
+        let complete = status.nodes.filter(\.complete)
+        let whole = complete.count { copies?.bucket?.independentNodes.contains($0.id) ?? true }
+        let place =
+            whole == 0 && !complete.isEmpty
+            ? "the nodes need the bucket" : "whole on \(whole) of \(Wording.count(status.nodes.count, "node"))"
+        return (counted.value, [place] + counted.details)
+    }
+
+    private var bucketFault: String? {
+        guard let bucket = copies?.bucket else { return nil }
+        if !bucket.isReadable { return bucket.hasKey ? "cannot be read" : "key is missing" }
+        if status.has(.bucketUnavailable) { return "fails" }
+        if status.has(.bucketDamaged) { return "has bad objects" }
+        return bucket.listedMilliseconds == nil ? "not verified yet" : nil
+    }
+
+    private func bucket(_ bucket: Overview.Holdings.Bucket) -> Words {
+        let stored = (try? holdings.get().models).map {
+            "\(bucket.versions) of \(Wording.count($0.versions, "version"))"
+        }
+        let use = status.has(.bucketLeaving) ? ["being left"] : status.has(.bucketReadOnly) ? ["only read"] : []
+        if let bucketFault { return (bucketFault, use) }
+        return (stored ?? "answers", use + (bucket.listedMilliseconds.map { ["verified \(age($0)) ago"] } ?? []))
     }
 
     private func followers(_ serving: ServingStatus?) -> Words {
@@ -68,7 +121,9 @@ extension OverviewFacts {
     }
 
     private func otherSite(_ site: SiteStatus?) -> Words {
-        guard let role = status.siteRole else { return ("none", []) }
+        guard let role = status.siteRole else {
+            return status.has(.noStandby) ? ("gone", ["there was one before the restore"]) : ("none", [])
+        }
         var details = [role == .fenced ? "this site is fenced" : "this is the \(role.rawValue)"]
         guard let site else { return ("unknown", details + ["only a leader knows"]) }
         if let seconds = site.recoveryPointSeconds { details.append("at risk: the last \(Wording.span(seconds))") }
@@ -82,6 +137,9 @@ extension OverviewFacts {
             if role == .fenced || site.peerRole == .fenced { return ("not in step", details) }
             if !site.missingVersions.isEmpty {
                 return ("copying", details + [Wording.count(site.missingVersions.count, "version") + " to go"])
+            }
+            if let count = copies?.unavailableAtOtherSite.count, count > 0 {
+                return ("lacks \(Wording.count(count, "version"))", details)
             }
             guard let missing = site.missingEntries, missing > 0 else {
                 return (site.missingEntries == nil ? "answers" : "in step", details)
@@ -97,12 +155,18 @@ extension OverviewFacts {
         }
         let place =
             "in '\(worst.name)'" + (holdings.backups.count > 1 ? ", the oldest of \(holdings.backups.count)" : "")
+        let isStopped = status.has(.backupStopped)
         guard let newest = worst.newestMilliseconds else {
-            return (status.siteRole == .standby ? "ask the primary" : "none yet", [place])
+            return (status.siteRole == .standby ? "ask the primary" : isStopped ? "stopped" : "none yet", [place])
         }
-        func age(_ time: UInt64) -> String { Wording.span(Double(now - min(now, time)) / 1_000) + " old" }
-        let proof = worst.provenMilliseconds.map { $0 >= newest ? "proven" : "proven: \(age($0))" } ?? "not proven"
-        return (age(newest), [place, proof] + (worst.restoredMilliseconds.map { ["drilled: \(age($0))"] } ?? []))
+        let unsaved = holdings.copies?.notInBackups ?? 0
+        let lack = unsaved > 0 ? "without \(Wording.count(unsaved, "version"))" : nil
+        let details: [String?] = [
+            isStopped ? "stopped" : nil, worst.isWithoutModels == true ? "without models" : lack, place,
+            worst.provenMilliseconds.map { $0 >= newest ? "proven" : "proven: \(age($0)) old" } ?? "not proven",
+            worst.restoredMilliseconds.map { "drilled: \(age($0)) old" },
+        ]
+        return ("\(age(newest)) old", details.compactMap(\.self))
     }
 
     private var disks: Words {

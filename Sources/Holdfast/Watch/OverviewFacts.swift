@@ -30,7 +30,7 @@ struct OverviewFacts {
     private var lacksPrimary: Bool { status.siteRole == .standby && status.has(.siteSilent) }
 
     private var level: Overview.Level {
-        let severities = status.conditions.map(\.severity)
+        let severities = (status.conditions + conditionsOfCopies).map(\.severity)
         if !status.hasLeader || lacksPrimary || severities.contains(.critical) { return .critical }
         return severities.contains(.warning) ? .warning : .ok
     }
@@ -56,8 +56,10 @@ struct OverviewFacts {
         if lacksPrimary { return "The primary does not answer, and this standby takes no writes." }
         let isStandby = status.siteRole == .standby
         if isOutOfRoom, !isStandby { return "Reads work, but a full disk stops puts and pushes." }
+        let faults = lines.filter { $0.hasFault == true }.map(\.title).joined(separator: ", ")
         let verdict =
             switch level {
+            case .ok where !faults.isEmpty: "\(isStandby ? "This standby" : "It") works, but see below: \(faults)."
             case .ok: isStandby ? "This standby works." : "Everything works."
             case .warning: isStandby ? "This standby works." : "It works."
             case .critical: isStandby ? "This standby needs you now." : "It takes writes, but it needs you now."
@@ -74,7 +76,30 @@ struct OverviewFacts {
     private var conditions: [Condition] {
         // Their advice needs a quorum.
         let implied: [ConditionFacts.Kind?] = status.has(.noQuorum) ? [.noLeader, .nodeSilent, .incomplete] : []
-        return status.conditions.filter { !implied.contains(ConditionFacts.Kind(rawValue: $0.id)) }.map(advised)
+        let all =
+            conditionsOfCopies + status.conditions.filter { !implied.contains(ConditionFacts.Kind(rawValue: $0.id)) }
+        return Condition.Severity.allCases.flatMap { severity in all.filter { $0.severity == severity } }.map(advised)
+    }
+
+    var copies: Overview.Holdings.Copies? { try? holdings.get().copies }
+
+    /// No single node knows these, so only an overview has them. Without a leader, no version can be pulled anyway.
+    private var conditionsOfCopies: [Condition] {
+        guard let copies, status.hasLeader else { return [] }
+        let cause =
+            copies.bucket?.hasKey == false
+            ? "No node has the bucket's key."
+            : copies.bucket?.isReadable == false ? "No node can read the bucket." : "The nodes that answer lack parts."
+        let here = Condition(
+            id: "version-unavailable", severity: .critical,
+            text: "\(cause) So these versions cannot be pulled: \(copies.unavailable.joined(separator: ", ")).",
+            command: copies.bucket == nil ? "holdfast cluster status" : "holdfast bucket status")
+        let there = Condition(
+            id: "other-site-lacks", severity: .warning,
+            text:
+                "The other site cannot serve \(SiteService.list(copies.unavailableAtOtherSite)). Its status says why.",
+            command: (try? site.get()).map { "holdfast status --endpoint \($0.peer.joined(separator: ","))" })
+        return (copies.unavailable.isEmpty ? [] : [here]) + (copies.unavailableAtOtherSite.isEmpty ? [] : [there])
     }
 
     /// Adds what `cluster status` leaves to the reader: what happens by itself, and a command where there is none.

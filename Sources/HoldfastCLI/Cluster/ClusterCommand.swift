@@ -117,10 +117,20 @@ struct StatusVerb: AsyncParsableCommand {
             show(last)
             let late = "Not all nodes became \(condition.rawValue) in time. Give a longer --timeout."
             let lost = condition == .complete ? last.lostVersions.map { "Waiting does not help. \($0)" } : nil
-            throw HoldfastError(.unavailable, last.lackOfQuorum ?? lost ?? late)
+            if let reason = last.lackOfQuorum ?? lost { throw HoldfastError(.unavailable, reason) }
+            let unavailable = condition == .complete ? await unavailableVersions() : nil
+            throw HoldfastError(.unavailable, unavailable ?? late)
         }
         showNothingKnown()
         throw lastError ?? HoldfastError(.unavailable, "No node answered in time.")
+    }
+
+    /// The sentences about versions that cannot be pulled; nil if there are none, or if the cluster does not say.
+    private func unavailableVersions() async -> String? {
+        var options = global
+        (options.json, options.timeout) = (true, 2)
+        let overview = try? await options.withStore { store in try await store.overview() }
+        return overview?.conditions.first { $0.id == "version-unavailable" }?.text
     }
 
     /// The document of a cluster of which no node answered: scripts get one document in every case.

@@ -144,8 +144,10 @@ struct ModelDocument: Encodable {
     var files: [FileDocument]
     var tensors: Int
     var signers: [String]?
+    var copies: VersionCopies?
 
-    init(_ model: Model, ownBytes: UInt64?) {
+    init(_ model: Model, ownBytes: UInt64?, copies: VersionCopies?) {
+        self.copies = copies
         let version = model.version
         name = version.name
         self.version = version.version

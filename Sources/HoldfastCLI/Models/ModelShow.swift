@@ -5,7 +5,7 @@ internal import Holdfast
 struct ModelShow: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "show",
-        abstract: "Show a version and its files.",
+        abstract: "Show a version, its copies and its files.",
         discussion: "Example:\n  holdfast model show all-minilm@1")
 
     @OptionGroup
@@ -17,11 +17,12 @@ struct ModelShow: AsyncParsableCommand {
 
     func run() async throws {
         let reference = try model.reference()
-        let (found, own) = try await global.withStore { store in
-            let found = try await store.model(reference, consistency: read.consistency)
-            return (found, try await store.ownBytes(of: [found.version], consistency: read.consistency)[0])
+        let (found, own, copies) = try await global.withStore { store in
+            let found = try await open(reference, in: store)
+            let own = try await store.ownBytes(of: [found.version], consistency: read.consistency)[0]
+            return (found, own, try await Self.copies(of: found.version, in: store))
         }
-        if global.json { return StandardOutput.json(ModelDocument(found, ownBytes: own)) }
+        if global.json { return StandardOutput.json(ModelDocument(found, ownBytes: own, copies: copies)) }
         let version = found.version
         StandardOutput.line("\(version.reference)\(version.retired ? " (retired)" : "")")
         let facts = [
@@ -35,6 +36,7 @@ struct ModelShow: AsyncParsableCommand {
             ("own", own.map { "\(Units.bytes($0)) on each node that no other version shares" } ?? "unknown"),
             ("tensors", "\(found.tensors.count)"),
             ("hash", version.root),
+            ("copies", copies?.lines.joined(separator: "\n") ?? "unknown"),
         ]
         for (name, text) in facts {
             for (number, line) in text.split(separator: "\n").enumerated() {
@@ -45,6 +47,46 @@ struct ModelShow: AsyncParsableCommand {
         StandardOutput.line("")
         FileTable.print(found.files)
         FileTable.warnOfUnlistedFiles(in: found)
+    }
+
+    /// The list of files is a part of the version. If it cannot be read, the copies matter most.
+    private func open(_ reference: ModelReference, in store: Store) async throws -> Model {
+        let version = try await store.resolve(reference, consistency: read.consistency)
+        do {
+            return try await store.model(version.reference, consistency: read.consistency)
+        } catch {
+            // The first error says more than a second one.
+            if let copies = try? await store.withTimeout(milliseconds: 3_000).copies(of: version) {
+                if global.json {
+                    StandardOutput.json(["copies": copies])
+                } else {
+                    for line in copies.lines { StandardOutput.line(line) }
+                }
+            }
+            throw error
+        }
+    }
+
+    /// Nil if the node runs an older release, or has not heard of the version yet.
+    private static func copies(of version: ModelVersion, in store: Store) async throws -> VersionCopies? {
+        do throws(HoldfastError) {
+            return try await store.copies(of: version)
+        } catch {
+            guard error.code == .incompatible || error.code == .notFound else { throw error }
+            return nil
+        }
+    }
+}
+
+extension VersionCopies {
+    fileprivate var lines: [String] {
+        let each = places.map { place in
+            let title =
+                place.kind == "site" ? "other site" : place.name.isEmpty ? place.kind : "\(place.kind) \(place.name)"
+            let proof = place.verifiedMilliseconds.map { ", verified \(Units.time(milliseconds: $0))" }
+            return "\(title): \(place.state)" + (proof ?? (place.state == "whole" ? ", not verified" : ""))
+        }
+        return each + (isAvailable ? [] : ["This version cannot be pulled now."])
     }
 }
 

@@ -17,7 +17,13 @@ package enum NewLineage {
         // It gets a first administrator of its own.
         batch.deleteRange(from: RowKey.localTokens, below: RowKey.firstToken + [0])
         // It belongs to no pair of sites, whatever the old cluster was.
-        batch.delete(RowKey.site)
+        if leaps, let old = try rows.value(SiteRecord.self, at: RowKey.site), old.peer != nil || old.hasLostPeer {
+            var site = SiteRecord()
+            site.lineage = lineage
+            batch.put(RowKey.site, site.encoded())
+        } else {
+            batch.delete(RowKey.site)
+        }
         batch.delete(RowKey.siteProgress)
         batch.put(RowKey.members, Members(voters: [member]).encoded())
         batch.put(RowKey.lineage, [1] + lineage.bytes)

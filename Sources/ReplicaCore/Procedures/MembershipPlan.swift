@@ -200,7 +200,9 @@ enum MembershipPlan: Equatable {
             return .wait("Node \(node) has not caught up yet. Repeat the command to wait longer.")
         }
         if !view.complete.contains(node) {
-            return .wait("Node \(node) is still copying models. Repeat the command to wait longer.")
+            return .wait(
+                "Node \(node) is still copying models, or cannot read them from the bucket. Repeat the command to wait longer."
+            )
         }
         return nil
     }

@@ -117,7 +117,8 @@ package struct SiteRecord: Sendable, Hashable {
     package internal(set) var seen: UInt64 = 0
     /// The parity of the epochs that this site begins.
     package internal(set) var beginsOddEpochs = true
-    /// The history that the feed belongs to: the site that was the first primary. Zero while alone.
+    /// The history that the feed belongs to: the site that was the first primary. Zero while alone, unless
+    /// `hasLostPeer`.
     package internal(set) var lineage = Lineage.zero
     package internal(set) var peer: SitePeer?
     /// This site's name before `cluster recover` gave the cluster a new one: the peer still knows it by that name. Nil
@@ -142,6 +143,9 @@ package struct SiteRecord: Sendable, Hashable {
     package internal(set) var accessNews = AccessNews()
 
     package init() {}
+
+    /// Whether the cluster was restored from one of two sites, and has not enrolled a standby since.
+    package var hasLostPeer: Bool { role == .alone && lineage != .zero }
 
     /// Whether clients may write now.
     package var isWritable: Bool {

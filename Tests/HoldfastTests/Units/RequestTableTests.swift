@@ -28,7 +28,7 @@ import Testing
         #expect(
             Set(names) == [
                 "backup.node", "backup.visit", "bucket.node", "bucket.visit", "cluster.forgetProgress", "cluster.move",
-                "node.address", "node.compare", "node.differs", "node.events",
+                "node.address", "node.compare", "node.copies", "node.differs", "node.events",
                 "node.feedHash", "node.forgetOrphans",
                 "node.look", "node.needs", "node.position", "node.probe", "node.reaches", "node.seal", "node.vitals",
             ])
@@ -177,8 +177,19 @@ import Testing
                 ActingRequests.settings, #"{"wantsKeys":true}"#,
                 #"{"authorities":["a"],"certificate":"c","hosts":["h"],"secretKey":"s","tokenID":"i"}"#),
         ]
-        let all = kept + (try keptOfSites()) + (try keptOfBackups()) + (try keptOfBuckets())
+        let all = kept + (try keptOfSites()) + (try keptOfBackups()) + (try keptOfBuckets()) + (try keptOfCopies())
         #expect(Set(all) == Set(RequestTable.handlers.filter { $0.kind == .call }.map(\.name)))
+    }
+
+    private func keptOfCopies() throws -> [String] {
+        let report =
+            #"{"evicted":[2],"hasBucketKey":true,"lacking":[1],"lookedMilliseconds":5,"readsBucket":false,"through":3}"#
+        return [
+            try same(CopiesRequests.node, "{}", report), try same(CopiesRequests.site, "{}", report),
+            try same(
+                CopiesRequests.version, #"{"name":"m","revision":3,"version":"1"}"#,
+                #"{"isAvailable":true,"places":[{"kind":"node","name":"1","state":"whole","verifiedMilliseconds":5}]}"#),
+        ]
     }
 
     private func keptOfBackups() throws -> [String] {

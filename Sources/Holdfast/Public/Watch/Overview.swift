@@ -20,7 +20,7 @@ public struct Overview: Codable, Sendable {
 
     /// One part of the cluster, in a few words.
     public struct Line: Codable, Sendable, Hashable {
-        /// `nodes`, `models`, `followers`, `site`, `backups` or `disks`.
+        /// `nodes`, `models`, `followers`, `site`, `backups`, `disks`, or `bucket` if the cluster has one.
         public var id: String
         /// The same for people.
         public var title: String
@@ -28,6 +28,8 @@ public struct Overview: Codable, Sendable {
         public var value: String
         /// The rest; it may be empty.
         public var detail: String
+        /// Whether it shows that something is wrong or unknown.
+        public var hasFault: Bool?
     }
 
     /// What the answering node knows of models and backups.
@@ -50,6 +52,35 @@ public struct Overview: Codable, Sendable {
             public var provenMilliseconds: UInt64?
             /// The newest one that was restored as a test.
             public var restoredMilliseconds: UInt64?
+            /// Whether its backups have only the names of models.
+            public var isWithoutModels: Bool?
+        }
+
+        /// The sum of all `VersionCopies`. A name is `NAME@VERSION`, or `(hidden)` if the caller may not see it. The
+        /// counts are of the versions that the caller may pull.
+        public struct Copies: Codable, Sendable, Hashable {
+            /// The versions that no answering node has, or can read from the bucket.
+            public var unavailable: [String]
+            /// The same by the word of the other site.
+            public var unavailableAtOtherSite: [String]
+            /// How many versions no backup has.
+            public var notInBackups: Int
+            /// Nil without a bucket.
+            public var bucket: Bucket?
+        }
+
+        /// What the bucket means for the models.
+        public struct Bucket: Codable, Sendable, Hashable {
+            /// How many versions were stored there whole.
+            public var versions: Int
+            /// The nodes that have evicted no version.
+            public var independentNodes: [UInt64]
+            /// Whether some node has its key.
+            public var hasKey: Bool
+            /// Whether some node can read it.
+            public var isReadable: Bool
+            /// When its objects were last seen; nil while that is due after a restore, a take-over or a loss.
+            public var listedMilliseconds: UInt64?
         }
 
         /// Nil if the caller may pull nothing.
@@ -58,6 +89,8 @@ public struct Overview: Codable, Sendable {
         public var backups: [Backup]
         /// Whether the caller may ask for more, with `Store.backupRepositories`.
         public var maySeeBackups: Bool
+        /// Where the versions are; nil from a release before 0.3.0.
+        public var copies: Copies?
     }
 
     /// The followers of the models that the caller may pull, at both sites.

@@ -1,0 +1,130 @@
+internal import ChunkReplication
+internal import NIOCore
+internal import ReplicaCore
+
+/// Requests about where the versions are. Any node answers them, also without a quorum.
+enum CopiesRequests {
+    /// Where is this version?
+    static let version = Request(
+        "model.copies", CopiesQuestion.self, answers: VersionCopies.self, for: .somewhere(.pull),
+        on: { .model(.pull, $0.name) })
+    /// What does your node have?
+    static let node = Request("node.copies", Nothing.self, answers: CopiesReport.self, for: .members)
+    /// What does your site have?
+    static let site = Request("site.copies", Nothing.self, answers: CopiesReport.self, for: .otherSite)
+
+    static var handlers: [Handler] {
+        [
+            .task(version) { (asked, call) async throws(HoldfastError) in
+                await call.parts.waitForSurvey(through: asked.revision)
+                let found = try await call.parts.whereabouts(of: asked)
+                guard var copies = found.versions.first.map(found.copies) else {
+                    throw HoldfastError(.notFound, "This node has no such version. See: holdfast model list")
+                }
+                if !call.rights.allows(.cluster(.status)) { copies.places = [] }
+                return copies
+            },
+            .task(node) { (_, call) async throws(HoldfastError) in try await call.parts.ownCopies() },
+            .task(site) { (_, call) async throws(HoldfastError) in
+                try await call.parts.whereabouts(asksOtherSite: false).report
+            },
+        ]
+    }
+}
+
+struct CopiesQuestion: Codable, Sendable {
+    var name: String
+    var version: String
+    /// The revision that published it. A node that is behind waits a moment.
+    var revision: Revision
+}
+
+extension NodeParts {
+    /// Where one version is, or all that are listed. It reads one row for each version, and none for a chunk.
+    func whereabouts(of one: CopiesQuestion? = nil, asksOtherSite: Bool = true) async throws(HoldfastError)
+        -> Whereabouts
+    {
+        let now = state.now
+        let (members, peer) = (now.members.everyone, asksOtherSite ? now.site.peer : nil)
+        // A short command has not looked yet.
+        if members.count == 1 { try await backups.refresh() }
+        async let others = copies(at: members.filter { $0 != identity.node })
+        async let otherSite = copies(at: peer)
+        var found = try await services.answering { () throws(Refusal) in
+            try await services.read { rows in
+                let all: [StoredVersion] =
+                    if let one {
+                        try ModelReader.resolve(name: one.name, version: one.version, rows: rows).map { [$0] } ?? []
+                    } else {
+                        try ModelReader.list(at: ReadPoint(AppliedState(loading: rows)), rows: rows)
+                            .filter { $0.fetched?.isPartial != true }
+                    }
+                var found = Whereabouts(
+                    versions: all.filter { !$0.record.isDeleted }, members: members, nodes: [:],
+                    bucket: try BucketRecord.read(from: rows))
+                for record in found.versions.map(\.record)
+                where try found.bucket?.hasWhole(record.upload, number: record.uploadNumber, in: rows) == true {
+                    found.stored.insert(record.uploadNumber)
+                }
+                return found
+            }
+        }
+        let own = try await ownCopies()
+        found.nodes = await others
+        found.nodes[identity.node] = own
+        found.otherSite = await otherSite
+        found.repositories = backups.repositories
+        return found
+    }
+
+    fileprivate func ownCopies() async throws(HoldfastError) -> CopiesReport {
+        guard !chunks.isQuarantined else { return CopiesReport() }
+        await waitForSurvey(through: state.now.publishedRevision)
+        let (look, survey) = (try await services.looks.evicted.recent(), chunks.latestSurvey)
+        var report = CopiesReport()
+        if let survey {
+            let age = UInt64(clamping: (NIODeadline.now() - min(survey.began, look.began)).nanoseconds / 1_000_000)
+            report = CopiesReport(
+                through: min(survey.revision, look.revision),
+                lookedMilliseconds: max(WallClock.milliseconds, age) - age,
+                lacking: Set(survey.lacking), evicted: Set(look.versions.map(\.upload)))
+        }
+        if let record = services.state.bucket {
+            report.hasBucketKey = try await bucket.link.opened(record) != nil
+            report.readsBucket = report.hasBucketKey && bucket.link.trouble == nil
+        }
+        return report
+    }
+
+    /// The node looks at a version a moment after it was published.
+    fileprivate func waitForSurvey(through revision: Revision) async {
+        let end = NIODeadline.now() + ChunkLimits.quickLook
+        while (chunks.latestSurvey?.revision ?? 0) < revision, .now() < end, await services.sleeps(.milliseconds(10)) {}
+    }
+
+    private func copies(at members: [UInt64]) async -> [UInt64: CopiesReport] {
+        let deadline = NIODeadline.now() + NodeReport.patience
+        return await withTaskGroup(of: (UInt64, CopiesReport?).self) { [peers] group in
+            for member in members {
+                group.addTask {
+                    do throws(HoldfastError) {
+                        return (member, try await peers.ask(member, CopiesRequests.node, Nothing(), deadline: deadline))
+                    } catch {
+                        // A node of an older release may serve anything. A silent one serves nothing.
+                        return (member, error.code == .incompatible ? CopiesReport() : nil)
+                    }
+                }
+            }
+            return await group.reduce(into: [:]) { $0[$1.0] = $1.1 }
+        }
+    }
+
+    private func copies(at peer: SitePeer?) async -> CopiesReport? {
+        guard let peer else { return nil }
+        let deadline = NIODeadline.now() + NodeReport.patience + ChunkLimits.quickLook * 2
+        // The conditions of the link say why the other site does not answer.
+        let said = try? await services.connections.router(to: peer).call(
+            CopiesRequests.site, Nothing(), deadline: deadline)
+        return said ?? CopiesReport()
+    }
+}

@@ -1,0 +1,126 @@
+internal import ChunkReplication
+internal import NIOCore
+internal import ReplicaCore
+internal import Synchronization
+
+/// Finds the versions that are not whole on the disk of a node with a bucket. A look leaves a version at its first
+/// absent chunk, so the work grows with the cache, and not with the bucket.
+final class EvictedVersions: Sendable {
+    struct Look: Sendable {
+        var began = NIODeadline.now()
+        var took = TimeAmount.zero
+        /// The revision of the rows that were read.
+        var revision: UInt64
+        /// Ascending by the revision that published them.
+        var versions: [(upload: UInt64, revision: UInt64, absent: ChunkID)] = []
+    }
+
+    /// With fewer objects in the bucket, a look is expected to be quick.
+    private static let fewObjects: UInt64 = 10_000
+    /// How many chunks `servedThrough` reads, and how long it waits for them.
+    private static let sampleCount = 8
+    private static let samplePatience = TimeAmount.seconds(8)
+
+    private let chunks: NodeChunks
+    private let link: BucketLink
+    private let last = Mutex<Look?>(nil)
+    private let turn = ByteBudget(bytes: 1)
+
+    init(chunks: NodeChunks, link: BucketLink) { (self.chunks, self.link) = (chunks, link) }
+
+    private var bucket: BucketRecord? { chunks.keeper.commands.bucket }
+
+    /// Whether this node may rely on rows that nobody has compared with the bucket yet.
+    var areUnverified: Bool {
+        guard let bucket, bucket.listedAt == 0, bucket.objects > 0 else { return false }
+        return last.withLock { $0?.versions.isEmpty != true }
+    }
+
+    /// Keeps the last look young, until the task is cancelled.
+    func run(at node: NodeServices) async {
+        repeat {
+            let pause = max(
+                .milliseconds(Int64(ChunkLimits.lookMilliseconds)),
+                (last.withLock { $0?.took } ?? .zero) * Int64(ChunkLimits.lookShare))
+            do throws(HoldfastError) {
+                _ = try await look(since: .now() - pause)
+            } catch {
+                node.log(.debug, "This node could not look at its cache.", ["reason": error.message])
+            }
+        } while await node.sleeps(.seconds(1))
+    }
+
+    /// A new look if that is quick, and otherwise the last one.
+    func recent() async throws(HoldfastError) -> Look {
+        let known = last.withLock { $0 }
+        let isQuick = (bucket?.objects ?? 0) < Self.fewObjects || known.map { $0.took < ChunkLimits.quickLook } == true
+        return isQuick ? try await look(since: .now()) : known ?? Look(revision: 0)
+    }
+
+    /// Through this revision, no version needs a bucket that is unverified, or that fails to deliver a sample now.
+    func servedThrough(since: NIODeadline) async throws(HoldfastError) -> UInt64 {
+        // A restored cluster may grow before it has the key. It has evicted nothing, so each member gets all its files.
+        if let bucket, !bucket.isOwn, try await link.opened(bucket) == nil { return .max }
+        let evicted = try await look(since: since).versions
+        guard let first = evicted.first else { return .max }
+        let sample = evicted.shuffled().prefix(Self.sampleCount).map(\.absent)
+        if !areUnverified, await delivers(sample) { return .max }
+        return max(first.revision, 1) - 1
+    }
+
+    private func delivers(_ sample: [ChunkID]) async -> Bool {
+        await withTaskGroup(of: Bool.self) { [chunks] group in
+            // The condition `bucket-unavailable` has the reason of a failure.
+            for id in sample { group.addTask { (try? await chunks.inspect(id)) == true } }
+            group.addTask {
+                _ = await Router.sleeps(Self.samplePatience)
+                return false
+            }
+            defer { group.cancelAll() }
+            for _ in sample where await group.next() != true { return false }
+            return true
+        }
+    }
+
+    /// A look that began at `since` or later.
+    private func look(since: NIODeadline) async throws(HoldfastError) -> Look {
+        guard bucket != nil else { return Look(revision: .max) }
+        try await turn.take(1)
+        defer { turn.give(1) }
+        if let known = last.withLock({ $0 }), known.began >= since { return known }
+        var look = Look(revision: 0)
+        let (revision, kept) = try await chunks.keeper.readers.run { [chunks] () throws(HoldfastError) in
+            try chunks.keeper.rows { rows in
+                let applied = try AppliedState(loading: rows)
+                return (applied.revision, try ModelReader.kept(at: applied, rows: rows))
+            }
+        }
+        for (record, published) in kept where record.state != .freed {
+            if let absent = try await firstAbsent(of: record) {
+                look.versions.append((record.uploadNumber, published, absent))
+            }
+        }
+        (look.revision, look.took) = (revision, .now() - look.began)
+        last.withLock { [look] in $0 = look }
+        return look
+    }
+
+    private func firstAbsent(of record: ModelRecord) async throws(HoldfastError) -> ChunkID? {
+        let keeper = chunks.keeper
+        var found: (absent: ChunkID?, next: UInt64?) = (nil, 0)
+        while let first = found.next {
+            if Task.isCancelled { throw HoldfastError(wrapping: CancellationError()) }
+            // Most evicted versions lack their first chunks.
+            let limit = first == 0 ? 16 : ChunkLimits.surveyPage
+            found = try await keeper.readers.run { () throws(HoldfastError) -> (ChunkID?, UInt64?) in
+                let page = try keeper.rows {
+                    try ModelReader.chunks(
+                        of: record.upload, number: record.uploadNumber, from: first, limit: limit, rows: $0)
+                }
+                for chunk in page where try !keeper.holds(chunk.id) { return (chunk.id, nil) }
+                return (nil, page.count < limit ? nil : page.last.map { $0.ordinal + 1 })
+            }
+        }
+        return found.absent
+    }
+}

@@ -1,0 +1,116 @@
+internal import ReplicaCore
+
+/// What a node, or a whole site, has of the versions. It lists only the exceptions, by the numbers of their uploads.
+struct CopiesReport: Codable, Sendable {
+    /// Nothing is known of the versions that were published after this revision.
+    var through: UInt64 = 0
+    /// When the files of the others were last seen: milliseconds since 1970.
+    var lookedMilliseconds: UInt64 = 0
+    var lacking: Set<UInt64> = []
+    var evicted: Set<UInt64> = []
+    var hasBucketKey = true
+    var readsBucket = true
+
+    func state(of version: StoredVersion) -> Whereabouts.State {
+        if lacking.contains(version.record.uploadNumber) { return .lacking }
+        if evicted.contains(version.record.uploadNumber) { return .evicted }
+        return version.publishedRevision <= through ? .whole : .unknown
+    }
+
+    func mayServe(_ version: StoredVersion) -> Bool {
+        let state = state(of: version)
+        return state != .lacking && (state != .evicted || readsBucket)
+    }
+}
+
+/// The one answer to "where is my model?". `CopiesRequests` gathers the facts.
+struct Whereabouts: Sendable {
+    enum State: String { case whole, evicted, lacking, unreadable, unknown }
+
+    var versions: [StoredVersion]
+    var members: [UInt64]
+    /// Of the members that answer.
+    var nodes: [UInt64: CopiesReport]
+    var bucket: BucketRecord?
+    /// The uploads that the bucket's rows have whole.
+    var stored: Set<UInt64> = []
+    /// Nil without a second site.
+    var otherSite: CopiesReport?
+    var repositories: [BackupRepository] = []
+
+    private var readsBucket: Bool { nodes.values.contains(where: \.readsBucket) }
+
+    private func isAvailable(_ version: StoredVersion) -> Bool { nodes.values.contains { $0.mayServe(version) } }
+
+    private func stateInBucket(of version: StoredVersion) -> State {
+        guard stored.contains(version.record.uploadNumber) else { return .lacking }
+        return !readsBucket ? .unreadable : bucket?.listedAt == 0 ? .unknown : .whole
+    }
+
+    /// A standby, and a restored cluster, do not know what a repository holds.
+    private func state(of version: StoredVersion, in repository: BackupRepository) -> State {
+        repository.copy(of: version) != nil ? .whole : repository.standing.holdings == nil ? .unknown : .lacking
+    }
+
+    /// Whether the schedule of a repository leaves out all models.
+    func isWithoutModels(_ repository: BackupRepository) -> Bool {
+        let exclude = repository.schedule.exclude
+        return exclude.contains("*") || !exclude.isEmpty && versions.allSatisfy { repository.copy(of: $0) == nil }
+    }
+
+    func copies(of version: StoredVersion) -> VersionCopies {
+        var places: [VersionCopies.Place] = []
+        func add(_ kind: String, _ name: String = "", _ state: State, _ time: UInt64?) {
+            // Each place has checked the version when it arrived.
+            let verified = state == .whole ? time.map { max($0, version.record.time) } : nil
+            places.append(.init(kind: kind, name: name, state: state.rawValue, verifiedMilliseconds: verified))
+        }
+        for id in members {
+            add("node", "\(id)", nodes[id]?.state(of: version) ?? .unknown, nodes[id]?.lookedMilliseconds)
+        }
+        if let bucket { add("bucket", "", stateInBucket(of: version), bucket.listedAt) }
+        if let otherSite { add("site", "", otherSite.state(of: version), otherSite.lookedMilliseconds) }
+        for repository in repositories {
+            add(
+                "backup", repository.name, state(of: version, in: repository),
+                repository.copy(of: version)?.verifiedMilliseconds)
+        }
+        return VersionCopies(isAvailable: isAvailable(version), places: places)
+    }
+
+    /// What this site tells the other one.
+    var report: CopiesReport {
+        let needsBucket = nodes.values.allSatisfy { !$0.evicted.isEmpty }
+        let times = nodes.values.map(\.lookedMilliseconds) + (needsBucket ? [bucket?.listedAt ?? 0] : [])
+        return CopiesReport(
+            through: needsBucket && bucket?.listedAt == 0 ? 0 : nodes.values.map(\.through).max() ?? 0,
+            lookedMilliseconds: times.min() ?? 0,
+            lacking: Set(versions.filter { !isAvailable($0) }.map(\.record.uploadNumber)))
+    }
+
+    /// The same for a status. The counts are of the versions that the caller may pull. A fault of any other version
+    /// shows too, but perhaps without its name.
+    func summary(for rights: Rights) -> Overview.Holdings.Copies {
+        func isVisible(_ version: StoredVersion) -> Bool { rights.allows(.model(.pull, version.name)) }
+        func names(_ isMeant: (StoredVersion) -> Bool) -> [String] {
+            versions.filter(isMeant).map {
+                rights.seesNamesInStatus || isVisible($0) ? "\($0.name)@\($0.version)" : "(hidden)"
+            }
+        }
+        let visible = versions.filter(isVisible)
+        return Overview.Holdings.Copies(
+            unavailable: names { !isAvailable($0) }, unavailableAtOtherSite: names { otherSite?.mayServe($0) == false },
+            notInBackups: visible.count { version in repositories.allSatisfy { state(of: version, in: $0) == .lacking }
+            },
+            bucket: bucket.map { bucket in
+                Overview.Holdings.Bucket(
+                    versions: visible.count { stored.contains($0.record.uploadNumber) },
+                    independentNodes: members.filter { id in
+                        guard let node = nodes[id], node.through > 0 else { return versions.isEmpty }
+                        return !versions.contains { node.state(of: $0) == .evicted }
+                    },
+                    hasKey: nodes.values.contains(where: \.hasBucketKey), isReadable: readsBucket,
+                    listedMilliseconds: bucket.listedAt == 0 ? nil : bucket.listedAt)
+            })
+    }
+}
