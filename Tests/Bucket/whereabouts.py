@@ -50,7 +50,8 @@ def the_status_says_where_the_versions_are_and_names_all_that_cannot_be_pulled(w
     shows(site, "backups", "without models")
     drop_cache(site, site.nodes[0])
     shows(site, "models", "the nodes need the bucket")
-    same(places(site, "m@1"), {"node": ("evicted", False), "bucket": ("whole", True), "backup": ("lacking", False)}, "it is")
+    same(places(site, "m@1"), {"node": ("evicted", False), "bucket": ("whole", True), "backup": ("lacking", False)},
+         "it is")
 
     site.nodes[0].kill()
     home.liar.change(dict.fromkeys(home.largest(1)))
@@ -119,3 +120,15 @@ def no_node_leaves_while_the_others_need_a_bucket_that_they_cannot_read(world):
     home.liar.hook = None
     site("cluster", "remove", 3)
     site.nodes.pop().kill()
+
+
+@test
+def the_plan_shows_the_traffic_of_the_scrub(world):
+    """At 4 MiB/s with a pause of a week, 10 TB cost almost 9 TB a month. A cluster's own setting counts."""
+    def traffic(caller, *options): return caller.json("plan", *options)["setup"]["bucket"]["scrubBytesPerMonth"]
+
+    same(round(traffic(world, "--bucket", "--size", "10TB") / 1e11), 87, "the tenths of a terabyte are")
+    site = world.site(settings={"bucketScrubPercent": 0})
+    Home(site)
+    same(traffic(site, "--size", "10TB"), 0, "without a scrub, the traffic is")
+    site("plan", says="scrub downloads 0 B a month")

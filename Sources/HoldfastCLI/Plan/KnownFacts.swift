@@ -29,6 +29,17 @@ struct KnownFacts: Equatable {
     var hasBucket = false
     /// The largest cache of a node; nil if one has no limit.
     var cacheBytes: UInt64?
+    /// The share of the bucket that its scrub reads, and what that downloads in a month.
+    var scrubPercent: UInt64?
+    var scrubBytes: UInt64?
+
+    /// The cluster's own figure. For another size, it is that of the cluster's share at the default speed and pause.
+    func scrubBytesPerMonth(of bytes: Double, isPresentSize: Bool) -> UInt64 {
+        if isPresentSize, let scrubBytes { return scrubBytes }
+        var configuration = NodeConfiguration(.member(directory: ""))
+        if let scrubPercent { configuration.bucketScrubPercent = Int(min(scrubPercent, 100)) }
+        return BucketStatus.scrubBytesPerMonth(of: UInt64(min(bytes, 1e18)), with: configuration)
+    }
 
     /// Takes the repository that has the newest backup. A schedule that does not run protects nothing.
     mutating func take(_ repositories: [BackupRepository]) {
@@ -62,6 +73,7 @@ struct KnownFacts: Equatable {
                 facts.standbyLagSeconds = site.recoveryPointSeconds
                 do throws(HoldfastError) {
                     if let bucket = try await store.bucketStatus(), !bucket.isLeaving {
+                        (facts.scrubPercent, facts.scrubBytes) = (bucket.scrubPercent, bucket.scrubBytesPerMonth)
                         let limits = bucket.nodes.filter(\.answers).map(\.cacheBytesMax)
                         (facts.hasBucket, facts.cacheBytes) = (
                             true, limits.contains(nil) ? nil : limits.compactMap(\.self).max()

@@ -109,9 +109,13 @@ extension PlanDocument {
         if ([protection] + changes.map(\.protection)).contains(where: { $0.backupFails == nil }) {
             lines.append("Without a test restore (--drills-passed), nobody knows whether a backup helps.")
         }
-        if setup.bucket != nil {
+        if let bucket = setup.bucket {
             lines.append(
                 "Each node keeps \(PlanUnits.bytes(setup.nodeBytes)). The bucket is no backup, and its outages are not counted."
+            )
+            lines.append(
+                "The bucket's scrub downloads \(PlanUnits.bytes(bucket.scrubBytesPerMonth)) a month"
+                    + "\(setup.hasStandby ? " at each site" : ""). The cost leaves that traffic out; bucketScrubPercent sets it."
             )
         }
         if setup.hasStandby, setup.standbyLagSeconds == nil {

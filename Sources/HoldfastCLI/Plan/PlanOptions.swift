@@ -137,7 +137,8 @@ extension PlanOptions {
             cacheBytes: inputs.choose(
                 "cache-bytes", .size, cacheBytes, known: known.cacheBytes.map { Double($0) }, assumed: assumed),
             loss: inputs.choose("bucket-loss", .share, bucketLoss, assumed: 0.001),
-            price: inputs.choose("bucket-price", .price, bucketPrice, assumed: 20))
+            price: inputs.choose("bucket-price", .price, bucketPrice, assumed: 20),
+            scrubBytesPerMonth: Double(known.scrubBytesPerMonth(of: bytes, isPresentSize: size == nil)))
     }
 
     private func disks(with known: KnownFacts, _ inputs: inout PlanInputs) throws(Failure) -> [Double] {

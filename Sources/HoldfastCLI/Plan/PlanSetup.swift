@@ -59,6 +59,8 @@ struct PlanSetup: Encodable, Equatable {
         var loss: Double
         /// The monthly price of a terabyte.
         var price: Double
+        /// What the scrub of one site downloads in 30 days.
+        var scrubBytesPerMonth: Double
     }
 }
 
