@@ -34,12 +34,15 @@ struct ChunkRepair: Sendable {
         }
     }
 
+    /// The other site, while the link works.
+    private var peer: SitePeer? { site.snapshot.link == .connected ? node.state.site.peer : nil }
+
     /// Tries every version, and then throws why one of them is still not whole.
     private func repairOnce() async throws(Refusal) {
         guard node.leads else { return }
         if node.state.site.peer != nil { _ = try await site.missingVersions() }
         let (whole, missingBytes) = node.chunks.completeness
-        let (peer, repositories) = (site.snapshot.link == .connected ? node.state.site.peer : nil, backups.keepers)
+        var repositories = backups.keepers
         guard missingBytes > 0, peer != nil || !repositories.isEmpty else { return }
         let versions = try await node.read { rows in
             try ModelReader.list(at: ReadPoint(AppliedState(loading: rows)), rows: rows).filter {
@@ -48,17 +51,15 @@ struct ChunkRepair: Sendable {
         }
         var failure: Refusal?
         for version in versions where node.leads && !Task.isCancelled {
-            do throws(Refusal) { try await repair(version, from: peer, repositories) } catch { failure = error }
+            do throws(Refusal) { try await repair(version, from: &repositories) } catch { failure = failure ?? error }
         }
         if let failure { throw failure }
     }
 
-    private func repair(_ version: StoredVersion, from peer: SitePeer?, _ repositories: [BackupKeeper])
-        async throws(Refusal)
-    {
-        let (all, window) = (
-            try await node.read { try ModelReader.chunks(of: version.record, rows: $0) }, ChunkLimits.ensureWindow
-        )
+    /// - Parameter repositories: loses those that fail, so that one outage does not delay every chunk.
+    private func repair(_ version: StoredVersion, from repositories: inout [BackupKeeper]) async throws(Refusal) {
+        let all = try await node.read { try ModelReader.chunks(of: version.record, rows: $0) }
+        let window = ChunkLimits.ensureWindow
         var (failure, mended) = (Refusal?.none, 0)
         for start in stride(from: 0, to: all.count, by: window) {
             let lost = try await lacking(Array(all[start...].prefix(window)), of: version)
@@ -68,11 +69,16 @@ struct ChunkRepair: Sendable {
                 rest = try await lacking(rest, of: version)
             }
             for keeper in repositories where !rest.isEmpty {
-                do throws(Refusal) { try await take(rest, from: keeper.repository) } catch { reason = error }
+                do throws(Refusal) {
+                    try await take(rest, from: keeper.repository)
+                } catch {
+                    reason = error
+                    repositories.removeAll { $0 === keeper }
+                }
                 rest = try await lacking(rest, of: version)
             }
             mended += lost.count - rest.count
-            if !rest.isEmpty { failure = reason }
+            if !rest.isEmpty { failure = failure ?? reason }
         }
         if mended > 0 {
             node.log(
