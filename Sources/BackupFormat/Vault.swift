@@ -14,6 +14,8 @@ internal import Synchronization
 package final class Vault: Sendable {
     /// The pauses between so many attempts last about eight seconds.
     private static let writesMax = 10
+    /// About two minutes, for a server that has taken other writes and answers with a status such as 500.
+    private static let busyWritesMax = 40
 
     package let store: any ObjectStore
     package let threads: BackupThreads
@@ -138,7 +140,10 @@ package final class Vault: Sendable {
             } catch {
                 tries += 1
                 guard error.code == .outcomeUnknown else { throw error }
-                guard tries < Self.writesMax else { throw HoldfastError(.unavailable, error.message) }
+                let isBusy = sentBytes > 0 && (store as? S3Store)?.wasBusy == true
+                guard tries < (isBusy ? Self.busyWritesMax : Self.writesMax) else {
+                    throw HoldfastError(.unavailable, error.message)
+                }
                 await pause.wait()
             }
         }

@@ -4,19 +4,15 @@ internal import ReplicaCore
 // This node's reports on the chunks of open uploads. The node looks at every file each time, because a file that was
 // there a moment ago may be gone.
 extension ChunkKeeper {
-    /// Which chunks of the open upload from `first` on need not be sent; ordinals that are not named count as absent. Blocks.
-    func have(_ upload: UploadID, first: UInt64, count: Int) throws(HoldfastError) -> ChunkBitmap {
+    /// The chunks that the open upload names at `count` ordinals from `first` on. Blocks.
+    func asked(of upload: UploadID, first: UInt64, count: Int) throws(HoldfastError) -> [(place: Int, id: ChunkID)] {
         guard count >= 0, count <= ChunkLimits.haveMax else {
             throw HoldfastError(.invalidArgument, "Ask for at most \(ChunkLimits.haveMax) chunks at a time.")
         }
         guard !commands.isQuarantined else { throw ChunkFault.quarantined(commands.node) }
         let number = try number(ofOpen: upload)
-        var answer = ChunkBitmap(count: count)
-        for chunk in try chunks(of: upload, number: number, from: first, limit: count) {
-            guard chunk.ordinal - first < UInt64(count) else { break }
-            if try isPresent(chunk.id) { answer[Int(chunk.ordinal - first)] = true }
-        }
-        return answer
+        return try chunks(of: upload, number: number, from: first, limit: count)
+            .filter { $0.ordinal - first < UInt64(count) }.map { (Int($0.ordinal - first), $0.id) }
     }
 
     /// This node's receipt for the open upload: how many chunks the upload names, and how many of these are not safe

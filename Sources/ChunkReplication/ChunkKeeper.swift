@@ -45,6 +45,8 @@ package final class ChunkKeeper: Sendable {
     let roomRefusal: @Sendable (Int) -> HoldfastError?
     package let form: @Sendable () -> ChunkForm?
     let bucket: (any BucketPlane)?
+    /// For each open upload, the random numbers of the objects that the bucket has given, and whether it gave all bytes.
+    let tried = Mutex<[ChunkSurvey.Version: [UInt64: Bool]]>([:])
 
     init(
         store: ChunkStore, commands: any CommandPlane, writers: Int, readers: Int,
@@ -348,13 +350,14 @@ package final class ChunkKeeper: Sendable {
         }
     }
 
-    /// Unlinks a chunk that the bucket has, unless it was used after `time`, or somebody writes or maps it. Returns
-    /// false if a new look at the files would know better. Blocks. Keeps (2).
-    func evict(_ id: ChunkID, lastUsed time: Int) throws(HoldfastError) -> Bool {
-        try stripe(of: id).writing.withLock { (writing) throws(HoldfastError) in
+    /// Unlinks a chunk whose object was just tried, unless it was used after `time`, or somebody writes or maps it.
+    /// Returns false if a new look at the files would know better. Blocks. Keeps (2).
+    func evict(_ row: BucketRow, lastUsed time: Int) throws(HoldfastError) -> Bool {
+        let id = row.object.chunk
+        return try stripe(of: id).writing.withLock { (writing) throws(HoldfastError) in
             // After a crash the rows are older than the files. They may name an object that is long gone.
             guard commands.isCaughtUpWithStart, !commands.isQuarantined else { return false }
-            guard writing[id] == nil, try countingRow(of: id, since: nil) != nil,
+            guard writing[id] == nil, try countingRow(of: id, since: nil) == row,
                 let use = try Self.asking({ () throws(ChunkError) in try store.use(of: id) }), use.time == time
             else { return false }
             if try Self.asking({ () throws(ChunkError) in try store.removeUnlessMapped(id) }) {

@@ -46,6 +46,15 @@ package protocol BucketPlane: Sendable {
     ///
     /// - Throws: `notFound` if the object is missing, damaged or archived, and otherwise `ChunkFault.bucketFailed`.
     func read(_ row: BucketRow, of record: BucketRecord) async throws(HoldfastError) -> ByteBuffer
+    /// Reads one byte of a row's object, and checks its size. Throws as `read`.
+    func touch(_ row: BucketRow, of record: BucketRecord) async throws(HoldfastError)
+    /// The checked bytes of a chunk under any other name than `known`; nil if the bucket has none.
+    func search(_ id: ChunkID, besides known: BucketObject?, of record: BucketRecord) async throws(HoldfastError)
+        -> ByteBuffer?
+    /// Throws if the server has lost sight of the whole bucket. Then it has not lost each object.
+    func requireClaims(of record: BucketRecord) async throws(HoldfastError)
+    /// What all reads fail with now.
+    var outage: HoldfastError? { get }
     /// Whether this node has the key, and knows of no outage.
     func works(_ record: BucketRecord) -> Bool
     /// Asks to find out soon whether the bucket still answers.

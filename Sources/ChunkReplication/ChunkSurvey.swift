@@ -191,7 +191,7 @@ extension ChunkKeeper {
             for id in ids {
                 var size = try self.bytes(of: id)
                 if isRaw, size != nil { size = try Self.asking { () throws(ChunkError) in try self.store.rawSize(id) } }
-                if size == nil { size = try self.countingRow(of: id, since: revision).map { Int(inBucket($0)) } }
+                if size == nil { size = try self.safeRow(of: id, since: revision).map { Int(inBucket($0)) } }
                 sizes.append(size)
             }
             return sizes

@@ -48,7 +48,7 @@ package final class Fetcher: Sendable {
     let keeper: ChunkKeeper
     private let sweeper: Sweeper
     let logger: Logger
-    let bucket: BucketReader
+    package let bucket: BucketReader
     private let commands: any CommandPlane
     private let peers: any PeerPlane
     private let nest: TaskNest
@@ -126,14 +126,17 @@ package final class Fetcher: Sendable {
                 if error.code != .notFound || error.details[ChunkFault.freedAt] != nil { isNowhere = false }
             }
         }
-        var object: String?
+        var object: HoldfastError?
         do throws(HoldfastError) {
             if try await fetchFromBucket(id) { return }
         } catch {
             guard error.code == .notFound else { throw error }
-            object = error.message
+            object = error
         }
-        throw isNowhere ? ChunkFault.nowhere(id, hasOtherSite: commands.hasOtherSite, object: object) : last
+        guard isNowhere else { throw last }
+        last = ChunkFault.nowhere(id, hasOtherSite: commands.hasOtherSite, object: object?.message)
+        last.details[ChunkFault.bucket] = object?.details[ChunkFault.bucket]
+        throw last
     }
 
     /// Returns false if the chunk has no row.
@@ -227,6 +230,8 @@ package final class Fetcher: Sendable {
     package func ensure(
         _ ids: [ChunkID], from holders: [NodeID], since revision: UInt64? = nil
     ) async throws(HoldfastError) -> Result {
+        let untried = try await bucket.tryRows(
+            of: revision == nil ? ids : [], isWhole: false, until: .now() + ChunkLimits.trialWait * 2)
         let lacking = try await keeper.readers.run { () throws(HoldfastError) in
             var lacking: [ChunkID] = []
             for id in ids where try !self.keeper.isSafe(id, since: revision) { lacking.append(id) }
@@ -242,7 +247,9 @@ package final class Fetcher: Sendable {
                 // Each chunk begins with another of its holders, so that all of them share the load.
                 let known = sources[place]
                 if known.isEmpty {
-                    guard try await self.fetchFromBucket(id) else { throw ChunkFault.missing(id) }
+                    guard !untried.contains(id), try await self.fetchFromBucket(id) else {
+                        throw ChunkFault.missing(id)
+                    }
                 } else {
                     let turn = place % known.count
                     try await self.fetch(id, from: Array(known[turn...] + known[..<turn]))
@@ -383,7 +390,9 @@ extension Fetcher {
                 let ids = await resolve(announcement)
                 await forEach(ids, window: ChunkLimits.fetchBytesPerPeerMax / ChunkLimits.chunkBytesMax) { id in
                     do throws(HoldfastError) {
-                        if let (row, record) = try await self.keeper.object(of: id), record.counts(row, since: nil) {
+                        if let (row, record) = try await self.keeper.object(of: id), record.counts(row, since: nil),
+                            await self.bucket.confirms(row, isWhole: false)
+                        {
                             return
                         }
                         try await self.fetch(id, from: [holder])

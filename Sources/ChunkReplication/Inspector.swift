@@ -47,6 +47,8 @@ package final class Inspector: Sendable {
 
     /// The detail of an error that means "not yet: ask again".
     static let busyDetail = "inspecting"
+    static let notYet = HoldfastError(
+        .preconditionFailed, "The leader is still checking the files. Ask again.", details: [busyDetail: "true"])
 
     private let keeper: ChunkKeeper
     private let peers: any PeerPlane
@@ -109,9 +111,7 @@ package final class Inspector: Sendable {
                 throw HoldfastError(wrapping: error)
             }
         } while NIODeadline.now() < end
-        throw HoldfastError(
-            .preconditionFailed, "The leader is still checking the files. Ask again.",
-            details: [Self.busyDetail: "true"])
+        throw Self.notYet
     }
 
     /// Keeps (2).

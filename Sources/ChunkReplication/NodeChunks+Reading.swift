@@ -7,9 +7,17 @@ internal import Synchronization
 
 // A read goes to this disk, then to the peers, and then to the bucket.
 extension NodeChunks: ChunkSource {
+    /// A read of a chunk that is not on this disk: by its row, or under any other name.
+    struct ColdRead: Hashable {
+        var id: ChunkID
+        var searches = false
+    }
+
     /// Reads as a backup does, past the cache.
     package func readChunk(_ id: ChunkID) async throws(HoldfastError) -> ByteBuffer {
-        try await read(id, caches: false, deadline: .now() + ChunkLimits.fetchWait)
+        try await BucketDelay.outlasting { () async throws(HoldfastError) in
+            try await read(id, caches: false, deadline: .now() + ChunkLimits.fetchWait)
+        }
     }
 
     /// The raw bytes of a chunk. It tries until the deadline. Bytes of this disk are not checked here.
@@ -20,13 +28,23 @@ extension NodeChunks: ChunkSource {
         await watch.lost(id)
         var pause = RetryPause()
         while true {
-            if let bytes = try await readEvicted(id, caches: caches) { return bytes }
+            if try await keeper.object(of: id)?.row.isDoubted == false,
+                let bytes = try await share(ColdRead(id: id), caches: caches, deadline: deadline)
+            {
+                return bytes
+            }
             do throws(HoldfastError) {
                 try await fetcher.fetch(id)
             } catch {
                 // A peer may be starting; one that says "deleted" is believed where nothing names the chunk here either.
                 let isNamed = try await keeper.readers.run { () throws(HoldfastError) in try self.keeper.isNamed(id) }
-                guard isNamed, error.code != .resourceExhausted, !ChunkFault.isNowhere(error),
+                if isNamed, keeper.commands.bucket != nil, keeper.bucket?.outage == nil,
+                    let bytes = try await share(ColdRead(id: id, searches: true), caches: caches, deadline: deadline)
+                {
+                    return bytes
+                }
+                guard isNamed, error.details[ChunkFault.bucket] == nil, error.code != .resourceExhausted,
+                    !ChunkFault.isNowhere(error),
                     NIODeadline.now() < deadline, !Task.isCancelled
                 else { throw error }
                 await pause.wait(until: deadline)
@@ -35,32 +53,45 @@ extension NodeChunks: ChunkSource {
         }
     }
 
-    /// Nil if the chunk has no row, or its object is not whole. All who ask at once share one read, which runs in a
-    /// task of its own, because it must not end with the first of them.
-    private func readEvicted(_ id: ChunkID, caches: Bool) async throws(HoldfastError) -> ByteBuffer? {
-        guard try await keeper.object(of: id)?.row.isDoubted == false else { return nil }
+    /// Nil if there is no whole object. All who ask at once share one read, which runs in a task of its own, because
+    /// it must not end with the first of them.
+    private func share(_ read: ColdRead, caches: Bool, deadline: NIODeadline) async throws(HoldfastError) -> ByteBuffer?
+    {
         let work = coldReads.withLock { reads in
             let work =
-                reads[id]
+                reads[read]
                 ?? Task {
-                    defer { coldReads.withLock { $0[id] = nil } }
                     do throws(HoldfastError) {
-                        return .success(try await readEvictedNow(id, caches: caches))
+                        return .success(try await carryOut(read, caches: caches))
                     } catch {
                         return error.code == .notFound ? .success(nil) : .failure(error)
                     }
                 }
-            reads[id] = work
+            reads[read] = work
             return work
         }
-        return try await work.value.get()
+        @Sendable func forget() { coldReads.withLock { if $0[read] == work { $0[read] = nil } } }
+        let wait = min(ChunkLimits.coldWait, .nanoseconds((deadline - NIODeadline.now()).nanoseconds / 2))
+        if let result = await work.value(until: .now() + wait) {
+            forget()
+            return try result.get()
+        }
+        Task {
+            defer { forget() }
+            if case .success = await work.value { try await Task.sleep(for: Duration(ChunkLimits.coldWait)) }
+        }
+        throw BucketDelay.busy.error("Its server has not answered yet. Try again later.")
     }
 
-    private func readEvictedNow(_ id: ChunkID, caches: Bool) async throws(HoldfastError) -> ByteBuffer? {
-        var bytes = await fetcher.borrow(id, patience: ChunkLimits.borrowWait)
-        if bytes == nil {
+    private func carryOut(_ read: ColdRead, caches: Bool) async throws(HoldfastError) -> ByteBuffer? {
+        let id = read.id
+        var bytes =
+            read.searches
+            ? try await fetcher.bucket.search(id) : await fetcher.borrow(id, patience: ChunkLimits.borrowWait)
+        if bytes == nil, !read.searches {
             if caches { keeper.counters.count { $0.bucketReads += 1 } }
             bytes = try await fetcher.bucket.read(id)
+            if caches, bytes != nil { cache.cameFromBucket(id) }
         }
         if caches, let bytes { await keep(id, bytes) }
         return bytes

@@ -20,7 +20,7 @@ package final class NodeChunks: Sendable {
     package let publisher: Publisher
     package let inspector: Inspector
     let watch: CompletenessWatch
-    let coldReads = Mutex<[ChunkID: Task<Result<ByteBuffer?, HoldfastError>, Never>]>([:])
+    let coldReads = Mutex<[ColdRead: Task<Result<ByteBuffer?, HoldfastError>, Never>]>([:])
     private let mayHaveFreed = Atomic(false)
     private let nest = TaskNest()
     private let background = Mutex<Task<Void, Never>?>(nil)
@@ -156,10 +156,10 @@ package final class NodeChunks: Sendable {
             switch request {
             case .have(let upload, let first, let count, let index):
                 try await commands.waitApplied(index, deadline: deadline)
-                return .bitmap(
-                    try await keeper.readers.run { () throws(HoldfastError) in
-                        try self.keeper.have(upload, first: first, count: count)
-                    })
+                let asked = try await keeper.readers.run { () throws(HoldfastError) in
+                    try self.keeper.asked(of: upload, first: first, count: count)
+                }
+                return try await have(asked, count: count)
             case .receipt(let upload, let index):
                 try await commands.waitApplied(index, deadline: deadline)
                 return .receipt(try await keeper.receipt(of: upload))
@@ -177,6 +177,14 @@ package final class NodeChunks: Sendable {
         } catch {
             return .refused(error)
         }
+    }
+
+    /// Sets the bits of the chunks that a sender may skip.
+    package func have(_ asked: [(place: Int, id: ChunkID)], count: Int) async throws(HoldfastError) -> ChunkAnswer {
+        let present = try await fetcher.bucket.present(asked.map(\.id))
+        var bitmap = ChunkBitmap(count: count)
+        for chunk in asked { bitmap[chunk.place] = present.contains(chunk.id) }
+        return .bitmap(bitmap)
     }
 
     private func locate(_ ids: [ChunkID]) async throws(HoldfastError) -> ChunkBitmap {

@@ -65,7 +65,7 @@ package struct Publisher: Sendable {
         }
         guard let info, info.number == number ?? info.number else { return [] }
         try Self.check(info, has: UInt64(totals.chunks))
-        return try await collector.collect(upload, count: info.count, deadline: deadline)
+        return try await collector.collect(upload, count: info.count, asksAgain: true, deadline: deadline)
     }
 
     /// Throws unless the upload lists exactly so many chunks, without a gap.

@@ -17,6 +17,8 @@ package struct ReceiptCollector: Sendable {
     private enum News: Sendable {
         case complete(UploadReceipt)
         case lacking(NodeID, String)
+        /// A voter lacks fewer chunks than before.
+        case progress
         /// The upload is not open here any more: whoever proposes now learns what became of it.
         case closed
         case deadline
@@ -31,9 +33,10 @@ package struct ReceiptCollector: Sendable {
 
     /// Receipts for `count` chunks from a quorum; fewer only if the upload was closed meanwhile.
     ///
+    /// - Parameter asksAgain: whether the caller does. To try the rows of a large model takes longer than a request may.
     /// - Throws: `notLeader`; `unavailable` at the deadline, naming the members and what they lack.
     package func collect(
-        _ upload: UploadID, count: UInt64, deadline: NIODeadline
+        _ upload: UploadID, count: UInt64, asksAgain: Bool = false, deadline: NIODeadline
     ) async throws(HoldfastError) -> [UploadReceipt] {
         let (news, entry) = AsyncStream<News>.makeStream()
         let holders = Holders()
@@ -54,15 +57,20 @@ package struct ReceiptCollector: Sendable {
 
         var receipts: [NodeID: UploadReceipt] = [:]
         var lacking: [NodeID: String] = [:]
+        let halfTime = NIODeadline.now() + .nanoseconds((deadline - NIODeadline.now()).nanoseconds / 2)
         for await one in news {
             try requireLeader()
+            let isLate = asksAgain && commands.bucket != nil && NIODeadline.now() > halfTime
             switch one {
             case .complete(let receipt):
                 receipts[receipt.node] = receipt
                 lacking[receipt.node] = nil
                 let nodes = receipts.keys.sorted()
                 if commands.members.isQuorum(nodes) { return nodes.compactMap { receipts[$0] } }
-            case .lacking(let node, let what): lacking[node] = what
+            case .progress: if isLate { throw Inspector.notYet }
+            case .lacking(let node, let what):
+                lacking[node] = what
+                if isLate, let outage = keeper.bucket?.outage, BucketDelay(outage) == .busy { throw outage }
             case .closed: return []
             case .deadline:
                 let list = voters.filter { receipts[$0] == nil }
@@ -90,7 +98,7 @@ package struct ReceiptCollector: Sendable {
         _ holders: Holders, tell: @escaping @Sendable (News) -> Void
     ) async {
         var pause = RetryPause()
-        var isFirst = true
+        var (isFirst, missing) = (true, UInt64(0))
         while !Task.isCancelled, NIODeadline.now() < deadline {
             do throws(HoldfastError) {
                 let receipt =
@@ -104,6 +112,7 @@ package struct ReceiptCollector: Sendable {
                     holders.insert(node)
                     return tell(.complete(receipt))
                 }
+                if exchange(&missing, with: receipt.missing) > receipt.missing { tell(.progress) }
                 if receipt.missing > 0 {
                     tell(.lacking(node, "lacks \(receipt.missing) of \(receipt.named) chunks"))
                 } else {

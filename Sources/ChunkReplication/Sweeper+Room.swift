@@ -14,6 +14,11 @@ extension Sweeper {
             do throws(HoldfastError) {
                 return try await write()
             } catch {
+                if error.code == .resourceExhausted, cache.awaitsBucket {
+                    throw HoldfastError(
+                        .unavailable, "The disk is full, and the bucket is too busy to make room. Try again later.",
+                        details: [ChunkFault.bucket: BucketDelay.busy.rawValue])
+                }
                 guard error.code == .resourceExhausted, await makeRoom(for: bytes) else { throw error }
             }
         }

@@ -43,8 +43,18 @@ package enum ChunkLimits {
     package static let sweepMax = 65_536
     /// Chunks that a cache lines up to leave: about 256 GB, and 3 MiB of memory.
     package static let victimsMax = 65_536
-    /// How long a write waits for the bucket to make room in the cache. It is less than a client's patience.
+    /// How long writes wait for the bucket to make room in the cache, and then each further chunk of the largest size.
+    /// The first wait and three further ones are less than a client's patience.
     package static let cacheWait = TimeAmount.seconds(15)
+    package static let overflowWait = TimeAmount.seconds(3)
+    /// Objects that are tried at once. Their bytes stay within `fetchBytesMax`.
+    package static let trialsMax = 16
+    /// How long a sender or an eviction waits for them. A client asks another node after 3 s.
+    package static let trialWait = TimeAmount.seconds(2)
+    /// After this time, a reader hears that the bucket is slow. The bytes then wait as long for it to ask again.
+    package static let coldWait = TimeAmount.seconds(10)
+    /// A chunk that was read from the bucket so recently leaves the cache after a short read of its object.
+    package static let soundTime = TimeAmount.minutes(10)
     /// A write looks through the cache by itself only if that takes less than this.
     package static let quickLook = TimeAmount.milliseconds(250)
     /// What a cache leaves free on its disk: this, or an eighth of a small disk.

@@ -8,6 +8,7 @@ struct CacheLook: Sendable {
     struct Victim: Sendable {
         var id: ChunkID
         var lastUsed: Int
+        var bytes: Int64
     }
 
     var bytes: Int64 = 0
@@ -38,7 +39,7 @@ struct CacheLook: Sendable {
                 }
             }
             if row?.counts == true {
-                let victim = Victim(id: id, lastUsed: use.time)
+                let victim = Victim(id: id, lastUsed: use.time, bytes: Int64(use.bytes))
                 if try keeper.hasAlias(id, known: &aliases) { aliased.append(victim) } else { plain.append(victim) }
             } else if try keeper.isNamed(id) {
                 waitingBytes += Int64(use.bytes)

@@ -1,7 +1,9 @@
 package import HoldfastBase
 internal import Logging
+internal import ModelFiles
 internal import NIOCore
 internal import ReplicaCore
+internal import Storage
 internal import Synchronization
 
 /// Keeps the chunks on a node's disk within `cacheBytes`, if the cluster has a bucket. It has no index: a look at the
@@ -11,6 +13,7 @@ internal import Synchronization
 /// 1. Only `ChunkKeeper.evict` decides whether a chunk may leave. A wrong figure here costs only time or space.
 /// 2. Nothing leaves while the bucket is down. New chunks then take the disk beyond the limit.
 /// 3. Every call that grants room is followed by one call of `wrote`.
+/// 4. A chunk leaves only just after the bucket has given its object. After a bad object, none leaves before a listing.
 package final class ChunkCache: Sendable {
     private struct State {
         var look = CacheLook()
@@ -24,6 +27,14 @@ package final class ChunkCache: Sendable {
         /// When the last look ended, how long it took, and what a new one would depend on.
         var looked: (end: NIODeadline, time: TimeAmount, stamp: [Int64]) = (.distantPast, .zero, [])
         var hurried = NIODeadline.distantPast
+        /// The last batch of evictions, which says whether the bucket has confirmed all, and how long writes wait for it.
+        var batch: (work: Task<Result<Bool, HoldfastError>, Never>, end: NIODeadline)?
+        /// After a batch that the bucket did not confirm, the next one waits until then.
+        var restUntil = NIODeadline.distantPast
+        /// Since when writes have found no room.
+        var fullSince: NIODeadline?
+        /// Chunks that readers have fetched from the bucket since a time.
+        var fetched = (ids: Set<ChunkID>(), since: NIODeadline.now())
     }
 
     private let keeper: ChunkKeeper
@@ -45,6 +56,24 @@ package final class ChunkCache: Sendable {
         return record.takesChunks && record.trouble.isEmpty && keeper.bucket?.works(record) == true  // Keeps (2).
     }
 
+    /// Whether the cache is beyond its limit only because the bucket is busy or slow.
+    var awaitsBucket: Bool {
+        guard options.cacheBytes != nil, keeper.commands.bucket?.takesChunks == true else { return false }
+        if let outage = keeper.bucket?.outage { return BucketDelay(outage) == .busy }
+        return state.withLock { $0.fullSince }.map { NIODeadline.now() >= $0 + ChunkLimits.cacheWait } ?? false
+    }
+
+    /// Keeps (4).
+    private var isPaused: Bool {
+        bucket.hasSeenBad || keeper.commands.bucket?.listedAt == 0
+            || state.withLock { NIODeadline.now() < $0.restUntil }
+    }
+
+    /// A reader has fetched the chunk's object whole. To read it again at once would double the traffic of a cold pull.
+    func cameFromBucket(_ id: ChunkID) {
+        state.withLock { if $0.fetched.ids.count < ChunkLimits.victimsMax { $0.fetched.ids.insert(id) } }
+    }
+
     /// Whether the last look has found files that nothing names. Each look says so once.
     func takeUnnamed() -> Bool { state.withLock { exchange(&$0.look.hasUnnamed, with: false) } }
 
@@ -56,11 +85,20 @@ package final class ChunkCache: Sendable {
     /// Waits until a chunk that the bucket lacks fits. It returns anyway if waiting does not help.
     package func waitForRoom(for bytes: Int) async throws(HoldfastError) {
         let (begun, commands) = (NIODeadline.now(), keeper.commands)
-        while evicts, NIODeadline.now() < begun + ChunkLimits.cacheWait {
+        // A client's chunks wait behind each other, so they share the long wait.
+        let own =
+            TimeAmount.nanoseconds(ChunkLimits.overflowWait.nanoseconds / Int64(ChunkLimits.chunkBytesMax)) * bytes
+        while evicts {
             let applied = commands.appliedIndex
             // What waits for the bucket leaves soon, and then the versions with an alias can stay.
             if try await reserve(bytes, takesAliased: { [limit] in $0 < limit / 8 }) { return }
-            guard state.withLock({ $0.look.waitingBytes + $0.incoming > 0 || $0.looked.stamp != stamp }) else { break }
+            let since = state.withLock { [isPaused, stamp] state in
+                let isEvicting = isPaused || state.batch != nil || state.looked.stamp != stamp
+                state.fullSince =
+                    isEvicting || state.look.waitingBytes + state.incoming > 0 ? state.fullSince ?? begun : nil
+                return state.fullSince
+            }
+            guard let since, NIODeadline.now() < max(since + ChunkLimits.cacheWait, begun + own) else { break }
             await hurry()
             if NIODeadline.now() > begun + .seconds(1) { keeper.bucket?.suspect() }
             // The wait ends with an error if nothing is applied. A write that has ended may have made room too.
@@ -86,6 +124,7 @@ package final class ChunkCache: Sendable {
         guard keeper.commands.bucket != nil else { return try await body() }
         try await turn.take(1)
         defer { turn.give(1) }
+        _ = await state.withLock { $0.batch }?.work.value
         return try await body()
     }
 
@@ -98,29 +137,83 @@ package final class ChunkCache: Sendable {
             // In this order, a write that ends meanwhile counts twice, and never not at all.
             let (incoming, waiting) = state.withLock { ($0.incoming, $0.look.waitingBytes) }
             guard let used = self.bytes else { return false }
-            if Int64(used) + incoming + Int64(bytes) <= limit { break }
-            guard evicts else { return false }
-            if try await evictNext(\.plain) { continue }
+            let excess = Int64(used) + incoming + Int64(bytes) - limit
+            if excess <= 0 { break }
+            if let batch = state.withLock({ $0.batch }) {
+                guard let result = await batch.work.value(until: batch.end) else { return false }
+                state.withLock { $0.batch = nil }
+                if try !result.get() { state.withLock { $0.restUntil = .now() + .seconds(1) } }
+                continue
+            }
+            guard evicts, !isPaused else { return false }
+            // A little more leaves than is needed, so that the next writes do not each wait for the bucket.
+            if beginEvicting(\.plain, bytes: excess + min(limit / 16, Int64(ChunkLimits.fetchBytesMax))) { continue }
             if exchange(&mayLook, with: false), isOutdated {
                 try await look()
             } else {
-                guard takesAliased(waiting + incoming), try await evictNext(\.aliased) else { return false }
+                guard takesAliased(waiting + incoming), beginEvicting(\.aliased, bytes: excess) else { return false }
             }
         }
-        state.withLock { $0.incoming += Int64(bytes) }
+        state.withLock { state in
+            state.incoming += Int64(bytes)
+            // Room for nothing ends no wait that is still going on.
+            if bytes > 0 || state.look.waitingBytes == 0 { state.fullSince = nil }
+        }
         return true
     }
 
-    /// Tries the next victim of a list; false if it is empty.
-    private func evictNext(_ list: WritableKeyPath<CacheLook, [CacheLook.Victim]>) async throws(HoldfastError) -> Bool {
-        guard let victim = state.withLock({ $0.look[keyPath: list].popLast() }) else { return false }
-        let wasRight = try await keeper.readers.run { [keeper, isPlain = list == \.plain] () throws(HoldfastError) in
-            var known: [UInt64: Bool] = [:]
-            if isPlain, try keeper.hasAlias(victim.id, known: &known) { return false }
-            return try keeper.evict(victim.id, lastUsed: victim.lastUsed)
+    /// Begins a batch with the next victims of a list; false if it is empty. A slow batch outlasts its caller's wait.
+    private func beginEvicting(_ list: WritableKeyPath<CacheLook, [CacheLook.Victim]>, bytes: Int64) -> Bool {
+        var (victims, left) = ([CacheLook.Victim](), bytes)
+        while left > 0, victims.count < ChunkLimits.trialsMax,
+            let next = state.withLock({ $0.look[keyPath: list].popLast() })
+        {
+            victims.append(next)
+            left -= next.bytes
         }
-        if !wasRight { state.withLock { $0.looked.stamp = [] } }
+        guard !victims.isEmpty else { return false }
+        let work = Task { [victims, isPlain = list == \.plain] in
+            await Result.of { () async throws(HoldfastError) in try await self.evict(victims, isPlain: isPlain) }
+        }
+        state.withLock { $0.batch = (work, .now() + ChunkLimits.trialWait) }
         return true
+    }
+
+    /// Returns whether the bucket has confirmed all that it was asked for. Keeps (4).
+    private func evict(_ victims: [CacheLook.Victim], isPlain: Bool) async throws(HoldfastError) -> Bool {
+        // Otherwise each look would read the objects of all mapped chunks.
+        let victims = await keeper.readers.compute { [keeper] in
+            victims.filter { victim in
+                guard keeper.store.seemsMapped(victim.id) else { return true }
+                keeper.store.noteUse(of: victim.id)
+                return false
+            }
+        }
+        let asked = try await keeper.readers.run { [keeper] () throws(HoldfastError) in
+            var (asked, known) = ([(row: BucketRow, lastUsed: Int)](), [UInt64: Bool]())
+            for victim in victims where keeper.commands.isCaughtUpWithStart && !keeper.commands.isQuarantined {
+                let use = try ChunkKeeper.asking { () throws(ChunkError) in try keeper.store.use(of: victim.id) }
+                guard use?.time == victim.lastUsed else { continue }
+                if isPlain, try keeper.hasAlias(victim.id, known: &known) { continue }
+                if let row = try keeper.countingRow(of: victim.id, since: nil) { asked.append((row, victim.lastUsed)) }
+            }
+            return asked
+        }
+        let sound = Mutex<Set<BucketRow>>([])
+        await forEach(asked.map(\.row), window: ChunkLimits.trialsMax) { row in
+            let isWhole = self.state.withLock { $0.fetched.ids.remove(row.object.chunk) == nil }
+            if await self.bucket.confirms(row, isWhole: isWhole) { sound.withLock { _ = $0.insert(row) } }
+        }
+        let confirmed = asked.filter { victim in sound.withLock { $0.contains(victim.row) } }
+        let count = try await keeper.readers.run { () throws(HoldfastError) in
+            var count = 0
+            for (row, lastUsed) in confirmed where !self.isPaused {
+                if try self.keeper.evict(row, lastUsed: lastUsed) { count += 1 }
+            }
+            return count
+        }
+        if count < victims.count { state.withLock { $0.looked.stamp = [] } }
+        return confirmed.count == asked.count
     }
 
     /// Asks the leader to store what waits, without the usual delay.
@@ -194,6 +287,10 @@ package final class ChunkCache: Sendable {
     }
 
     private func trim() async throws(HoldfastError) {
+        let open = Set(keeper.commands.openUploads.map { ChunkSurvey.Version(upload: $0.id, number: $0.number) })
+        keeper.tried.withLock { $0 = $0.filter { open.contains($0.key) } }
+        state.withLock { if NIODeadline.now() > $0.fetched.since + ChunkLimits.soundTime { $0.fetched = ([], .now()) } }
+        try await bucket.settleBad()
         let (isExact, isShort, looked) = state.withLock {
             ($0.base?.isExact == true, $0.look.plain.count < ChunkLimits.victimsMax / 16, $0.looked)
         }

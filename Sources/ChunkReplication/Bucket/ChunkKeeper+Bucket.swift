@@ -1,22 +1,41 @@
 package import HoldfastBase
 package import ReplicaCore
 internal import Storage
+internal import Synchronization
 
 // A chunk is safe at a node if it is on that disk, or if the applied rows say that the bucket has it. `since` is as in
 // `BucketRecord.counts`. Without a bucket, none of this reads a row.
 extension ChunkKeeper {
     /// Whether this node may vouch for the chunk. Blocks.
     package func isSafe(_ id: ChunkID, since revision: UInt64?) throws(HoldfastError) -> Bool {
-        try holds(id) ? true : countingRow(of: id, since: revision) != nil
+        try holds(id) ? true : safeRow(of: id, since: revision) != nil
     }
 
-    /// Whether a client need not send the chunk. While the bucket is down it must, because the leader may have to read
-    /// the chunk before it publishes. Blocks.
-    package func isPresent(_ id: ChunkID) throws(HoldfastError) -> Bool {
-        if try holds(id) { return true }
-        guard let record = commands.bucket, let bucket, try countingRow(of: id, since: nil) != nil else { return false }
-        bucket.suspect()
-        return bucket.works(record)
+    /// The chunk's row, if it counts. For an open upload, this node must also have tried it. Blocks.
+    func safeRow(of id: ChunkID, since revision: UInt64?) throws(HoldfastError) -> BucketRow? {
+        guard let row = try countingRow(of: id, since: revision) else { return nil }
+        if revision == nil, try !hasTried(row, isWhole: false) { return nil }
+        return row
+    }
+
+    /// Whether the bucket has given the object since each open upload with this chunk has named it. Blocks.
+    func hasTried(_ row: BucketRow, isWhole: Bool) throws(HoldfastError) -> Bool {
+        let uploads = try openUploads(naming: row.object.chunk)
+        return tried.withLock { tried in
+            uploads.allSatisfy { upload in tried[upload]?[row.object.random].map { $0 || !isWhole } ?? false }
+        }
+    }
+
+    /// Blocks.
+    func openUploads(naming id: ChunkID) throws(HoldfastError) -> [ChunkSurvey.Version] {
+        try rows { rows in
+            var open: [ChunkSurvey.Version] = []
+            for (upload, number) in try Pins.owners(of: id, rows: rows)
+            where try ModelReader.upload(upload, rows: rows)?.number == number {
+                open.append(ChunkSurvey.Version(upload: upload, number: number))
+            }
+            return open
+        }
     }
 
     /// The chunk's row, if it may take the place of a file. Blocks.

@@ -133,12 +133,7 @@ struct ChunkGate: Sendable {
     /// Sets the bits of the chunks that the sender may know and this node has. It looks for no other files.
     private func bitmap(of asked: [(place: Int, id: ChunkID)], count: Int) async throws(HoldfastError) -> ChunkAnswer {
         let known = try await known(asked.map(\.id))
-        let visible = asked.filter { known.contains($0.id) }
-        return try await keeper.readers.run { () throws(HoldfastError) in
-            var bitmap = ChunkBitmap(count: count)
-            for chunk in visible { bitmap[chunk.place] = try keeper.isPresent(chunk.id) }
-            return .bitmap(bitmap)
-        }
+        return try await parts.chunks.have(asked.filter { known.contains($0.id) }, count: count)
     }
 
     // MARK: Pushing

@@ -1,46 +1,56 @@
 internal import ChunkReplication
 internal import NIOCore
+internal import ObjectStores
 internal import ReplicaCore
 internal import Synchronization
 
-/// A node's way to the bucket. After a failed read, all reads fail at once until `probe` finds that the bucket answers.
+/// A node's way to the bucket. A failed or slow read only asks for a probe. After a failed probe, all reads fail at
+/// once until another one finds that the bucket answers.
 final class BucketLink: BucketPlane {
+    /// Background work and readers each have their own patience and connections.
+    private typealias Opened = (secrets: Identifier, patient: ChunkBucket, awaited: ChunkBucket)
+
     private struct State {
-        var opened: (secrets: Identifier, bucket: ChunkBucket)?
-        var trouble: String?
-        var isSuspected = false
-        /// The bucket may have lost its objects while this node was away.
-        var hasShownClaims = false
-        var probedSince: NIODeadline?
+        var opened: Opened?
+        var trouble: (reason: String, delay: BucketDelay?)?
+        var isSuspected = true
+        /// When a probe was last answered, and how long that took.
+        var answered = (end: NIODeadline.distantPast, time: TimeAmount.zero)
     }
+
+    /// A probe may take this much longer than the last one.
+    private static let probeWait = TimeAmount.seconds(6)
 
     /// The file of `BackupSecrets`.
     private let secretsPath: String
     private let state = Mutex(State())
-    /// Held during a probe.
-    private let probing = ByteBudget(bytes: 1)
+    /// Slow listings must leave connections to the probes.
+    private let listings = ByteBudget(bytes: 8)
 
     init(secretsPath: String) { self.secretsPath = secretsPath }
 
     /// Why this node cannot read the bucket; nil if nothing is known against it.
-    var trouble: String? { state.withLock { $0.trouble } }
+    var trouble: String? { state.withLock { $0.trouble?.reason } }
+
+    var outage: HoldfastError? {
+        state.withLock { $0.trouble }.map { $0.delay?.error($0.reason) ?? ChunkFault.bucketFailed($0.reason) }
+    }
 
     func works(_ record: BucketRecord) -> Bool {
-        state.withLock { $0.opened?.secrets == record.secrets && $0.hasShownClaims && $0.trouble == nil }
+        state.withLock { $0.opened?.secrets == record.secrets && $0.trouble == nil }
     }
 
     func suspect() { state.withLock { $0.isSuspected = true } }
 
-    /// The bucket of a record; nil while this node lacks its key.
+    /// The bucket of a record, for background work; nil while this node lacks its key.
     func opened(_ record: BucketRecord) async throws(HoldfastError) -> ChunkBucket? {
-        if let known = state.withLock({ $0.opened }), known.secrets == record.secrets { return known.bucket }
+        if let known = state.withLock({ $0.opened }), known.secrets == record.secrets { return known.patient }
         let location = try await BackupThreads.normal.run { [secretsPath] in
             try BackupSecrets.read(secretsPath)[record.secrets.hex]
         }
         guard let location else { return nil }
-        let bucket = try ChunkBucket(location, isAwaited: true)
-        let old = state.withLock { exchange(&$0, with: State(opened: (record.secrets, bucket))) }
-        await old.opened?.bucket.vault.store.close()
+        let bucket = try ChunkBucket(location)
+        await replace(with: (record.secrets, bucket, try ChunkBucket(location, isAwaited: true)))
         return bucket
     }
 
@@ -53,55 +63,107 @@ final class BucketLink: BucketPlane {
                 + "'\(record.url)' --key FILE")
     }
 
-    func close() async { await state.withLock { exchange(&$0, with: State()) }.opened?.bucket.vault.store.close() }
+    func close() async { await replace(with: nil) }
+
+    private func replace(with opened: Opened?) async {
+        guard let old = state.withLock({ exchange(&$0, with: State(opened: opened)) }).opened else { return }
+        for bucket in [old.patient, old.awaited] { await bucket.vault.store.close() }
+    }
+
+    private func awaited(_ record: BucketRecord) async throws(HoldfastError) -> ChunkBucket {
+        let patient = try await open(record)
+        return state.withLock { $0.opened?.secrets == record.secrets ? $0.opened?.awaited : nil } ?? patient
+    }
+
+    // MARK: Reading
 
     func read(_ row: BucketRow, of record: BucketRecord) async throws(HoldfastError) -> ByteBuffer {
-        let fault: HoldfastError
-        do throws(HoldfastError) {
-            let bucket = try await open(record)
-            try await requireNoTrouble()
-            do throws(HoldfastError) {
-                return try await bucket.read(row.object)
-            } catch {
-                guard error.code == .notFound else { throw error }
-                fault = error
-            }
-            // A server that has lost sight of the whole bucket has not lost this object.
-            if !row.isDoubted { try await requireClaims(in: bucket) }
-        } catch {
-            if !Task.isCancelled { state.withLock { $0.trouble = $0.trouble ?? error.message } }
-            throw ChunkFault.bucketFailed(error.message)
-        }
-        throw fault
+        try await ask(record) { (bucket) throws(HoldfastError) in try await bucket.read(row.object) }
     }
 
-    /// Sees whether the bucket answers, if there is a reason to doubt it.
+    func touch(_ row: BucketRow, of record: BucketRecord) async throws(HoldfastError) {
+        try await ask(record) { (bucket) throws(HoldfastError) in
+            if try await bucket.isReadable(row) { return }
+            throw HoldfastError(.notFound, "The object \(bucket.name(of: row.object)) in the bucket cannot be read.")
+        }
+    }
+
+    func search(_ id: ChunkID, besides known: BucketObject?, of record: BucketRecord) async throws(HoldfastError)
+        -> ByteBuffer?
+    {
+        try await listings.take(1)
+        defer { listings.give(1) }
+        return try await ask(record) { (bucket) throws(HoldfastError) -> ByteBuffer? in
+            for object in try await bucket.objects(of: id).reversed() where object != known {
+                do throws(HoldfastError) {
+                    return try await bucket.read(object)
+                } catch {
+                    guard error.code == .notFound else { throw error }
+                }
+            }
+            return nil
+        }
+    }
+
+    func requireClaims(of record: BucketRecord) async throws(HoldfastError) {
+        try await listings.take(1)
+        defer { listings.give(1) }
+        let claims = try await ask(record) { (bucket) throws(HoldfastError) in try await bucket.claims() }
+        if claims.isEmpty { throw ChunkFault.bucketFailed(ReplicaCore.Refusal.claimMissing.message) }
+    }
+
+    /// Lets a request take its time for as long as the probes succeed.
+    private func ask<Value: Sendable>(
+        _ record: BucketRecord, _ request: @escaping @Sendable (ChunkBucket) async throws(HoldfastError) -> Value
+    ) async throws(HoldfastError) -> Value {
+        if let outage { throw outage }
+        let work = Task {
+            await Result.of { () async throws(HoldfastError) in try await request(try await self.awaited(record)) }
+        }
+        defer { work.cancel() }
+        while !Task.isCancelled {
+            switch await work.value(until: .now() + .seconds(1)) {
+            case .success(let value): return value
+            case .failure(let error) where error.code == .notFound: throw error
+            case .failure(let error):
+                suspect()
+                throw delay?.error(error.message) ?? ChunkFault.bucketFailed(error.message)
+            case nil:
+                suspect()
+                if let outage { throw outage }
+            }
+        }
+        throw HoldfastError(wrapping: CancellationError())
+    }
+
+    /// Whether the last failure of a reader may pass.
+    private var delay: BucketDelay? {
+        (state.withLock { $0.opened }?.awaited.vault.store as? S3Store)?.wasBusy == true ? .busy : nil
+    }
+
+    // MARK: Probing
+
+    /// Sees whether the bucket answers, if there is a reason to doubt it. A late answer still counts.
     func probe(_ record: BucketRecord) async {
         let isSuspected = state.withLock { exchange(&$0.isSuspected, with: false) }
-        guard isSuspected || !works(record) || !record.trouble.isEmpty else { return }
-        state.withLock { $0.probedSince = .now() }
-        // It fails only if the node stops.
-        guard (try? await probing.take(1)) != nil else { return }
-        do throws(HoldfastError) {
-            try await requireClaims(in: try await open(record))
-            state.withLock { ($0.trouble, $0.hasShownClaims) = (nil, true) }
-        } catch {
-            state.withLock { $0.trouble = error.message }
+        let stalled = (state.withLock { $0.opened }?.patient.vault.store as? S3Store)?.unansweredTime ?? .zero
+        guard isSuspected || stalled > .seconds(2) || !works(record) || !record.trouble.isEmpty else { return }
+        let begun = NIODeadline.now()
+        @Sendable func fail(_ reason: String, _ delay: BucketDelay?) {
+            state.withLock { if $0.answered.end < begun { $0.trouble = (reason, delay) } }
         }
-        state.withLock { $0.probedSince = nil }
-        probing.give(1)
-    }
-
-    /// Waits for a probe that hangs, because that gives up sooner than a new read would.
-    private func requireNoTrouble() async throws(HoldfastError) {
-        if trouble == nil, let since = state.withLock({ $0.probedSince }), .now() > since + .seconds(1) {
-            try await probing.take(1)
-            probing.give(1)
+        let ping = Task<Void, Never> {
+            do throws(HoldfastError) {
+                try await awaited(record).ping()
+                state.withLock { ($0.trouble, $0.answered) = (nil, (.now(), .now() - begun)) }
+            } catch {
+                fail(error.message, delay)
+            }
         }
-        if let trouble { throw HoldfastError(.unavailable, trouble) }
-    }
-
-    private func requireClaims(in bucket: ChunkBucket) async throws(HoldfastError) {
-        if try await bucket.claims().isEmpty { throw HoldfastError(ReplicaCore.Refusal.claimMissing) }
+        guard await ping.value(until: begun + Self.probeWait + state.withLock { $0.answered.time }) == nil else {
+            return
+        }
+        if Task.isCancelled { return ping.cancel() }
+        fail("The S3 server of \(record.url) does not answer. Check the server and the network.", .silent)
     }
 }

@@ -77,7 +77,7 @@ struct Attempts {
         if failure.error.details[ChunkFault.bucket] != nil {
             let since = bucketFailed ?? now
             bucketFailed = since
-            if now - since >= Self.bucketPatience, count >= nodes { return .giveUp(failure.error) }
+            if now - since >= Self.bucketPatience, count >= nodes { return .giveUp(outcome(after: failure.error)) }
         }
         if isFollowed || Self.isWorthRepeating(code) { return .askAgain }
         if code == .resourceExhausted, full < others {

@@ -14,6 +14,8 @@ struct RoutedChunks: ChunkSource {
     var model: ModelReference?
     /// Whether the version is worth a connection to each node.
     var isLarge = false
+    /// Whether this source has given a chunk. A transfer that has begun waits longer for the bucket.
+    let hasBegun = Mutex<Bool>.Box(false)
 
     func source(for model: ModelVersion) -> any ChunkSource {
         RoutedChunks(
@@ -43,6 +45,16 @@ struct RoutedChunks: ChunkSource {
     }
 
     private func fetch(_ id: ChunkID, _ kind: FrameKind, _ body: ByteBuffer) async throws(HoldfastError) -> ByteBuffer {
+        let bytes = try await BucketDelay.outlasting(hasBegun: hasBegun.mutex.withLock { $0 }, timeout: timeout) {
+            () async throws(HoldfastError) in try await fetchOnce(id, kind, body)
+        }
+        hasBegun.mutex.withLock { $0 = true }
+        return bytes
+    }
+
+    private func fetchOnce(_ id: ChunkID, _ kind: FrameKind, _ body: ByteBuffer) async throws(HoldfastError)
+        -> ByteBuffer
+    {
         if let bytes = await router.spreadChunk(id, kind, body, isOfLargeModel: isLarge, deadline: .now() + timeout) {
             return bytes
         }

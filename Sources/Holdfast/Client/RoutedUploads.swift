@@ -147,8 +147,10 @@ struct RoutedUploads: UploadPlane {
         body.writeImmutableBuffer(bytes)
         wire.add(bytes.readableBytes)
         do throws(HoldfastError) {
-            _ = try await router.send(
-                kind, body, to: .uploads, deadline: store.deadline, attempt: patience, in: history)
+            _ = try await BucketDelay.outlasting { () async throws(HoldfastError) in
+                try await router.send(
+                    kind, body, to: .uploads, deadline: store.deadline, attempt: patience, in: history)
+            }
         } catch {
             throw noted(error)
         }
@@ -176,7 +178,9 @@ struct RoutedUploads: UploadPlane {
         let kind = ifLatest == nil ? ModelRequests.publish : ModelRequests.publishIf
         do throws(HoldfastError) {
             return try await Inspector.patiently { () async throws(HoldfastError) in
-                try await router.call(kind, request, deadline: store.deadline, attempt: patience, in: history)
+                try await BucketDelay.outlasting { () async throws(HoldfastError) in
+                    try await router.call(kind, request, deadline: store.deadline, attempt: patience, in: history)
+                }
             }
         } catch let failure {
             do throws(HoldfastError) {

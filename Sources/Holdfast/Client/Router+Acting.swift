@@ -1,5 +1,6 @@
 internal import NIOCore
 internal import ReplicaCore
+internal import Synchronization
 
 // What a store that acts for a token does besides wrapping its requests.
 extension Router {
@@ -51,6 +52,7 @@ extension RoutedChunks {
 
     /// Only a store with its own rights to the directory reads there without asking.
     func permit(_ id: ChunkID, bytes: Int) async throws(HoldfastError) {
+        hasBegun.mutex.withLock { $0 = true }
         guard directory == nil || router.credential != nil else { return }
         let use = ChunkUse(chunk: id, model: model?.description ?? "", bytes: UInt32(clamping: bytes))
         do throws(HoldfastError) {

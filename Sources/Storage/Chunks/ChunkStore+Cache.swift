@@ -43,6 +43,14 @@ extension ChunkStore {
         _ = consume file
         return isRemoved
     }
+
+    /// Whether a process maps the chunk now. Only `removeUnlessMapped` knows for certain.
+    package func seemsMapped(_ id: ChunkID) -> Bool {
+        guard let file = try? OpenFile(path(of: id), O_RDONLY | O_NOFOLLOW | O_NONBLOCK) else { return false }
+        let isMapped = flock(file.descriptor, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK
+        _ = consume file
+        return isMapped
+    }
 }
 
 extension DataLayout {
