@@ -57,7 +57,7 @@ extension NodeChunks: ChunkSource {
     /// it must not end with the first of them.
     private func share(_ read: ColdRead, caches: Bool, deadline: NIODeadline) async throws(HoldfastError) -> ByteBuffer?
     {
-        let work = coldReads.withLock { reads in
+        let (work, isFirst) = coldReads.withLock { reads in
             let work =
                 reads[read]
                 ?? Task {
@@ -67,18 +67,23 @@ extension NodeChunks: ChunkSource {
                         return error.code == .notFound ? .success(nil) : .failure(error)
                     }
                 }
-            reads[read] = work
-            return work
+            return (work, reads.updateValue(work, forKey: read) == nil)
         }
-        @Sendable func forget() { coldReads.withLock { if $0[read] == work { $0[read] = nil } } }
         let wait = min(ChunkLimits.coldWait, .nanoseconds((deadline - NIODeadline.now()).nanoseconds / 2))
         if let result = await work.value(until: .now() + wait) {
-            forget()
+            if isFirst { coldReads.withLock { $0[read] = nil } }
             return try result.get()
         }
-        Task {
-            defer { forget() }
-            if case .success = await work.value { try await Task.sleep(for: Duration(ChunkLimits.coldWait)) }
+        if isFirst {
+            // Late bytes stay for the client's next request. A request that takes them may be one that it has given up.
+            Task {
+                defer { coldReads.withLock { $0[read] = nil } }
+                guard case .success(.some) = await work.value else { return }
+                let end = NIODeadline.now() + ChunkLimits.fetchWait
+                while NIODeadline.now() < end, coldReads.withLock({ $0.count <= 3 * ModelLimits.fetchesMax }) {
+                    try await Task.sleep(for: .seconds(1))
+                }
+            }
         }
         throw BucketDelay.busy.error("Its server has not answered yet. Try again later.")
     }

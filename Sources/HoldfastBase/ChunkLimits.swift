@@ -51,7 +51,7 @@ package enum ChunkLimits {
     package static let trialsMax = 16
     /// How long a sender or an eviction waits for them. A client asks another node after 3 s.
     package static let trialWait = TimeAmount.seconds(2)
-    /// After this time, a reader hears that the bucket is slow. The bytes then wait as long for it to ask again.
+    /// After this time, a reader hears that the bucket is slow.
     package static let coldWait = TimeAmount.seconds(10)
     /// A chunk that was read from the bucket so recently leaves the cache after a short read of its object.
     package static let soundTime = TimeAmount.minutes(10)

@@ -151,7 +151,8 @@ def slow_puts_and_reads_are_not_repeated(world):
 
     def slow(method):
         def hook(request):
-            if request.method == method and len(request.body or home.liar.objects.get(request.name, b"")) > MEGABYTE / 4:
+            body = request.body or home.liar.objects.get(request.name, b"")
+            if request.method == method and len(body) > MEGABYTE / 4:
                 home.liar.stopped.wait(20)
         return hook
 
