@@ -100,7 +100,8 @@ let package = Package(
         // Names every public declaration of each release. It only has to compile.
         .target(
             name: "ReleasedAPI",
-            dependencies: ["Holdfast", "HoldfastService", logging, metrics, lifecycle], path: "Tests/ReleasedAPI"),
+            dependencies: ["Holdfast", "HoldfastService", "Gateways", http, logging, metrics, lifecycle] + nio,
+            path: "Tests/ReleasedAPI"),
 
         // Judges histories of real processes; used by its tests and by the campaign.
         .target(name: "Linearizability", path: "Tests/Linearizability"),

@@ -4,7 +4,6 @@ A record has the questions that the release was asked, with its answers. A later
 """
 
 import base64
-import hashlib
 
 import samples
 from world import expect
@@ -30,6 +29,11 @@ def record(writer, questions=()):
         "access role list", "access token list", "audit --kind change", *questions]
     return {"revision": listed["revision"], "answers": answers(store, questions), "files": writer.files,
             "deletedFiles": writer.deleted_files, "tokens": writer.tokens}
+
+
+def record_models(writer, questions=()):
+    """For a store that has only models."""
+    return {"answers": answers(writer.store, ["model list", "model alias list", *questions]), "files": writer.files}
 
 
 def answers(store, questions):
@@ -81,8 +85,7 @@ def compare_files(store, versions, *options):
     for version, wanted in versions.items():
         directory = store.world.path("pulled")
         store("model", "pull", version, directory, *options)
-        found = {str(path.relative_to(directory)): hashlib.sha256(path.read_bytes()).hexdigest()
-                 for path in directory.rglob("*") if path.is_file() and path.name != ".holdfast-pull"}
+        found = samples.hashes(samples.read_files(directory))
         expect(found == wanted, f"{version} has the files {found} instead of {wanted}")
 
 

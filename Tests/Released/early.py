@@ -69,7 +69,7 @@ def local(world):
     store = world.local("store").changed(**dict.fromkeys(KEEP_EVERYTHING, ""))
     with concurrent.futures.ThreadPoolExecutor() as pool:
         list(pool.map(lambda _: store("key", "get", "kept"), range(3)))
-    expect((world.work / "store/identity").read_text().startswith("holdfast identity 4\n"), "it is not sealed")
+    expect(int((world.work / "store/identity").read_text().split()[2]) >= 4, "it is not sealed")
     is_whole(store, recorded)
     is_sound(store)
     published = [each["version"] for each in store.json("model", "log", "tiny")["events"]]

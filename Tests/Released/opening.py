@@ -1,6 +1,9 @@
 """Opens the stores of a release with today's program. Each function gets the unpacked store, and its record."""
 
 import contents
+import routes
+from buckets import Bucket, await_stored, evict, make_original
+from samples import Writer, hashes, model, read_files
 from world import KEEP_EVERYTHING, eventually, expect
 
 
@@ -109,4 +112,97 @@ def repository(world, recorded):
     world.run("backup", "verify", made["id"], "--level", "all", *place)
 
 
-STORES = [cluster, sites, repository, local, snapshot, crashed]
+def restore(world, *options):
+    world.run("backup", "restore", "--data", "restored", "--repository", f"file://{world.work}/repository",
+              "--key", "backup.key", *options)
+
+
+def packed(world, recorded):
+    """Packed chunks and a repository of format 2 give the weights back. A spare and a pause stay what they were."""
+    client = world.client(*start(world, recorded))
+    contents.compare(client, recorded)
+    is_undamaged(client)
+    restore(world)
+    contents.compare_files(world.local("restored"), recorded["files"])
+
+
+def goes_on_with_bucket(world, recorded, home):
+    """The node is still the owner, and a check costs it nothing. Then the bucket and its key alone have all models."""
+    make_original(world.work / "node")
+    node, = start(world, recorded)
+    client = world.client(node)
+    contents.compare(client, recorded)
+    writer = Writer(client)
+    writer.push("new", model(5))
+    files = recorded["files"] | writer.files
+    evict(world, node)
+    client("bucket", "check", "--all")
+    expect(await_stored(client)["isOwn"], "the cluster only reads its bucket")
+    contents.compare_files(client, files)
+    world.stop(node)
+    empty = world.found_with_features(world.node("empty", home.neighbour(3)))
+    empty("bucket", "import", home.url, "--key", "bucket.key")
+    listed = {f"{each['name']}@{each['version']}" for each in empty.json("model", "list")["models"]}
+    expect(listed == files.keys(), f"the import has brought {sorted(listed)} instead of {sorted(files)}")
+    contents.compare_files(empty, files)
+
+
+def bucket(world, recorded):
+    """Evicted versions come from the bucket: at their node, after an import, and after a restore of only names."""
+    home = Bucket(world, recorded["bucket"])
+    goes_on_with_bucket(world, recorded, home)
+    node = world.node("restored", home.neighbour(2))
+    restore(world, "--listen", node.endpoint)
+    world.start(node)
+    client = world.client(node)
+    client("bucket", "set", home.url, "--key", "bucket.key")
+    contents.compare_files(client, recorded["filesOfBackup"])
+
+
+def successor(world, recorded):
+    """A cluster that had taken a bucket over keeps the versions that the former owner stored."""
+    goes_on_with_bucket(world, recorded, Bucket(world, recorded["bucket"]))
+
+
+def followers(world, recorded):
+    """A follower goes on in its directory without fetching anything, and switches. A pull updates its directory."""
+    def follow(layout, version):
+        event = store.json("model", "follow", "team/m@prod", layout, "--layout", layout, "--once")
+        found = hashes(read_files(world.work / event["path"]))
+        expect(found == (recorded["files"] | writer.files)[version], f"'{layout}' has {found} for {version}")
+        return event
+    store = world.local("store")
+    # The watch keeps the store open for the other commands.
+    with store.running("model", "watch", "team/m", "--from", "1"):
+        writer = Writer(store)
+        for layout, path in recorded["paths"].items():
+            event = follow(layout, "team/m@2")
+            expect(event["fetchedBytes"] == 0 and (world.work / path).samefile(event["path"]), event)
+        writer.push("team/m", model(3))
+        store("model", "alias", "set", "team/m", "prod", 3)
+        for layout in recorded["paths"]:
+            follow(layout, "team/m@3")
+        store("model", "pull", "team/m@3", "pulled")
+    expect(read_files(world.work / "pulled") == model(3), "the pull has left other files")
+
+
+def fetched(world, recorded):
+    """Fetched files are not fetched again, and the rest of a model joins them. S3 keys and an OCI digest still work."""
+    node, = start(world, recorded)
+    client, hub = world.client(node), routes.upstream(world)
+    contents.compare(client, recorded)
+    door = routes.Door.of(node, client.environment["HOLDFAST_TOKEN"])
+    routes.pull_image(door, "org/whole", recorded["digest"])
+    path = "/models/org/whole%40latest/config.json"
+    answer = door.get(path, door.signed(path, recorded["keys"], world.ahead_seconds))
+    expect(answer.body == routes.UPSTREAM["org/whole"]["config.json"], f"S3 has sent {answer.body}")
+    with routes.gateway(client, "--upstream", hub.url) as door:
+        for name, files in routes.UPSTREAM.items():
+            for path, data in files.items():
+                expect(door.get(f"/{name}/resolve/main/{path}").body == data, f"{path} of {name} has other bytes")
+        eventually("the model was whole", lambda: len(client.json("model", "list")["models"]) == 2)
+    expect(hub.downloads().keys() == {"F32.safetensors", "vocabulary.txt"}, f"it has fetched {hub.downloads()}")
+    contents.compare_files(client, {"org/part": hashes(routes.UPSTREAM["org/part"])})
+
+
+STORES = [cluster, sites, bucket, successor, repository, local, snapshot, crashed, packed, followers, fetched]

@@ -4,6 +4,7 @@ import base64
 import hashlib
 import json
 import pickle
+import random
 import struct
 
 # The public half of a key that signs nothing.
@@ -23,6 +24,25 @@ def model(number):
     """The files of a small model. Two numbers give models that share some files."""
     return {"config.json": b'{"layers": 1}', "model.safetensors": safetensors(1, 2, number), "empty": b"",
             f"notes/größe {number}.txt": f"Number {number}\n".encode()}
+
+
+def weights(seed):
+    """The files of a model that can be packed: numbers of two widths, and text. Two seeds share no weights."""
+    numbers, files = random.Random(seed), {"vocabulary.txt": b"one two three\n" * 1000}
+    for dtype, width in (("BF16", 2), ("F32", 4)):
+        data = b"".join(struct.pack("<f", numbers.gauss(0, 0.02))[-width:] for _ in range(12_000 // width))
+        header = json.dumps({dtype: {"dtype": dtype, "shape": [len(data) // width], "data_offsets": [0, len(data)]}})
+        files[f"{dtype}.safetensors"] = struct.pack("<Q", 120) + header.encode().ljust(120) + data
+    return files
+
+
+def hashes(files):
+    return {path: hashlib.sha256(data).hexdigest() for path, data in files.items()}
+
+
+def read_files(directory):
+    return {str(path.relative_to(directory)): path.read_bytes() for path in directory.rglob("*")
+            if path.is_file() and path.name != ".holdfast-pull"}
 
 
 def write_files(directory, files):
@@ -50,7 +70,7 @@ class Writer:
     def push(self, name, files, *options):
         directory = write_files(self.store.world.path("model"), files)
         version = self.store.json("model", "push", name, directory, *options)["version"]
-        self.files[f"{name}@{version}"] = {path: hashlib.sha256(data).hexdigest() for path, data in files.items()}
+        self.files[f"{name}@{version}"] = hashes(files)
 
     def fill(self, large_bytes=4_350_000):
         """A chunk has at most 4 MiB, so the large file has two by default."""

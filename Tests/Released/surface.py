@@ -2,10 +2,13 @@
 
 import json
 import re
+import subprocess
 
 import facts
+import real_clients
+import routes
 import tours
-from world import expect
+from world import HERE, PATIENCE, expect
 
 
 def facts_of_arguments(arguments):
@@ -60,9 +63,21 @@ def settings(world, notes):
             if complaint(*command, **{f"HOLDFAST_{name}": "wrong:value"}) != usual])
 
 
+def python(world, notes):
+    """The Python package has the names and parameters that it had, and a program gets the same results."""
+    client = world.found_with_features(world.node("node", "127.94.16.1"))
+    own = {"PYTHONPATH": str(world.tools.package), "HOLDFAST_PROGRAM": str(world.tools.program)}
+    ended = subprocess.run([real_clients.find("arrays/python"), "-B", HERE / "python_user.py"], capture_output=True,
+                           env=world.environment | client.environment | own, cwd=world.work, timeout=5 * PATIENCE)
+    expect(ended.returncode == 0, ended.stderr.decode()[-1200:])
+    for heading, found in json.loads(ended.stdout).items():
+        notes.add(heading, found)
+
+
 PARTS = {
     "output-of-cluster": tours.cluster, "output-of-sites": tours.sites, "output-of-backups": tours.backups,
-    "output-of-store": tours.store, "verbs": verbs, "settings": settings,
+    "output-of-store": tours.store, "output-of-bucket": tours.bucket, "output-of-serving": tours.serving,
+    "routes": routes.tour, "python": python, "verbs": verbs, "settings": settings,
 }
 
 

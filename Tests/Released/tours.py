@@ -3,21 +3,25 @@
 The records of the releases know a step by its command. So add steps, but change none.
 """
 
-import http.client
 import json
-import ssl
 
 import facts
+import routes
+from buckets import Bucket, await_stored, evict
 from samples import SIGNER, Writer, model, write_files
-from world import PATIENCE, PORT, eventually
+from world import eventually
 
 TRANSACTION = {"compare": [{"key": "a", "revision": 0, "is": "notEqual"}], "else": [], "then": [
     {"op": "put", "key": "c", "value": "AA==", "encoding": "base64"}, {"op": "delete", "prefix": "b"},
     {"op": "get", "from": "a", "below": "z", "limit": 1}]}
 
+PIPE = [{"op": "put", "key": "YQ==", "value": "MQ=="}, {"op": "put", "key": "YQ==", "value": "", "ifRevision": 0},
+        {"op": "get", "key": "YQ==", "consistency": "stale"}, {"op": "list", "prefix": "YQ==", "limit": 1},
+        {"op": "delete", "key": "YQ=="}, {"op": "tensor", "reference": "m@1", "name": "weight"}]
+
 # Just after a change of roles, a site may not know these yet.
 LEARNED_LATER = [".missingBytes", ".missingEntries", ".peerRevision", ".recoveryPointSeconds",
-                 ".retentionHeadroomBytes"]
+                 ".retentionHeadroomBytes", ".chunkBytes", ".wireBytes"]
 
 
 def steps(notes, caller, *commands):
@@ -90,16 +94,9 @@ def access(world, notes, client, node):
 
 
 def page(node, path, token=None):
-    context = ssl.create_default_context(cafile=node.directory / "ca.pem")
-    connection = http.client.HTTPSConnection(node.endpoint.split(":")[0], PORT, timeout=PATIENCE, context=context)
-    try:
-        connection.request("GET", path, headers={"Authorization": f"Bearer {token}"} if token else {})
-        answer = connection.getresponse()
-        kind = answer.getheader("Content-Type", "").split(";")[0]
-        text = answer.read().decode()
-        return [f"status {answer.status}", *([kind, *facts.of_metrics(text)] if answer.status == 200 else [])]
-    finally:
-        connection.close()
+    answer = routes.Door.of(node, token).request("GET", path)
+    shown = [answer.headers.get_content_type(), *facts.of_metrics(answer.body.decode())]
+    return [f"status {answer.status}", *(shown if answer.status == 200 else [])]
 
 
 def cluster(world, notes):
@@ -199,3 +196,62 @@ def backups(world, notes):
     notes.watch("metrics", lambda: [
         fact for fact in facts.of_metrics(client("node", "metrics").stdout.decode()) if "_backup_" in fact])
     steps(notes, client, "backup schedule pause", "backup schedule remove --repository main")
+
+
+def bucket(world, notes):
+    """The verbs for a bucket print the fields that they printed and ask no question. A deletion and a check erase."""
+    home = Bucket(world, "127.94.13.9")
+    node, restored = world.node("node", "127.94.13.1"), world.node("restored", "127.94.13.2")
+    client = world.found_with_features(node)
+    notes.watch_command(client, "bucket status", "without a bucket")
+    notes.watch_command(client, "bucket check", "without a bucket")
+    Writer(client).push("m", model(1))
+    (world.work / "bucket.key").write_text(notes.note(client, "bucket set", home.url)["key"])
+    await_stored(client)
+    kept = home.chunks()
+    Writer(client).push("secret", {"secret.txt": b"This must go."})
+    evict(world, node)
+    client("model", "pull", "m", "pulled")
+    client("model", "delete", "secret@1", "--now")
+    eventually("the version was erased", lambda: notes.note(client, "bucket check") and home.chunks() == kept)
+    steps(notes, client, "bucket check --all", "plan")
+    notes.watch_command(client, "bucket status")
+    notes.watch("metrics", lambda: [fact for fact in facts.of_metrics(client("node", "metrics").stdout.decode())
+                                    if fact.startswith(("holdfast_bucket_", "holdfast_cache_"))])
+    client("snapshot", "save", "file.hfs")
+    world.stop(node)
+    world.run("snapshot", "restore", "file.hfs", "--data", "restored", "--listen", restored.endpoint)
+    world.start(restored)
+    steps(notes, world.client(restored), "bucket take-over --key bucket.key", "bucket leave")
+
+
+def serving(world, notes):
+    """Followers, the pipe, the status, events, automation and imports print the fields that they printed."""
+    client = world.found_with_features(world.node("node", "127.94.14.1"))
+    writer = Writer(client)
+    for number in (1, 2):
+        writer.push("m", model(number))
+    client("model", "alias", "set", "m", "prod", 1)
+    with client.running("model", "follow", "m@prod", "followed", "--json") as output:
+        notes.note(client, "model alias set m prod 2 --together --expect 1")
+        eventually("the follower had switched", lambda: '"switched"' in output.read_text())
+        notes.watch_command(client, "model serving")
+        # On a busy machine, the status may warn.
+        notes.watch("status", lambda: [
+            fact for fact in facts.of_json(client.json("status", status=None)) if "conditions[]" not in fact])
+    for event in map(json.loads, output.read_text().splitlines()):
+        if event["event"] in ("ready", "prepared", "switched"):
+            notes.add(f"model follow: {event['event']}", facts.of_json(event))
+    steps(notes, client, "automation pause --reason test", "automation status", "automation resume")
+    notes.watch("events", lambda: [fact for event in client.lines("events") if "condition" not in event
+                                   for fact in facts.of_json(event)])
+    steps(notes, client, "env", "env hub", "env s3")
+    hub = routes.upstream(world)
+    notes.note(client, "model import hf://org/whole --upstream", hub.url)
+    notes.note(client, "model import hf://org/part --include *.txt --upstream", hub.url)
+    notes.watch_command(client, "model list --partial")
+    requests = [json.dumps(each) for each in PIPE]
+    *lines, tensor = client("pipe", stdin="\n".join([*requests, ""]).encode()).stdout.split(b"\n", len(PIPE) + 1)
+    for request, line in zip(["start", *requests], lines, strict=True):
+        notes.add(f"pipe: {request}", facts.of_json(json.loads(line)))
+    notes.add("pipe: the bytes of a tensor", [tensor.hex()])

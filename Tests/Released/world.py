@@ -24,18 +24,20 @@ PATIENCE = 60
 PORT = 29_448
 # With these settings no old value and no event expires for thirty years, which is the most that a node accepts.
 KEEP_EVERYTHING = {f"HOLDFAST_{name}_MILLISECONDS": str(1000 * 30 * YEAR) for name in ("HISTORY", "AUDIT")}
+# The program inherits no variable that begins like these.
+FOREIGN = ("HOLDFAST_", "HF_", "AWS_")
 
-Tools = collections.namedtuple("Tools", "program stand_in interposer")
+Tools = collections.namedtuple("Tools", "program package stand_in interposer")
 
 
-def build_tools(program, directory):
+def build_tools(program, package, directory):
     """Compiles the two libraries that are loaded into the program."""
     def build(source):
         library = directory / f"{source.stem}.so"
         compiler = shutil.which("cc") or "clang"
         subprocess.run([compiler, "-shared", "-fPIC", "-o", library, source, "-ldl"], check=True)
         return library
-    return Tools(program, build(HERE / "stand-in.c"), build(next(HERE.parent.rglob("interposer.c"))))
+    return Tools(program, package, build(HERE / "stand-in.c"), build(next(HERE.parent.rglob("interposer.c"))))
 
 
 def expect(holds, otherwise):
@@ -67,6 +69,27 @@ class Caller:
         expect(status in (None, ended.returncode), f"'{' '.join(words)}' ended with status {ended.returncode}: {said}")
         return ended
 
+    @contextlib.contextmanager
+    def running(self, *arguments):
+        """A command that goes on until it is stopped. Yields the file with its output, once that has a line."""
+        world, output = self.world, self.world.path("output")
+        errors = output.with_suffix(".log")
+        with open(output, "wb") as first, open(errors, "wb") as second:
+            process = subprocess.Popen([world.tools.program, *arguments], stdin=subprocess.DEVNULL, stdout=first,
+                                       stderr=second, env=world.environment | self.environment, cwd=world.work)
+        processes.append(process)
+
+        def runs():
+            expect(process.poll() is None, f"'{' '.join(arguments)}' has ended: {errors.read_text()[-500:]}")
+            return True
+        try:
+            until(f"'{' '.join(arguments)}' printed a line", lambda: runs() and b"\n" in output.read_bytes(), PATIENCE)
+            yield output
+            runs()
+        finally:
+            process.send_signal(signal.SIGINT)
+            process.wait(PATIENCE)
+
     def lines(self, *arguments, **options):
         """The documents that a command prints with --json."""
         return [json.loads(line) for line in self("--json", *arguments, **options).stdout.splitlines()]
@@ -77,19 +100,21 @@ class Caller:
 
 class World:
     def __init__(self, tools, work):
-        self.tools, self.work, self.nodes, self.claims, self.numbers = tools, work, [], [], itertools.count(1)
+        self.tools, self.work, self.nodes, self.numbers = tools, work, [], itertools.count(1)
+        self.closing = contextlib.ExitStack()
         work.mkdir(parents=True)
         (work / "stand-in").write_text("This file stands in for the program.\n")
-        inherited = {name: value for name, value in os.environ.items() if not name.startswith(("HOLDFAST_", "HF_"))}
+        inherited = {name: value for name, value in os.environ.items()
+                     if not name.startswith(FOREIGN) and not name.lower().endswith("_proxy")}
         self.environment = inherited | BACKTRACE | KEEP_EVERYTHING | {
             "XDG_CONFIG_HOME": str(work / "config"), "TMPDIR": str(work), "HOLDFAST_TIMEOUT": str(PATIENCE),
             "LD_PRELOAD": str(tools.stand_in), "HOLDFAST_STAND_IN": str(work / "stand-in")}
-        self.run, self.begin_seconds = Caller(self), time.time()
+        self.run, self.begin_seconds, self.ahead_seconds = Caller(self), time.time(), 0
 
     def set_clock(self, seconds):
         """Programs that start from now on believe that it is so many seconds after 1970."""
-        self.begin_seconds = seconds
-        (self.work / "clock").write_bytes(struct.pack("<qq", int((seconds - time.time()) * 1e9), 0))
+        self.begin_seconds, self.ahead_seconds = seconds, seconds - time.time()
+        (self.work / "clock").write_bytes(struct.pack("<qq", int(self.ahead_seconds * 1e9), 0))
         self.environment |= {"LD_PRELOAD": f"{self.tools.stand_in}:{self.tools.interposer}",
                              "HOLDFAST_INTERPOSER": str(self.work)}
 
@@ -102,28 +127,17 @@ class World:
     @contextlib.contextmanager
     def held_open(self, directory):
         """A local store that a watch keeps open, so that the other commands need not open it again and again."""
-        events = self.path("events")
-        with open(events, "wb") as output:
-            watch = subprocess.Popen([self.tools.program, "key", "watch", "--prefix", "", "--from", "1", "--local",
-                                      directory], stdout=output, stderr=output, env=self.environment, cwd=self.work)
-        processes.append(watch)
-        try:
-            until(f"the store '{directory}' was open", lambda: events.stat().st_size, PATIENCE)
+        with self.local(directory).running("key", "watch", "--prefix", "", "--from", "1"):
             yield self.local(directory)
-            expect(watch.poll() is None, f"the watch has ended: {events.read_text(errors='replace')[-500:]}")
-        finally:
-            watch.send_signal(signal.SIGINT)
-            watch.wait(PATIENCE)
 
     def client(self, *nodes, token=None):
         """By default it has the token of the first administrator."""
         token = token or (nodes[0].directory / "admin.token").read_text().strip()
         return Caller(self, HOLDFAST_ENDPOINT=",".join(node.endpoint for node in nodes), HOLDFAST_TOKEN=token)
 
-    def node(self, name, host):
-        """A node that does not run yet. Tests that need the same address take turns, also those of other runs."""
-        claim = socket.socket(socket.AF_UNIX)
-        self.claims.append(claim)
+    def claim(self, host):
+        """Tests that need the same address take turns, also those of other runs."""
+        claim = self.closing.enter_context(socket.socket(socket.AF_UNIX))
 
         def is_ours():
             try:
@@ -132,6 +146,10 @@ class World:
                 return False
             return True
         until(f"no other test used the address {host}", is_ours, 10 * PATIENCE)
+
+    def node(self, name, host):
+        """A node that does not run yet."""
+        self.claim(host)
         node = Node(name, PORT, self.work / name)
         node.endpoint = f"{host}:{PORT}"
         self.nodes.append(node)
@@ -168,6 +186,13 @@ class World:
         client("cluster", "status", "--wait", "complete")
         return client
 
+    def found_with_features(self, node):
+        """A cluster of one node that already uses all that its program knows."""
+        client = self.found(node)
+        eventually("the feature version rose", lambda: (now := client.json("cluster", "status"))["featureVersion"]
+                   == now["nodes"][0]["featureVersion"])
+        return client
+
     def stop(self, *nodes):
         for node in nodes:
             node.process.terminate()
@@ -180,6 +205,5 @@ class World:
         ended = [f"{node} ended by {node.last_words()}" for node in self.nodes if node.ended]
         for node in self.nodes:
             node.kill()
-        for claim in self.claims:
-            claim.close()
+        self.closing.close()
         return ended

@@ -3,7 +3,9 @@
 import os
 
 import contents
-from samples import Writer, model
+import routes
+from buckets import Bucket, await_stored, evict
+from samples import Writer, hashes, model, weights
 from world import eventually, expect
 
 
@@ -102,4 +104,120 @@ def repository(world):
     return ["repository", "backup.key"], record | {"backup": backup["id"], "keysOfBackup": keys_of_backup}
 
 
-STORES = [local, cluster, crashed, sites, snapshot, repository]
+def add_repository(world, client):
+    """Returns the options that name it."""
+    url = f"file://{world.work}/repository"
+    (world.work / "backup.key").write_text(client.json("backup", "init", url, "--paused")["key"] + "\n")
+    return ["--repository", url, "--key", "backup.key"]
+
+
+def packed(world):
+    """Packed chunks beside raw ones, a spare, paused automation, and packed weights in a repository of format 2."""
+    node, spare = world.node("node", "127.94.9.1"), world.node("spare", "127.94.9.2")
+    world.environment["HOLDFAST_CHUNK_FORM"] = "packed"
+    client = world.found_with_features(node)
+    token = client.json("access", "token", "create", "--join")["token"]
+    world.start(spare, options=["--spare", "--listen", spare.endpoint, "--join", node.endpoint, "--join-token", token])
+    client("automation", "pause", "--reason", "Moving rack 7")
+    writer = Writer(client)
+    writer.push("m", weights(1), "--version", "1.0")
+    writer.push("m", weights(1) | model(1), "--version", "1.0-rc1", "--base", "m@1.0")
+    client("cluster", "status", "--wait", "complete")
+    client("cluster", "scrub")
+    expect(len(list(node.directory.glob("chunks/*/*.p"))) >= 3, "the chunks are not packed")
+    add_repository(world, client)
+    client("backup", "run")
+    expect(b'"format":2' in (world.work / "repository/repository").read_bytes(), "the repository is not packed")
+    record = contents.record_models(writer, ["model show m", "automation status", "cluster members"])
+    world.stop(node, spare)
+    return ["node", "spare", "repository", "backup.key"], record | {"nodes": hosts([node, spare])}
+
+
+def fill_bucket(world, node, home):
+    """Two evicted versions, and a backup that has only their names. One reached the bucket after that backup."""
+    client = world.found_with_features(node)
+    writer = Writer(client)
+    writer.push("cold", weights(1), "--message", "The first one", "--label", "stage=test")
+    client("model", "alias", "set", "cold", "prod", 1)
+    Writer(client).push("freed", model(2))
+    (world.work / "bucket.key").write_text(client.json("bucket", "set", home.url)["key"] + "\n")
+    await_stored(client)
+    client("model", "delete", "freed@1", "--now")
+    writer.push("team/late", model(1))
+    place = add_repository(world, client)
+    client("backup", "run", "--exclude", "*")
+    evict(world, node)
+    return writer, place
+
+
+def bucket(world):
+    """A node with evicted versions, a deleted one, and one that still waits for the bucket."""
+    home, node = Bucket(world, "127.94.10.9"), world.node("node", "127.94.10.1")
+    writer, _ = fill_bucket(world, node, home)
+    of_backup = dict(writer.files)
+    writer.store("model", "copy", "cold@1", "deleted")
+    writer.store("model", "delete", "deleted@1")
+    world.stop(node)
+    world.start(node)
+    writer.push("waiting", model(3))
+    expect(writer.store.json("bucket", "status")["bucket"]["waitingBytes"], "nothing waits for the bucket")
+    record = contents.record_models(writer) | {"nodes": hosts([node]), "bucket": home.host, "filesOfBackup": of_backup}
+    world.stop(node)
+    return ["node", home.save(), "bucket.key", "repository", "backup.key"], record
+
+
+def successor(world):
+    """A restored node that has taken a bucket over, and was killed. So its log has the commands of the take-over."""
+    home = Bucket(world, "127.94.11.9")
+    node, former = world.node("node", "127.94.11.1"), world.node("former", "127.94.11.2")
+    writer, place = fill_bucket(world, former, home)
+    world.stop(former)
+    world.run("backup", "restore", "--data", "node", "--listen", node.endpoint, *place)
+    world.start(node, options=["--bucket-delay-milliseconds", "1"])
+    writer.store = world.client(node)
+    writer.store("bucket", "take-over", "--key", "bucket.key")
+    writer.push("after", model(3))
+    await_stored(writer.store)
+    writer.store("bucket", "check")
+    record = contents.record_models(writer) | {"nodes": hosts([node]), "bucket": home.host}
+    node.kill()
+    return ["node", home.save(), "bucket.key"], record
+
+
+def followers(world):
+    """A follower's directory in each layout, with the version in force and the one before it."""
+    writer, layouts = Writer(world.local("store")), ["plain", "hf", "triton"]
+    for number in (1, 2):
+        writer.push("team/m", model(number))
+        writer.store("model", "alias", "set", "team/m", "prod", number)
+        paths = {layout: os.path.relpath(writer.store.json(
+            "model", "follow", "team/m@prod", layout, "--layout", layout, "--once")["path"], world.work)
+            for layout in layouts}
+    writer.store("model", "pull", "team/m@1", "pulled")
+    # A reserve only takes room, and its random bytes cannot be compressed.
+    for reserve in world.work.glob("**/[._]holdfast/reserve"):
+        reserve.write_bytes(bytes(reserve.stat().st_size))
+    return ["store", "pulled", *layouts], {"files": writer.files, "paths": paths}
+
+
+def fetched(world):
+    """A node with a model of an upstream, one file of another, S3 keys, and the digests of an OCI image."""
+    node = world.node("node", "127.94.12.1")
+    client, hub = world.found_with_features(node), routes.upstream(world)
+    token = client.json("access", "token", "create", "reader", "--role", "reader", "--expires", "90y")["token"]
+    variables = client.changed(HOLDFAST_TOKEN=token).json("env", "s3")["variables"]
+    client("model", "import", "hf://org/whole", "--upstream", hub.url)
+    with routes.gateway(client, "--upstream", hub.url) as door:
+        door.get("/org/part/resolve/main/BF16.safetensors")
+        eventually("the file was kept", lambda: any(each["name"] == "org/part" and "partial-file" in each["version"]
+                                                    for each in client.json("model", "list", "--partial")["models"]))
+    record = {
+        "answers": contents.answers(client, ["model list", "model list --partial", "model alias list"]),
+        "files": {"org/whole": hashes(routes.UPSTREAM["org/whole"])}, "nodes": hosts([node]),
+        "keys": [variables["AWS_ACCESS_KEY_ID"], variables["AWS_SECRET_ACCESS_KEY"]],
+        "digest": routes.Door.of(node, token).get("/v2/org/whole/manifests/latest").headers["Docker-Content-Digest"]}
+    world.stop(node)
+    return ["node"], record
+
+
+STORES = [local, cluster, crashed, sites, snapshot, repository, packed, bucket, successor, followers, fetched]
