@@ -79,7 +79,8 @@ class Upgrade:
             self.exchange()
         self.add_repository("mixed", self.new)
         self.restores("mixed", self.old)
-        same(self.packed_files(), [], "beside old members, the packed files are")
+        if site.status()["featureVersion"] < 4:
+            same(self.packed_files(), [], "beside members of 0.1.0, the packed files are")
         self.restart(site, first, self.old)
         self.exchange()
         for node in site.nodes:
@@ -109,17 +110,23 @@ class Upgrade:
 
 
 @contextlib.contextmanager
-def upgrading(world):
+def previous(world):
     old = World(os.environ["HOLDFAST_PREVIOUS"], world.work / "old", keeps_data=True)
     try:
+        yield old
+    finally:
+        ended = old.close()
+    same(ended, [], "the nodes that ended by themselves are")
+
+
+@contextlib.contextmanager
+def upgrading(world):
+    with previous(world) as old:
         upgrade = Upgrade(old, world)
         upgrade.exchange()
         upgrade.restores("old", old, world)
         yield upgrade
         upgrade.finish()
-    finally:
-        ended = old.close()
-    same(ended, [], "the nodes that ended by themselves are")
 
 
 @test
