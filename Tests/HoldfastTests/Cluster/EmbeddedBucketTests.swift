@@ -26,7 +26,7 @@ extension ClusterTests {
             try await withCluster(configure: { ($0.cacheBytes, $0.bucketDelayMilliseconds) = (limit, 200) }) {
                 cluster in
                 let client = try await cluster.client()
-                try await eventually("the feature version is 4") {
+                try await eventually("the feature version has risen") {
                     try await cluster.statuses().allSatisfy { $0.featureVersion >= 4 }
                 }
                 _ = try await client.setBucket(location)
