@@ -61,14 +61,14 @@ def a_snapshot_file_is_a_repository_in_a_tar_file(world):
 
 
 @test
-def the_bucket_is_all_that_is_left(world):
+def the_repository_is_all_that_is_left(world):
     """The commands of Operations/Backup.md lead from an empty machine to a cluster that serves."""
     site, place, machine = world.site(), world.bucket(), world.path("machine")
     files = site.publish("llama@1")
     site.adopt(place, "--archive-every", "1s")
     site.archived(place)
     site.close()
-    section = re.search(r"^## The bucket is all that is left\n(.*?)^## ", (DOCS / "Operations/Backup.md").read_text(), re.M | re.S)
+    section = re.search(r"^## The repository is all that is left\n(.*?)^## ", (DOCS / "Operations/Backup.md").read_text(), re.M | re.S)
     expect(section, "Operations/Backup.md lacks the section")
     commands = "".join(fenced(section[1]))
     for word, value in ((r"s3://[^\s']+", place.url), (r"\bACCESS_KEY\b", place.liar.access_key),
