@@ -63,6 +63,8 @@ class Request:
     region: str = ""
     token: str = dataclasses.field(default="", repr=False)
     number: int = 0  # the first request has 1
+    source: str = ""  # the client's address
+    seconds: float = 0  # its arrival, by time.monotonic
 
 
 class Liar:
@@ -250,6 +252,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
         request.token = self.headers.get("x-amz-security-token", "")
         with liar.lock:
             request.number = len(liar.requests) + 1
+            request.source, request.seconds = self.client_address[0], time.monotonic()
             liar.requests.append(dataclasses.replace(request, body=b""))
         hook = liar.hook
         fault = hook(request) if hook else None

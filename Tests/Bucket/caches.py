@@ -7,7 +7,7 @@ import os
 from conditions import condition, seldom
 from full_disks import ballast, fill, with_fillable_disks
 from harness import node_door
-from homes import MEGABYTE, QUICK, Home, cached, drop_cache, status, stored, within
+from homes import BRIEF, MEGABYTE, QUICK, Home, cached, drop_cache, status, stored, within
 from weights import Weights
 from world import eventually, expect, files_in, same, test
 
@@ -44,14 +44,14 @@ def a_running_cluster_moves_its_chunks_packed_and_encrypted(world):
 
 @test
 def a_place_that_does_not_fit_is_refused(world):
-    """A used prefix, a directory, wrong credentials, and a store that lies or deletes nothing."""
+    """A used prefix without its key, a directory, wrong credentials, and a store that lies or deletes nothing."""
     first, site = world.site(), world.site()
     home, repository = Home(first), world.bucket()
     first.publish("m@1")
     first("bucket", "set", home.url)
     stored(first)
     eventually("the feature version rose", lambda: site.metric(site.nodes[0], "feature_version") >= 4)
-    for words in ([home.url], [home.url, "--key", home.key], [repository.url]):
+    for words in ([home.url], [repository.url], [repository.url, "--key", repository.key]):
         site("bucket", "set", *words, status="failure", says="Choose an empty prefix")
     site("bucket", "set", f"file://{world.path('folder')}", status=64, says="s3://BUCKET/PREFIX")
     url = home.liar.url("new")
@@ -62,8 +62,8 @@ def a_place_that_does_not_fit_is_refused(world):
         site("bucket", "set", url, status="failure", says=says)
     same(status(site), None, "the bucket is")
     reader = first("access", "token", "create", "reader", "--role", "reader").output.decode().strip()
-    for verb in ("leave", "check", "take-over"):
-        first("bucket", verb, status="failure", says="may not", HOLDFAST_TOKEN=reader)
+    for verb in ("leave", "check", "take-over", "purge --yes", f"import {home.url} --key {home.key}"):
+        first("bucket", *verb.split(), status="failure", says="may not", HOLDFAST_TOKEN=reader)
 
 
 @test
@@ -149,18 +149,21 @@ def mapped_chunks_stay_and_hold_up_no_push(world):
 
 
 @test
-def freed_versions_and_strays_leave_the_bucket(world):
+def freed_versions_leave_the_bucket_and_strays_only_with_a_purge(world):
     """Shared chunks stay, and so do files that are not ours. A deleted version comes back from the bucket."""
-    site = world.site(settings=QUICK)
+    site = world.site(settings=BRIEF)
     home = Home(site)
     files = site.publish("m@1", files=3)
     site.publish("m@2", content={"0.bin": files["0.bin"]})
     before = stored(site)["objects"]
     site.delete("m@1")
     eventually("the objects were deleted", lambda: len(home.names) == status(site)["objects"] < before)
-    stray, foreign = home.names[0][:-16] + "0" * 16, "home/chunks/notes.txt"
+    stray, foreign = f"home/chunks/{'0' * 48}.{1:016x}.{1:016x}", "home/chunks/notes.txt"
     home.liar.change({stray: b"an upload that was never confirmed", foreign: b"mine"})
-    same(site.json("bucket", "check")["deletedObjects"], 1, "the number of deleted objects is")
+    same(site.json("bucket", "check")["deletedObjects"], 0, "the number of deleted objects is")
+    home.outlast_grace(site)
+    home.has_not_deleted([stray])
+    site("bucket", "purge", "--yes")
     expect(foreign in home.names and stray not in home.names, home.names)
     site("model", "delete", "m@2")
     drop_cache(site, site.nodes[0])

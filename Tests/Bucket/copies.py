@@ -22,7 +22,7 @@ def with_small_cache(site):
     return site
 
 
-def leaves_the_bucket_alone(copy, home, original):
+def leaves_the_bucket_alone(copy, home, original, has_key=True):
     """The copy deletes and pushes. The original stands still, so every change would be the copy's."""
     original.nodes[0].kill()
     since = len(home.liar.requests)
@@ -30,7 +30,7 @@ def leaves_the_bucket_alone(copy, home, original):
     before = status(copy)["objects"]
     copy.delete("doomed@1")
     copy.publish("own@1", files=4, size=MEGABYTE)
-    copy("bucket", "check", status="failure", says="only reads")
+    copy("bucket", "check", **({} if has_key else {"status": "failure", "says": "--key FILE"}))
     eventually("the copy had forgotten the version", lambda: before == 0 or status(copy)["objects"] < before)
     copy.holds(copy.state)
     same(home.changes(since), [], "the copy's changes are")
@@ -75,10 +75,11 @@ def a_restored_cluster_needs_no_bucket_and_takes_it_over_only_when_told(world):
     expect(not [each for each in home.changes(since) if "chunks/" in each.name], "a drill has changed the bucket")
     saved = site.state
     site.delete("mistake@1")
+    site("bucket", "check")
     eventually("the objects were deleted", lambda: len(home.names) < count)
     copy = with_small_cache(Site.restore(world, place))
     copy.written = saved
-    leaves_the_bucket_alone(copy, home, site)
+    leaves_the_bucket_alone(copy, home, site, has_key=False)
     expect(cached(copy.nodes[0]) > 3 * LIMIT, "the copy has dropped chunks")
     copy("bucket", "take-over", status="failure", says="--key FILE")
     copy("bucket", "take-over", "--key", world.seed.key, status="failure", says="This key does not open")
@@ -103,7 +104,7 @@ def a_backup_without_models_comes_back_with_the_bucket_and_its_key(world):
 @test
 def what_was_stored_after_the_backup_is_found_in_the_bucket(world):
     """The backup has no rows for a version that was waiting, and old rows for one whose chunks were stored anew. A
-    take-over deletes only the objects of the version that the backup does not know."""
+    take-over deletes nothing, also not the version that the backup does not know."""
     site, place = world.site(), world.folder()
     files = site.publish("twice@1")
     home = Home(site)
@@ -113,11 +114,12 @@ def what_was_stored_after_the_backup_is_found_in_the_bucket(world):
     site.back_up("--exclude", "*")
     saved = site.state
     site.delete("twice@1")
+    site("bucket", "check")
     eventually("the objects were deleted", lambda: not home.names)
     site.publish("again@1", content=files)
     # This ends the wait of new versions.
     site("bucket", "set", home.url)
-    count = stored(site)["objects"]
+    stored(site)
     site.publish("unknown@1")
     site("bucket", "set", home.url)
     stored(site)
@@ -129,16 +131,17 @@ def what_was_stored_after_the_backup_is_found_in_the_bucket(world):
     expect(reader.pull("waiting@1") == saved.models["waiting@1"], "the reader has other bytes")
     same(home.changes(since), [], "the reader's changes are")
     heir = Site.restore(world, place)
+    names = home.names
     heir("bucket", "take-over", "--key", home.key)
-    eventually("only the unknown version had left", lambda: len(home.names) == count)
     heir("bucket", "check", "--all")
+    home.has_not_deleted(names)
     no_condition(heir, "version-lost")
     heir.holds(saved)
 
 
 @test
 def what_a_damaged_backup_lacks_stays_in_the_bucket(world):
-    """The listing after the take-over does not take its object for a stray."""
+    """The check after the take-over leaves its object alone."""
     site, home = original_with_models(world)
     site.publish("small@1", files=2, size=50_000)
     stored(site)

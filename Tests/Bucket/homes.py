@@ -7,6 +7,11 @@ from world import eventually, expect
 
 MEGABYTE = 1_000_000
 QUICK = {"bucketDelayMilliseconds": 200}
+# A running cluster must renew its hold within this time, also on a busy machine.
+GRACE_SECONDS = 6
+EXTENSIBLE = QUICK | {"bucketGraceMilliseconds": 1000 * GRACE_SECONDS}
+# With this, no backup keeps what a mistake would delete.
+BRIEF = EXTENSIBLE | {"bucketGraceMillisecondsMax": 1000 * GRACE_SECONDS}
 
 
 def cached(node):
@@ -60,9 +65,29 @@ class Home:
         return sorted(self.names, key=lambda name: len(self.liar.objects[name]))[-count:]
 
     def changes(self, since=0):
-        """The puts and deletions so far."""
-        return [each for each in self.liar.requests[since:]
-                if each.method in ("PUT", "DELETE") and each.name.startswith(self.prefix)]
+        """The puts and deletions so far, but for those of holds."""
+        return [each for each in self.liar.requests[since:] if each.method in ("PUT", "DELETE") and any(
+            name.startswith(self.prefix) and not name.startswith(self.prefix + "holds/")
+            for name in each.names or [each.name])]
+
+    def store(self, site, version, **options):
+        """Pushes a version, waits until it is stored, and returns the names of the new objects."""
+        before = set(self.names)
+        site.publish(version, **options)
+        stored(site)
+        return set(self.names) - before
+
+    def loses(self, names):
+        """Waits until these objects are deleted, and returns when the first one was, by time.monotonic."""
+        eventually("the objects were deleted", lambda: not set(names) & set(self.names))
+        return min(each.seconds for each in self.changes() if set(names) & set(each.names))
+
+    def outlast_grace(self, owner):
+        """Frees a new version and waits for its deletion. What the owner has marked before was due by then."""
+        version = f"passing{next(owner.world.numbers)}@1"
+        names = self.store(owner, version, files=1)
+        owner.delete(version)
+        self.loses(names)
 
     def has_not_deleted(self, names):
         deleted = {name for each in self.changes() for name in each.names}

@@ -1,7 +1,7 @@
 """A bucket that is down, lies, or has lost something."""
 
 from conditions import condition, no_condition, seldom
-from homes import MEGABYTE, QUICK, Home, drop_cache, status, stored, within
+from homes import BRIEF, MEGABYTE, QUICK, Home, drop_cache, status, stored, within
 from sites import follow
 from weights import Weights, await_standby
 from world import eventually, expect, files_in, same, test
@@ -116,25 +116,27 @@ def an_emptied_bucket_is_filled_again_from_the_caches(world):
 
 
 @test
-def a_stray_that_cannot_be_deleted_voids_no_upload(world):
-    """The listing fails again and again, and keeps its generation."""
-    site = world.site(settings=QUICK | {"scrubMilliseconds": 500})
+def an_object_that_cannot_be_deleted_voids_no_upload(world):
+    """The deletion fails again and again. Each chunk is put once, and the object goes when the server allows it."""
+    site = world.site(settings=QUICK | {"scrubMilliseconds": 500, "bucketGraceMilliseconds": 2000})
     home = Home(site)
-    stray = f"home/chunks/{'0' * 48}.{1:016x}.{1:016x}"
-    home.liar.hook = lambda request: "denied" if stray in request.names else None
-    home.liar.change({stray: b"locked"})
+    locked = home.store(site, "locked@1")
+    home.liar.hook = lambda request: "denied" if locked & set(request.names) else None
+    site.delete("locked@1")
     for number in (1, 2):
-        eventually("the listing had failed", lambda number=number: sum(
-            stray in each.names for each in home.changes()) > 2 * number)
-        site.publish(f"m@{number}")
-        stored(site)
-    same(len({name.split(".")[1] for name in home.names if name != stray}), 1, "the number of generations is")
+        eventually("the deletion had failed", lambda number=number: sum(
+            bool(locked & set(each.names)) for each in home.changes()) > number)
+        home.store(site, f"m@{number}")
+    same(sum(each.method == "PUT" and "chunks/" in each.name for each in home.changes()), 3 * len(locked),
+         "the number of puts is")
+    home.liar.hook = None
+    home.loses(locked)
 
 
 @test
 def a_put_counts_only_if_it_is_read_back(world):
     """A store that loses, cuts or changes what it has confirmed gets each chunk again, under another name."""
-    site = world.site(settings=QUICK | {"cacheBytes": MEGABYTE})
+    site = world.site(settings=BRIEF | {"cacheBytes": MEGABYTE})
     home = Home(site)
     faults = iter(["lose", "cut", "flip", "store-then-hang-up"])
     home.liar.hook = lambda request: (
@@ -145,13 +147,14 @@ def a_put_counts_only_if_it_is_read_back(world):
     same(len(set(names)), len(names), "the number of different names is")
     drop_cache(site, site.nodes[0])
     site.holds(site.state)
-    same(site.json("bucket", "check", "--all")["deletedObjects"], 3, "the number of strays is")
+    eventually("the abandoned puts were deleted", lambda: len(home.names) == status(site)["objects"])
+    site("bucket", "check", "--all")
 
 
 @test
 def bad_objects_are_found_and_mended_from_a_disk(world):
     """One is missing, one is cut, one has a wrong bit, and one is archived. The regular check finds all of them."""
-    site = world.site(3, settings=QUICK | {"scrubMilliseconds": 1500, "bucketScrubBytesPerSecond": 1 << 30})
+    site = world.site(3, settings=BRIEF | {"scrubMilliseconds": 1500, "bucketScrubBytesPerSecond": 1 << 30})
     home = Home(site)
     site.publish("m@1", files=4)
     count = stored(site)["objects"]
@@ -168,7 +171,7 @@ def bad_objects_are_found_and_mended_from_a_disk(world):
 @test
 def an_object_without_a_copy_is_named_and_never_deleted(world):
     """It comes back after a thaw, after a false 404, and with a push of the same files."""
-    site = world.site(settings=QUICK)
+    site = world.site(settings=BRIEF)
     home = Home(site)
     files = site.publish("m@1", files=3)
     stored(site)
