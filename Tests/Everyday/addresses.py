@@ -173,7 +173,7 @@ def copies_that_name_each_other_take_no_place(world):
             start(world, copy, "--listen", copy.endpoint, *join)
         eventually("the copies had met", lambda: all(said(copy, "has moved to") for copy in copies))
         site.start(site.nodes[2])
-        eventually("the copies had reached the original", lambda: all(said(copy, "connected to node 3") for copy in copies))
+        eventually("the copies saw node 3", lambda: all(said(copy, "connected to node 3") for copy in copies))
         site("key", "get", "absent", "--timeout", 3, status="failure")
         site("key", "put", "only at the copy", "x", "--endpoint", copies[0].endpoint)
     finally:
