@@ -67,7 +67,7 @@ def a_new_node_fetches_the_versions_with_an_alias(world):
     stored(site)
     drop_cache(site, site.nodes[0])
     same(cached(site.join(world.path("roomy"))) // MEGABYTE, 4, "the megabytes at the new node are")
-    site.options["environment"]["HOLDFAST_CACHE_BYTES"] = str(3 * MEGABYTE)
+    site.options["environment"]["HOLDFAST_CACHE_BYTES"] = str(5 * MEGABYTE // 2)
     same(cached(site.join(world.path("small"))) // MEGABYTE, 2, "the megabytes in the small cache are")
     home.liar.hook = lambda request: "denied"
     expect(site.pull("m@prod") == files, "the version has other bytes")
@@ -81,14 +81,16 @@ def a_restore_fills_a_bucket_and_goes_on_after_an_interruption(world):
     site.adopt(place)
     site.back_up()
     node, puts = Node(1, *free_ports(), world.path("restored")), itertools.count()
-    restore = ["backup", "restore", "--data", node.directory, "--listen", node.endpoint, "--bucket", liar.url("new"), *place.options]
-    liar.hook = lambda request: "denied" if request.method == "PUT" and "chunks/" in request.name and next(puts) > 2 else None
+    restore = ["backup", "restore", "--data", node.directory, "--listen", node.endpoint, "--bucket", liar.url("new"),
+               *place.options]
+    liar.hook = lambda each: "denied" if each.method == "PUT" and "chunks/" in each.name and next(puts) > 2 else None
     key = re.search(r"AGE-SECRET-KEY-\w+", world(*restore, status="failure").text)[0]
     liar.hook = None
     world.refuses(place, "--bucket", liar.url("new"), says="--bucket-key FILE")
     same(world.json(*restore)["bucketKey"], key, "the key of the second attempt is")
-    same((cached(node), (node.directory / "backup-secrets").stat().st_mode & 0o777), (0, 0o600), "chunks and the key's mode are")
-    world.refuses(place, "--bucket", liar.url("new"), "--bucket-key", world.key_file(key), says="Choose an empty prefix")
+    same(cached(node), 0, "the bytes on the disk are")
+    same((node.directory / "backup-secrets").stat().st_mode & 0o777, 0o600, "the mode of the key's file is")
+    world.refuses(place, "--bucket", liar.url("new"), "--bucket-key", world.key_file(key), says="empty prefix")
     copy = Site(world, restored=node)
     now = stored(copy)
     same((now["isOwn"], now["objects"]), (True, len(chunks_in(liar))), "ownership and objects are")

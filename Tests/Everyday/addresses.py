@@ -54,11 +54,17 @@ def restart(site):
     settled(site)
 
 
+def snapshot(site, node):
+    """A copy of the directory of a stopped node."""
+    copy = Node(node.number, *free_ports(), site.path("copy"))
+    shutil.copytree(node.directory, copy.directory, ignore=shutil.ignore_patterns("socket", "reserve"))
+    return copy
+
+
 def copy_of(site, node):
     """A copy of the directory of a node, which is stopped for that."""
     node.kill()
-    copy = Node(node.number, *free_ports(), site.path("copy"))
-    shutil.copytree(node.directory, copy.directory, ignore=shutil.ignore_patterns("socket", "reserve"))
+    copy = snapshot(site, node)
     site.start(node)
     settled(site)
     return copy
@@ -162,20 +168,21 @@ def a_copy_takes_no_place_while_the_original_runs(world):
 def copies_that_name_each_other_take_no_place(world):
     """A copy ends although its original is down. Copies that have met do not win over an original that returns."""
     site = world.site(3)
-    copies = [copy_of(site, node) for node in site.nodes[:2]]
-    join = ["--join", ",".join(copy.endpoint for copy in copies)]
-    site.nodes[0].kill()
-    world("serve", "--data", copies[0].directory, "--listen", copies[0].endpoint, *join, status=1, says="names none")
     for node in site.nodes:
         node.kill()
+    copies = [snapshot(site, node) for node in site.nodes[:2]]
+    join = ["--join", ",".join(copy.endpoint for copy in copies)]
+    start(world, site.nodes[2])
+    world("serve", "--data", copies[0].directory, "--listen", copies[0].endpoint, *join, status=1, says="names none")
+    site.nodes[2].kill()
     try:
         for copy in copies:
             start(world, copy, "--listen", copy.endpoint, *join)
         eventually("the copies had met", lambda: all(said(copy, "has moved to") for copy in copies))
         site.start(site.nodes[2])
         eventually("the copies saw node 3", lambda: all(said(copy, "connected to node 3") for copy in copies))
-        site("key", "get", "absent", "--timeout", 3, status="failure")
-        site("key", "put", "only at the copy", "x", "--endpoint", copies[0].endpoint)
+        site("key", "put", "at the copy", "x", "--endpoint", copies[0].endpoint)
+        site("key", "get", "at the copy", "--timeout", 3, status="failure")
     finally:
         for copy in copies:
             copy.kill()
@@ -200,7 +207,7 @@ def the_original_takes_its_place_back(world):
     copy.kill()
     one.kill()
     site.nodes[2] = original
-    site.start(two)
+    start(world, two)
     site.start(original)
     eventually("the original asked for its place", lambda: said(original, "asks for it back"))
     site("key", "get", "with all", "--timeout", 4, status="failure")

@@ -127,13 +127,17 @@ struct Relocation: Sendable {
             successor.loggedAt > member.state.now.roster.index, NodeIdentity.Member.isEndpoint(successor.endpoint)
         else { return false }
         let witnesses = verdicts.filter { $0.successor?.endpoint == successor.endpoint }.map(\.node)
-        let (partners, heard) = await member.replica.loop.run { [peers = member.peers] in
-            (peers.partners, peers.callersSinceStart)
+        let now = member.state.now
+        let (partners, hasHeard) = await member.replica.loop.run { [member] in
+            let hasHeard = witnesses.filter(now.members.voters.contains).contains {
+                member.replica.raft.hasHeard(allBut: Set(now.members.everyone).subtracting([$0]))
+            }
+            return (member.peers.partners, hasHeard)
         }
         // One member's word takes no node out of a quorum.
-        guard !member.state.now.members.isQuorum(partners + [node]) else { return false }
-        // Keeps (5): a member's word counts once for each start.
-        guard heard.isDisjoint(with: witnesses) else {
+        guard !now.members.isQuorum(partners + [node]) else { return false }
+        // Keeps (5): a member's word counts once for each start. It may have taken the vote away already.
+        guard !hasHeard || now.hasNoVote && now.standing != .confirmed else {
             throw HoldfastError(
                 .preconditionFailed,
                 "A copy of node \(node) at \(successor.endpoint) has taken its place. To take the place back, stop the "

@@ -72,8 +72,6 @@ final class Peers: @unchecked Sendable {
     private var isHeld: Bool
     /// The nodes that have a consensus connection to this one.
     private var callers: Set<NodeID> = []
-    /// The members that have had one since the start.
-    private(set) var callersSinceStart: Set<NodeID> = []
 
     init(
         members: [NodeID: Endpoint], self id: NodeID, loops: ClientLoops, settings: TransportSettings,
@@ -207,7 +205,6 @@ final class Peers: @unchecked Sendable {
         let node = peer.nodeID
         callers.insert(node)
         if let known = peers[node] {
-            callersSinceStart.insert(node)
             // Each process has its own certificate. With another one, the link may lead to a process that has ended.
             let isSame = known.link.connection?.peerChain.first == accepted.peerChain.first
             return isSame ? () : known.link.makeSure()
