@@ -52,6 +52,11 @@ def the_status_says_where_the_versions_are_and_names_all_that_cannot_be_pulled(w
     shows(site, "models", "the nodes need the bucket")
     same(places(site, "m@1"), {"node": ("evicted", False), "bucket": ("whole", True), "backup": ("lacking", False)},
          "it is")
+    home.liar.hook = lambda request: "denied" if request.method == "GET" and "chunks/" in request.name else None
+    site("model", "pull", "m@1", world.path("pulled"), status="failure")
+    shows(site, "unavailable", versions)
+    home.liar.hook = None
+    shows(site, "unavailable", [])
 
     site.nodes[0].kill()
     home.liar.change(dict.fromkeys(home.largest(1)))

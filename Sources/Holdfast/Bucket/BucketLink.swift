@@ -14,6 +14,7 @@ final class BucketLink: BucketPlane {
         var opened: Opened?
         var trouble: (reason: String, delay: BucketDelay?)?
         var isSuspected = true
+        var hasFailed = false
         /// When a probe was last answered, and how long that took.
         var answered = (end: NIODeadline.distantPast, time: TimeAmount.zero)
     }
@@ -41,6 +42,9 @@ final class BucketLink: BucketPlane {
     }
 
     func suspect() { state.withLock { $0.isSuspected = true } }
+
+    /// Whether a read has failed since the last call, and not because of one bad object.
+    func takeFailure() -> Bool { state.withLock { exchange(&$0.hasFailed, with: false) } }
 
     /// The bucket of a record, for background work; nil while this node lacks its key.
     func opened(_ record: BucketRecord) async throws(HoldfastError) -> ChunkBucket? {
@@ -109,7 +113,9 @@ final class BucketLink: BucketPlane {
         try await listings.take(1)
         defer { listings.give(1) }
         let claims = try await ask(record) { (bucket) throws(HoldfastError) in try await bucket.claims() }
-        if claims.isEmpty { throw ChunkFault.bucketFailed(ReplicaCore.Refusal.claimMissing.message) }
+        guard claims.isEmpty else { return }
+        state.withLock { $0.hasFailed = true }
+        throw ChunkFault.bucketFailed(ReplicaCore.Refusal.claimMissing.message)
     }
 
     /// Lets a request take its time for as long as the probes succeed.
@@ -126,7 +132,7 @@ final class BucketLink: BucketPlane {
             case .success(let value): return value
             case .failure(let error) where error.code == .notFound: throw error
             case .failure(let error):
-                suspect()
+                state.withLock { ($0.isSuspected, $0.hasFailed) = (true, true) }
                 throw delay?.error(error.message) ?? ChunkFault.bucketFailed(error.message)
             case nil:
                 suspect()

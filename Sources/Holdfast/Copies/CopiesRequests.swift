@@ -91,7 +91,7 @@ extension NodeParts {
         }
         if let record = services.state.bucket {
             report.hasBucketKey = try await bucket.link.opened(record) != nil
-            report.readsBucket = report.hasBucketKey && bucket.link.trouble == nil
+            report.readsBucket = report.hasBucketKey && services.looks.evicted.areReadable
         }
         return report
     }

@@ -24,6 +24,7 @@ final class EvictedVersions: Sendable {
     private let chunks: NodeChunks
     private let link: BucketLink
     private let last = Mutex<Look?>(nil)
+    private let isRefused = Mutex(false)
     private let turn = ByteBudget(bytes: 1)
 
     init(chunks: NodeChunks, link: BucketLink) { (self.chunks, self.link) = (chunks, link) }
@@ -36,7 +37,10 @@ final class EvictedVersions: Sendable {
         return last.withLock { $0?.versions.isEmpty != true }
     }
 
-    /// Keeps the last look young, until the task is cancelled.
+    /// False in an outage, and while a bucket that answers gives no chunks: it denies them, or has lost the prefix.
+    var areReadable: Bool { link.trouble == nil && !isRefused.withLock { $0 } }
+
+    /// Keeps the last look and `areReadable` up to date, until the task is cancelled.
     func run(at node: NodeServices) async {
         repeat {
             let pause = max(
@@ -44,10 +48,19 @@ final class EvictedVersions: Sendable {
                 (last.withLock { $0?.took } ?? .zero) * Int64(ChunkLimits.lookShare))
             do throws(HoldfastError) {
                 _ = try await look(since: .now() - pause)
+                if link.trouble == nil, link.takeFailure() || !areReadable { try await tryReading() }
             } catch {
                 node.log(.debug, "This node could not look at its cache.", ["reason": error.message])
             }
         } while await node.sleeps(.seconds(1))
+    }
+
+    private func tryReading() async throws(HoldfastError) {
+        let sample = try await recent().versions.randomElement()
+        var hasFailed = true
+        defer { isRefused.withLock { $0 = hasFailed } }
+        if let sample { _ = try await chunks.inspect(sample.absent) }
+        hasFailed = false
     }
 
     /// A new look if that is quick, and otherwise the last one.
