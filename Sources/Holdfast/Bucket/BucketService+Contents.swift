@@ -1,5 +1,6 @@
 internal import NIOCore
 internal import ReplicaCore
+internal import Synchronization
 
 // What an operator asks of the leader about the bucket's contents: to check, to purge and to import.
 extension BucketService {
@@ -24,9 +25,9 @@ extension BucketService {
         let erased = BucketPurge(try await sweep(BucketSweep(.erased), record))
         (check.deletedObjects, check.heldObjects) = (erased.objects, erased.heldObjects)
         check.findings =
-            waiting.map { "\($0) is NOT erased. The second site does not have its deletion yet." }
+            waiting.map { "WARNING: \($0) is NOT erased. The second site does not have its deletion yet." }
             + erased.versions.filter(\.isChosen).map { version in
-                if let reason = version.staysBecause { return "\(version.name) is NOT erased. \(reason)" }
+                if let reason = version.staysBecause { return "WARNING: \(version.name) is NOT erased. \(reason)" }
                 let backups = version.backups.joined(separator: ", ")
                 return "\(version.name) is erased." + (backups.isEmpty ? "" : " These backups lack it now: \(backups).")
             }
@@ -62,6 +63,9 @@ extension BucketService {
         // No purge may run meanwhile.
         try await changing.take(1)
         defer { changing.give(1) }
+        state.withLock { $0.isHeldForImport = false }
+        defer { state.withLock { $0.isHeldForImport = nil } }
+        while state.withLock({ $0.isHeldForImport == false }), await node.sleeps(.milliseconds(20)) {}
         let outcome = try await node.answering { () throws(ReplicaCore.Refusal) in
             try await keeper.importVersions(wish.names, history: history, record)
         }

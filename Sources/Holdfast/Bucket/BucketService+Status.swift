@@ -149,6 +149,9 @@ extension BucketService {
                 .bucketUnavailable,
                 "The leader cannot store chunks in the bucket, so new ones fill the disks. \(record.trouble)")
         }
+        if let reason = state.withLock({ $0.sweepFailure }), found.isEmpty {
+            add(.bucketGrowing, "The leader cannot delete what is due in the bucket. \(reason)")
+        }
         if record.doubted > 0 {
             add(
                 .bucketDamaged,

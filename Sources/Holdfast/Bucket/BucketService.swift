@@ -16,6 +16,10 @@ final class BucketService: Sendable {
         var obstacle: String?
         /// How the last renewal of the hold went, with the term and the secrets that it had.
         var renewal: (term: UInt64?, secrets: Identifier?, result: Result<BucketLedger, ReplicaCore.Refusal>)?
+        /// While an import runs: whether the leader has tried to hold everything for it.
+        var isHeldForImport: Bool?
+        /// Why the leader cannot delete what is due.
+        var sweepFailure: String?
     }
 
     let node: NodeServices
@@ -206,9 +210,16 @@ extension BucketService: BucketServices {
         }
     }
 
-    func noteRenewal(_ result: Result<BucketLedger, ReplicaCore.Refusal>, of record: BucketRecord) {
-        state.withLock { $0.renewal = (node.ledTerm, record.secrets, result) }
+    var isImporting: Bool { state.withLock { $0.isHeldForImport != nil } }
+
+    func noteRenewal(_ result: Result<BucketLedger, ReplicaCore.Refusal>, of record: BucketRecord, forImport: Bool) {
+        state.withLock { [term = node.ledTerm] state in
+            state.renewal = (term, record.secrets, result)
+            if forImport { state.isHeldForImport? = true }
+        }
     }
+
+    func noteSweep(_ failure: ReplicaCore.Refusal?) { state.withLock { $0.sweepFailure = failure?.message } }
 }
 
 extension BucketSettings {

@@ -62,13 +62,14 @@ struct ConditionFacts: Sendable {
         case bucketLeaving = "bucket-leaving"
         case bucketShared = "bucket-shared"
         case bucketNotHeld = "bucket-not-held"
+        case bucketGrowing = "bucket-growing"
 
         var severity: Condition.Severity {
             switch self {
             case .renewalFailed: .warning
             case .automationPaused, .bucketLeaving: .info
             case .bucketUnavailable: .critical
-            case .bucketDamaged, .bucketReadOnly, .bucketShared, .bucketNotHeld: .warning
+            case .bucketDamaged, .bucketReadOnly, .bucketShared, .bucketNotHeld, .bucketGrowing: .warning
             case .diskFull, .historiesDiffer, .noLeader, .quarantined, .siteFenced, .sitesDiverged, .standbyStuck,
                 .quorumDiskFull, .addressClaimed, .oldDisk, .noQuorum, .siteReplaced, .linkBroken, .versionLost:
                 .critical

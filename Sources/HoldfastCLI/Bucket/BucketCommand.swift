@@ -125,7 +125,8 @@ struct BucketCommand: AsyncParsableCommand {
                     [
                         "\(checked), and deleted \(found.deletedObjects) of versions that 'delete --now' has freed.",
                         found.badObjects == 0
-                            ? "Nothing is wrong."
+                            ? (found.findings?.contains { $0.hasPrefix("WARNING") } == true
+                                ? "No object is bad." : "Nothing is wrong.")
                             : "FAILED: Missing, damaged or archived: \(found.badObjects). The leader stores again what a node "
                                 + "or the other site has. See what is left with: holdfast status",
                     ] + (found.findings ?? []))

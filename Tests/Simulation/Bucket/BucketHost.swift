@@ -52,7 +52,9 @@ struct BucketHost<Node: Services>: BucketServices, @unchecked Sendable {
     func isHeld(_ chunk: ChunkID) -> Bool { false }
     func isCopy(of record: BucketRecord) -> Bool? { false }
     func backups(lacking versions: [StoredVersion]) -> [[String]] { versions.map { _ in [] } }
-    func noteRenewal(_ result: Result<BucketLedger, Refusal>, of record: BucketRecord) {}
+    func noteRenewal(_ result: Result<BucketLedger, Refusal>, of record: BucketRecord, forImport: Bool) {}
+    func noteSweep(_ failure: Refusal?) {}
+    var isImporting: Bool { false }
 
     func hasEverything(_ member: UInt64, leaving: [UInt64]) async -> Bool {
         guard clone == nil else { return false }

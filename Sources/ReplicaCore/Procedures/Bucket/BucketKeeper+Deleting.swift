@@ -12,25 +12,34 @@ extension BucketKeeper {
 
     func keepDeleting() async {
         await whileLeading("delete objects in the bucket", every: settings.sweepMilliseconds, rests: true) {
-            record, _ throws(Refusal) in
-            guard hasMarks, record.takesChunks else { return }
-            let bucket = try await host.open(record)
-            var (sweep, next, due) = (BucketSweep(.due), ChunkID?.some(.zero), [Candidate]())
-            while let first = next {
-                let (clock, marks) = try await read(record) {
-                    (try $0.ledger(in: $1).clock, try $0.marks(from: first, limit: Limits.bucketSweepMax, in: $1))
-                }
-                next = marks.last?.object.chunk.successor
-                due += marks.filter { settings.isOver(settings.graceMilliseconds, since: $0.since, at: clock) }.map {
-                    Candidate(
-                        name: bucket.name(of: $0.object), tag: bucket.tag(of: $0.object.chunk),
-                        generation: $0.object.generation, bytes: $0.bytes, object: $0.object)
-                }
-                guard next == nil || due.count >= Limits.bucketSweepMax else { continue }
-                try await delete(exchange(&due, with: []), &sweep, record, bucket)
+            record, failures throws(Refusal) in
+            do throws(Refusal) {
+                if hasMarks, record.takesChunks { try await deleteDue(record) }
+                host.noteSweep(nil)
+            } catch {
+                if failures > 0, error.isAboutBucket { host.noteSweep(error) }
+                throw error
             }
-            try await deleteRecords(&sweep, record, bucket)
         }
+    }
+
+    private func deleteDue(_ record: BucketRecord) async throws(Refusal) {
+        let bucket = try await host.open(record)
+        var (sweep, next, due) = (BucketSweep(.due), ChunkID?.some(.zero), [Candidate]())
+        while let first = next {
+            let (clock, marks) = try await read(record) {
+                (try $0.ledger(in: $1).clock, try $0.marks(from: first, limit: Limits.bucketSweepMax, in: $1))
+            }
+            next = marks.last?.object.chunk.successor
+            due += marks.filter { settings.isOver(settings.graceMilliseconds, since: $0.since, at: clock) }.map {
+                Candidate(
+                    name: bucket.name(of: $0.object), tag: bucket.tag(of: $0.object.chunk),
+                    generation: $0.object.generation, bytes: $0.bytes, object: $0.object)
+            }
+            guard next == nil || due.count >= Limits.bucketSweepMax else { continue }
+            try await delete(exchange(&due, with: []), &sweep, record, bucket)
+        }
+        try await deleteRecords(&sweep, record, bucket)
     }
 
     /// Deletes ahead of time what an operator asks for, under whatever names the bucket has it.

@@ -13,8 +13,9 @@ extension BucketKeeper {
 
     func keepHolding() async {
         var holder = Holder(place: [], id: 0)
-        await whileLeading("renew its hold in the bucket", every: settings.holdMilliseconds) {
-            record, failures throws(Refusal) in
+        await whileLeading("renew its hold in the bucket", every: settings.holdMilliseconds) { _, _ in
+            [host.isImporting ? 1 : 0]
+        } work: { record, failures throws(Refusal) in
             guard hasMarks, let term = node.ledTerm else { return }
             if holder.place != [record.number, term] {
                 holder = Holder(place: [record.number, term], id: host.random())
@@ -22,7 +23,9 @@ extension BucketKeeper {
             do throws(Refusal) {
                 try await renew(&holder, term: term, record)
             } catch {
-                if failures > 0, error.isAboutBucket { host.noteRenewal(.failure(error), of: record) }
+                if failures > 0, error.isAboutBucket {
+                    host.noteRenewal(.failure(error), of: record, forImport: host.isImporting)
+                }
                 throw error
             }
         }
@@ -37,7 +40,9 @@ extension BucketKeeper {
         // A clone of a running machine has this ID too.
         if others.contains(where: { $0.id == holder.id }) { holder.id = host.random() }
 
+        let isImporting = host.isImporting
         var hold = try await needs(record, bucket, recorded: holder.recorded)
+        if isImporting { hold.needsEverything = true }
         var ledger = old
         (hold.token, ledger.clock) = (host.random() | 1, old.clock.plus(step))
         let tokens = old.renewal.tokens.enumerated().filter { place, token in
@@ -54,7 +59,7 @@ extension BucketKeeper {
             others: sightings)
         guard try await propose(.hold(clock: ledger.clock, ledger.renewal), record) else { throw .bucketChanged }
         try await bucket.put(hold.encoded(), at: BucketHold.name(holder.id))
-        host.noteRenewal(.success(ledger), of: record)
+        host.noteRenewal(.success(ledger), of: record, forImport: isImporting)
 
         // The last leader's hold may be that of the original, which would rewrite it soon. Until that is clear, it
         // stays, and so nothing is deleted.

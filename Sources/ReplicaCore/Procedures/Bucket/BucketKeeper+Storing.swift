@@ -66,7 +66,9 @@ extension BucketKeeper {
         // Keeps (1).
         let objects = chunks.map { BucketObject(chunk: $0.id, generation: now.generation, random: host.random()) }
         if hasMarks, try await !propose(.intend(objects), now) { throw .bucketChanged }
-        let (rows, failure) = await Array(zip(objects, chunks)).gather(window: settings.window) {
+        // A put that cannot be read back still takes space.
+        let window = now.trouble.isEmpty ? settings.window : 1
+        let (rows, failure) = await Array(zip(objects, chunks)).gather(window: window) {
             object, chunk throws(Refusal) in try await bucket.store(object, from: chunk.source)
         }
         if !rows.isEmpty, try await propose(hasMarks ? .keep(rows) : .stored(batch: now.batches, rows), now),

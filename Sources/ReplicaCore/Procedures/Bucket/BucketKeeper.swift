@@ -60,7 +60,8 @@ package struct BucketKeeper<Host: BucketServices>: Sendable {
                 pause = max(pause, min(time * 10, settings.lookMilliseconds / 6))
             } catch {
                 failures += 1
-                (seen, pause) = ([], settings.tickMilliseconds * min(failures * failures * 2, 30))
+                // Each try may leave an object, so the pause grows to a minute within a few hours.
+                (seen, pause) = ([], settings.tickMilliseconds * min(failures * failures * 2, max(failures, 30), 600))
                 node.log(failures == 2 ? .warning : .debug, "The leader cannot \(task) now.", ["reason": error.message])
             }
         }

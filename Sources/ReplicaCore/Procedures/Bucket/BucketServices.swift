@@ -17,8 +17,12 @@ package protocol BucketServices: Sendable {
     func hasEverything(_ member: UInt64, leaving: [UInt64]) async -> Bool
     /// For each version, the backups that list it and lack its bytes. A repository that cannot be read counts as one.
     func backups(lacking versions: [StoredVersion]) async -> [[String]]
+    /// Whether an import runs. It may come to need any object before the next renewal of the hold.
+    var isImporting: Bool { get }
     /// The leader has renewed its hold, or has failed twice.
-    func noteRenewal(_ result: Result<BucketLedger, Refusal>, of record: BucketRecord)
+    func noteRenewal(_ result: Result<BucketLedger, Refusal>, of record: BucketRecord, forImport: Bool)
+    /// Why the leader cannot delete what is due; nil if it can.
+    func noteSweep(_ failure: Refusal?)
 }
 
 /// A bucket with its key. It may lose, repeat and delay any put and any deletion.
