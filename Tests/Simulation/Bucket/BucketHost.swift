@@ -150,9 +150,9 @@ struct BucketHost<Node: Services>: BucketServices, @unchecked Sendable {
         /// One way between the node and the server. Some take long.
         private func travel() async throws(Refusal) {
             guard host.runs else { throw .stopping }
-            let time = bucket.dice.between(500, goesWrong(100) ? 1_500_000 : 30_000)
+            let time = bucket.dice.between(500, goesWrong(bucket.slowPerMille) ? 1_500_000 : 30_000)
             guard await node.sleeps(.microseconds(time)), host.runs else { throw .stopping }
-            if goesWrong(3) { bucket.downUntil = node.world.now + bucket.dice.between(100_000, 5_000_000) }
+            if goesWrong(1) { bucket.downUntil = node.world.now + bucket.dice.between(100_000, 5_000_000) }
             guard node.world.isCalm || node.world.now >= bucket.downUntil else {
                 throw Refusal(.unavailable, "the bucket is down")
             }

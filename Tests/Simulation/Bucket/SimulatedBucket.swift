@@ -18,6 +18,8 @@ final class SimulatedBucket {
     /// How often a change goes wrong in each of its ways, and how late it may be.
     let faultsPerMille: Int
     let lateness: UInt64
+    /// How often a request takes long. With many of these, few purges end before the next fault.
+    let slowPerMille: Int
     let settings: BucketSettings
     /// Whether the operator leaves the bucket now and then.
     let isLeft: Bool
@@ -35,6 +37,7 @@ final class SimulatedBucket {
         var dice = Dice(seed: mix(0xB0C_4E7, seed))
         faultsPerMille = dice.pick([20, 80, 200])
         lateness = dice.pick([500_000, 4_000_000, 15_000_000])
+        slowPerMille = dice.pick([3, 10, 100])
         isLeft = dice.chance(perMille: 200)
         var settings = BucketSettings()
         settings.delayMilliseconds = dice.pick([200, 2_000])
@@ -116,7 +119,9 @@ extension World {
         if record.objects != rows.count || record.doubted != rows.count(where: \.isDoubted) {
             return "the sums are wrong"
         }
-        let strays = Set(bucket.places[record.url]?.objects.keys ?? [:].keys)
+        // An inherited object is no reason to give up a second copy.
+        let inherited = Set(rows.filter { !record.counts($0, since: nil) }.map(\.object.chunk))
+        let strays = Set((bucket.places[record.url]?.objects ?? [:]).filter { !inherited.contains($1.chunk) }.keys)
             .subtracting(rows.map { SimulatedBucket.name(of: $0.object) })
         return strays.min().map { "object \($0) has no row" }
     }
