@@ -14,12 +14,23 @@ extension ChunkBucket {
     /// Nil if there is none. Throws `corrupted` if it is damaged or archived.
     package func document(at name: String) async throws(HoldfastError) -> [UInt8]? {
         do throws(HoldfastError) {
-            guard let bytes = try await vault.download(name, bytesMax: BackupLimits.largeBytesMax) else { return nil }
-            return Array(buffer: try vault.unsealed(bytes, as: name))
+            guard let bytes = try await stored(name) else { return nil }
+            return Array(buffer: try vault.unsealed(try await vault.decrypted(bytes), as: name))
         } catch {
             guard error.code == .corrupted || error.code == .preconditionFailed else { throw error }
             throw HoldfastError(
                 .corrupted, "The object \(name) in the bucket is damaged or archived. Bring it back, or delete it.")
+        }
+    }
+
+    /// An object that keeps failing while the server answers counts as damaged.
+    private func stored(_ name: String) async throws(HoldfastError) -> ByteBuffer? {
+        let bytesMax = BackupLimits.largeBytesMax
+        guard let server = vault.store as? S3Store else { return try await vault.get(name, bytesMax: bytesMax) }
+        do throws(Refusal) {
+            return try await server.examine(name, onlyByte: nil, bytesMax: bytesMax)?.bytes
+        } catch {
+            throw HoldfastError(error)
         }
     }
 

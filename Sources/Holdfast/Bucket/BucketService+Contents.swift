@@ -71,6 +71,7 @@ extension BucketService {
         }
         return BucketImport(
             imported: outcome.imported, present: outcome.present, deleted: outcome.deleted,
+            passedOver: outcome.passedOver,
             failed: outcome.failed.map { BucketImport.Failure(name: $0.subject, reason: $0.reason) })
     }
 

@@ -69,7 +69,7 @@ final class BucketService: Sendable {
             do throws(HoldfastError) {
                 try await fetchSecrets(of: record)
                 await link.probe(record)
-                if record.isOwn { _ = try await settleOrigin() }
+                _ = try await record.isOwn ? settleOrigin() : isCopied()
             } catch {
                 node.log(.debug, "This node could not look after the bucket.", ["reason": error.message])
             }

@@ -84,6 +84,7 @@ extension BucketCommand {
             } else {
                 var lines =
                     found.imported.map { "Imported \($0)." } + found.deleted.map { "Skipped \($0): it was deleted." }
+                lines += found.passedOver.map { "Skipped \($0) of another history." }
                 lines += found.failed.map { "FAILED: \($0.name): \($0.reason)" }
                 lines += [
                     "\(Report.count(found.imported.count, "version")) came back, and the cluster had \(found.present.count) already.",

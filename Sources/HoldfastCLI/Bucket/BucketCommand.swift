@@ -123,7 +123,7 @@ struct BucketCommand: AsyncParsableCommand {
                 let checked = "\(all ? "Read" : "Listed") \(Report.count(found.objects, "object"))"
                 Report.print(
                     [
-                        "\(checked), and deleted \(found.deletedObjects) of versions that 'delete --now' has freed.",
+                        "\(checked), and deleted \(found.deletedObjects) left over from 'delete --now' or interrupted uploads.",
                         found.badObjects == 0
                             ? (found.findings?.contains { $0.hasPrefix("WARNING") } == true
                                 ? "No object is bad." : "Nothing is wrong.")

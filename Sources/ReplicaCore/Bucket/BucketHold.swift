@@ -2,7 +2,7 @@
 package struct BucketHold: Sendable, Hashable {
     static let folder = "holds/"
 
-    /// New each time. See `HoldRenewal`.
+    /// New each time, and 0 if the hold cannot be read. See `HoldRenewal`.
     var token: UInt64 = 0
     /// How often the holder rewrites it, and its grace period.
     var intervalMilliseconds: UInt64 = 0

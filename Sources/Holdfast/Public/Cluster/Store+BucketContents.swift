@@ -59,6 +59,8 @@ public struct BucketImport: Codable, Sendable, Hashable {
     public var present: [String]
     /// Those that were skipped because somebody had deleted them.
     public var deleted: [String]
+    /// Those of the histories that were not chosen.
+    public var passedOver: [String]
     /// Everything else.
     public var failed: [Failure]
 }

@@ -111,8 +111,13 @@ extension BucketKeeper {
             findings.bad += UInt64(bad.count + page.count - trusted.count)
             try await doubt(bad, in: bucket, begun)
             guard hasMarks, !unnamed.isEmpty else { continue }
-            try await forgetUnnamed(begun)
-            try await forget(unnamed, begun)
+            do throws(Refusal) {
+                try await forgetUnnamed(begun)
+                try await forget(unnamed, begun)
+            } catch {
+                // Evictions wait for the listing, and these rows only take space.
+                node.log(.notice, "The leader cannot forget freed chunks now.", ["reason": error.message])
+            }
         }
     }
 

@@ -48,7 +48,7 @@ extension BucketKeeper {
         let bucket = try await host.open(record)
         try await forgetUnnamed(record)
         try await updateRecords(record, bucket)
-        if sweep.reach == .erased {
+        if sweep.reach == .erased, try await read(record, { try $0.marks(from: .zero, limit: 1, in: $1).isEmpty }) {
             guard try await bucket.records().values.contains(where: { $0.last?.state == .erased }) else { return sweep }
         }
         try await look(&sweep, record, bucket)
@@ -106,7 +106,12 @@ extension BucketKeeper {
                 generation: $0.object.generation,
                 bytes: 0, object: $0.object)
         }
-        return found.filter { sweep.reach == .all || sweep.chosen[$0.tag] != nil }
+        // A version that was freed during its first puts has marks, and no record.
+        let marked = Set<BucketObject?>(marks.map(\.object))
+        return found.filter {
+            sweep.reach == .all || sweep.chosen[$0.tag] != nil
+                || marked.contains($0.object) && !sweep.spared.contains($0.tag)
+        }
     }
 
     private func delete(

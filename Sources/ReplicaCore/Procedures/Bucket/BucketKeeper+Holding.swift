@@ -4,6 +4,8 @@ extension BucketKeeper {
     private struct Holder {
         var place: [UInt64]
         var id: UInt64
+        /// Where it has last put its hold.
+        var url: String?
         var clock = GraceClock()
         var heldMilliseconds: UInt64 = 0
         /// The keys of the records that the bucket had, and when they were listed.
@@ -33,7 +35,12 @@ extension BucketKeeper {
 
     private func renew(_ holder: inout Holder, term: UInt64, _ record: BucketRecord) async throws(Refusal) {
         let bucket = try await host.open(record)
-        let (holds, old) = try await holds(in: bucket, record)
+        let isCopy = try await host.isCopy(of: record)
+        var (holds, old) = try await holds(in: bucket, record)
+        // The tokens of a new copy are those of its original.
+        if isCopy == true, !old.renewal.isCopy { old.renewal.tokens = [] }
+        // This leader's own hold may be damaged, or may have been copied to a new address long ago.
+        holds.removeAll { $0.id == holder.id && ($0.hold.token == 0 || holder.url != record.url) }
         let step = holder.clock.step(
             uptime: milliseconds, server: bucket.serverMilliseconds, stepMax: settings.stepMillisecondsMax)
         let (own, others) = (holds.filter(old.renewal.isOwn), holds.filter { !old.renewal.isOwn(id: $0, hold: $1) })
@@ -55,16 +62,18 @@ extension BucketKeeper {
                     silentAt: ledger.clock.plus(hold.silenceMilliseconds))
         }
         ledger.renewal = HoldRenewal(
-            term: term, id: holder.id, tokens: [hold.token] + tokens.prefix(Limits.holdsMax - 1).map(\.element),
+            term: term, id: holder.id, isCopy: isCopy ?? old.renewal.isCopy,
+            tokens: [hold.token] + tokens.prefix(Limits.holdsMax - 1).map(\.element),
             others: sightings)
         guard try await propose(.hold(clock: ledger.clock, ledger.renewal), record) else { throw .bucketChanged }
         try await bucket.put(hold.encoded(), at: BucketHold.name(holder.id))
+        holder.url = record.url
         host.noteRenewal(.success(ledger), of: record, forImport: isImporting)
 
         // The last leader's hold may be that of the original, which would rewrite it soon. Until that is clear, it
         // stays, and so nothing is deleted.
         if own.contains(where: { $0.id == holder.id }) { holder.heldMilliseconds += step }
-        let former = own.filter { $0.id != holder.id }
+        let former = own.filter { $0.id != holder.id && isCopy != nil }
         let waited = former.max { $0.hold.silenceMilliseconds < $1.hold.silenceMilliseconds }
         var stale = former.filter { $0.id != waited?.id || holder.heldMilliseconds >= $0.hold.silenceMilliseconds }
         // The put may be lost, and the cluster must never be without its newest hold.
@@ -81,7 +90,7 @@ extension BucketKeeper {
     }
 
     /// The holds in the bucket, and a ledger that is newer than they are.
-    func holds(in bucket: any OpenBucket, _ record: BucketRecord) async throws(Refusal) -> (
+    func holds(in bucket: any OpenBucket, _ record: BucketRecord, tries: Int = 3) async throws(Refusal) -> (
         holds: [(id: UInt64, hold: BucketHold)], ledger: BucketLedger
     ) {
         var holds: [(id: UInt64, hold: BucketHold)] = []
@@ -89,9 +98,10 @@ extension BucketKeeper {
             guard let id = UInt64(name.dropFirst(BucketHold.folder.count), radix: 16), BucketHold.name(id) == name
             else { continue }
             do throws(Refusal) {
+                let hold = try await bucket.read(BucketHold.self, at: name)
                 // Its successor may be missing from the listing.
-                guard let hold = try await bucket.read(BucketHold.self, at: name) else { throw Refusal.bucketChanged }
-                holds.append((id, hold))
+                if hold == nil, tries > 1 { return try await self.holds(in: bucket, record, tries: tries - 1) }
+                holds.append((id, hold ?? BucketHold()))
             } catch {
                 guard error.code == .corrupted else { throw error }
                 holds.append((id, BucketHold()))

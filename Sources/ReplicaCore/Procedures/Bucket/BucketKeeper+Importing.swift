@@ -3,6 +3,7 @@ package struct ImportOutcome: Sendable {
     package var imported: [String] = []
     package var present: [String] = []
     package var deleted: [String] = []
+    package var passedOver: [String] = []
     package var failed: [(subject: String, reason: String)] = []
 }
 
@@ -14,7 +15,8 @@ extension BucketKeeper {
     ///
     /// - Parameters:
     ///   - names: limits it to these. A version that is named in full comes back even if it was deleted.
-    ///   - history: decides for the models that went on differently under two owners.
+    ///   - history: decides for the models that went on differently under two owners. The first word of a root
+    ///     decides between two versions with one name.
     package func importVersions(_ names: [String], history: UInt64?, _ record: BucketRecord) async throws(Refusal)
         -> ImportOutcome
     {
@@ -28,7 +30,9 @@ extension BucketKeeper {
         for name in Set(entries).subtracting(all.map(\.entry)).map(\.name).sorted() {
             outcome.failed.append((name, "This record is damaged, or its owner has just replaced it."))
         }
-        if let history, !all.contains(where: { $0.histories.contains(history) }) {
+        if let history,
+            !all.contains(where: { $0.histories.contains(history) || $0.version.record.root.word0 == history })
+        {
             throw Refusal(.notFound, "The bucket has no history \(BucketHold.label(history)).")
         }
         for name in names where !all.contains(where: { $0.version.isAmong([name]) }) {
@@ -40,12 +44,18 @@ extension BucketKeeper {
                 each.entry.state == .listed || names.contains(each.version.fullName)
             }
             var found = found.sorted { $0.version.record.time < $1.version.record.time }
-            if let history, found.contains(where: { $0.histories.contains(history) }) {
-                found.removeAll { !$0.histories.contains(history) }
+            let isOfHistory = found.contains { each in each.histories.contains { $0 == history } }
+            let decided = found.filter { $0.version.record.root.word0 == history }.map(\.version.version)
+            func loses(_ each: Found) -> Bool {
+                if isOfHistory { return !each.histories.contains { $0 == history } }
+                return decided.contains(each.version.version) && each.version.record.root.word0 != history
             }
+            outcome.passedOver += found.filter(loses).map(\.version.fullName)
+            found.removeAll(where: loses)
             let wanted = found.filter(isWanted)
             let labels = Set(wanted.map(\.version.version))
-            if let reason = conflict(among: found.filter { labels.contains($0.version.version) }) {
+            if let reason = conflict(among: found.filter { labels.contains($0.version.version) }) ?? rivalry(in: wanted)
+            {
                 outcome.failed.append((name, reason))
                 continue
             }
@@ -70,13 +80,23 @@ extension BucketKeeper {
     private func conflict(among found: [Found]) -> String? {
         let histories = Set(found.flatMap(\.histories)).sorted()
         let isOne = histories.contains { history in found.allSatisfy { $0.histories.contains(history) } }
-        if found.isEmpty || isOne && Set(found.map(\.version.version)).count == found.count { return nil }
+        if found.isEmpty || isOne { return nil }
         let choices = histories.map { history in
             let versions = found.filter { $0.histories.contains(history) }.suffix(4)
             let texts = versions.map { "\($0.version.version) (content \($0.version.record.root.hex.prefix(12)))" }
             return "History \(BucketHold.label(history)) ends with \(texts.joined(separator: ", "))."
         }
         return "Its histories differ. \(choices.joined(separator: " ")) Choose one with --history ID."
+    }
+
+    /// Nil unless two of these versions have one name. A clone has the history of its original.
+    private func rivalry(in found: [Found]) -> String? {
+        let groups = Dictionary(grouping: found.map(\.version), by: \.fullName).filter { $0.value.count > 1 }
+        guard let (name, rivals) = groups.min(by: { $0.key < $1.key }) else { return nil }
+        let ids = rivals.map { BucketHold.label($0.record.root.word0) }.joined(separator: ", ")
+        return
+            "Its histories differ. \(name) has these contents, the oldest first: \(ids). Name that version, and choose "
+            + "one with --history ID."
     }
 
     /// Returns false if the cluster has the version already.

@@ -33,7 +33,7 @@ extension BucketKeeper {
         return all.filter { $0.record.state == .freed && $0.isKept(at: point) }.map(\.fullName)
     }
 
-    /// Makes the records say what the rows say. It leaves those of unknown versions alone.
+    /// Makes the records say what the rows say. It leaves those of other clusters' versions alone.
     ///
     /// - Parameter verifies: also reads the records of kept versions, and replaces those that are damaged.
     func updateRecords(_ record: BucketRecord, _ bucket: any OpenBucket, verifies: Bool = false) async throws(Refusal) {
@@ -52,6 +52,29 @@ extension BucketKeeper {
                 guard isKept, try await read(record, { try $0.hasWhole(id, number: number, in: $1) }) else { continue }
             }
             try await writeRecord(of: version, record, bucket, isForced: isDamaged)
+        }
+        let known = Set(versions.map(bucket.key(of:)))
+        let unknown = records.values.compactMap(\.last).filter { !known.contains($0.key) && $0.state == .listed }
+        try await withdrawUndone(unknown.sorted { $0.key < $1.key }, record, bucket)
+    }
+
+    /// Records as deleted the versions that a rewind has undone, so that an import skips them.
+    private func withdrawUndone(
+        _ entries: [RecordedVersion.Entry], _ record: BucketRecord, _ bucket: any OpenBucket
+    ) async throws(Refusal) {
+        let undone = try await read(record) { _, rows in
+            let state = try AppliedState(loading: rows)
+            return Set(try ModelReader.kept(at: state, rows: rows).map(\.record.upload))
+                .subtracting(try ModelReader.list(at: ReadPoint(state), rows: rows).map(\.record.upload))
+        }
+        for entry in entries where !undone.isEmpty {
+            guard let old = try await bucket.soundRecord(entry), undone.contains(old.version.record.upload) else {
+                continue
+            }
+            try await confirm(record, bucket)
+            var new = entry
+            (new.sequence, new.state) = (entry.sequence + 1, .deleted)
+            try await bucket.put(old.encoded(), at: new.name)
         }
     }
 

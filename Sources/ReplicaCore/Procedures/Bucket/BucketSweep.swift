@@ -5,7 +5,7 @@ package struct BucketSweep: Sendable {
     package enum Reach: Sendable {
         /// What has waited for its grace period.
         case due
-        /// The versions that `delete --now` has freed.
+        /// The versions that `delete --now` has freed, and abandoned puts.
         case erased
         /// Everything that nobody needs.
         case all
