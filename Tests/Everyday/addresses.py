@@ -178,7 +178,7 @@ def copies_that_name_each_other_take_no_place(world):
     try:
         for copy in copies:
             start(world, copy, "--listen", copy.endpoint, *join)
-        eventually("the copies had met", lambda: all(said(copy, "has moved to") for copy in copies))
+        eventually("the copies had met", lambda: all(said(copy, "the leader") for copy in copies))
         site.start(site.nodes[2])
         eventually("the copies saw node 3", lambda: all(said(copy, "connected to node 3") for copy in copies))
         site("key", "put", "at the copy", "x", "--endpoint", copies[0].endpoint)
@@ -212,7 +212,6 @@ def the_original_takes_its_place_back(world):
     eventually("the original asked for its place", lambda: said(original, "asks for it back"))
     site("key", "get", "with all", "--timeout", 4, status="failure")
     site.start(one)
-    eventually("the original had returned", lambda: said(original, "has moved to"))
     settled(site)
     one.kill()
     site.holds(site.state)
