@@ -1607,7 +1607,7 @@ private enum UsesHoldfastNode {
 
 @available(*, deprecated)
 private enum UsesHoldfastVersion {
-    static func use0(it: inout HoldfastVersion) {
+    static func use0() {
         let v0 = read(HoldfastVersion.libraries)
         v0.isExactly([String: String].self)
         let v1 = read(HoldfastVersion.number)
