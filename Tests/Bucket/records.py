@@ -1,0 +1,113 @@
+"""Holds and records that are late, unreadable, copied or out of date."""
+
+import threading
+
+from conditions import condition, no_condition, seldom
+from doubles import copied, fresh, holding, owner_of, reads_all_from_the_bucket, wake
+from homes import QUICK, Home, status, stored
+from sites import follow
+from weights import await_standby
+from world import eventually, expect, same, test
+
+
+def below(home, folder): return {name for name in list(home.liar.objects) if name.startswith(home.prefix + folder)}
+
+
+@test
+def an_import_holds_its_versions_before_it_ends(world):
+    """The owner erases at once, long before the next regular renewal."""
+    site, home, names = owner_of(world, "m@1", settings=QUICK)
+    reader = fresh(world)
+    reader.written = site.state
+    site.delete("m@1")
+    eventually("the objects were marked", lambda: status(site)["markedObjects"] == len(names))
+    reader("bucket", "import", home.url, "m@1", "--key", home.key)
+    said = site("bucket", "check", says="NOT erased").text
+    expect("Nothing is wrong" not in said, said)
+    reads_all_from_the_bucket(reader)
+
+
+@test
+def a_copied_directory_leaves_the_hold_of_its_stopped_original(world):
+    """The copy's log knows the token of that hold."""
+    site, home, _ = owner_of(world, "m@1", settings=QUICK)
+    copy = copied(site)
+    site.nodes[0].kill()
+    holds = below(home, "holds/")
+    wake(copy)
+    seldom("the copy saw them as another cluster's",
+           lambda: holds <= {f"home/holds/{each['id']}" for each in status(copy)["holds"]})
+
+
+@test
+def unreadable_holds_and_records_are_replaced(world):
+    """The server lists them, and its reads break off. Deleting goes on."""
+    site, home, names = owner_of(world, "m@1")
+    dead = below(home, "versions/") | below(home, "holds/")
+
+    def break_off(request):
+        if request.method == "PUT":
+            dead.discard(request.name)
+        return "hang-up" if request.method == "GET" and request.name in dead else None
+    home.liar.hook = break_off
+    site.delete("m@1")
+    home.loses(names)
+
+
+@test
+def a_damaged_record_of_an_unknown_version_stops_deletions_and_says_so(world):
+    """Nobody knows which chunks it keeps."""
+    site, home, names = owner_of(world, "m@1")
+    record = f"home/versions/{7:016x}.1.1.listed"
+    home.liar.change({record: b"damaged"})
+    site.delete("m@1")
+    condition(site, "bucket-growing")
+    home.has_not_deleted(names)
+    home.liar.change({record: None})
+    home.loses(names)
+    no_condition(holding(site, home), "bucket-growing")
+
+
+@test
+def a_version_that_is_freed_during_its_first_puts_is_erased(world):
+    """It has neither rows nor a record."""
+    site, home = owner_of(world, settings=QUICK)
+    has_begun, is_freed = threading.Event(), threading.Event()
+
+    def stall(request):
+        if request.method == "GET" and "chunks/" in request.name:
+            has_begun.set()
+            is_freed.wait(50)
+    home.liar.hook = stall
+    site.publish("m@1")
+    eventually("a put had arrived", has_begun.is_set)
+    site.delete("m@1")
+    is_freed.set()
+    eventually("the objects were marked", lambda: status(site)["markedObjects"] == len(home.names))
+    site("bucket", "check")
+    same(home.names, [], "the objects are")
+
+
+@test
+def an_import_skips_what_a_rejoin_has_undone(world):
+    """The new primary has given one of these names to other files."""
+    liar = world.liar()
+    site, other = world.site(settings=QUICK), world.site(settings=QUICK)
+    follow(other, site)
+    home = Home(site, liar)
+    site.publish("m@a")
+    await_standby(site, other)
+    other.nodes[0].kill()
+    for version in ("m@b", "undone@1"):
+        home.store(site, version)
+    site.nodes[0].kill()
+    wake(other)("site", "promote", "--force", "--accept-loss", "unknown")
+    other.token = site.token
+    other.publish("m@b")
+    condition(wake(site), "site-fenced")
+    site("site", "rejoin", "--timeout", 60)
+    await_standby(other, site)
+    stored(site)
+    eventually("the records said so", lambda: sum(name.endswith("deleted") for name in below(home, "versions/")) == 2)
+    found = fresh(world).json("bucket", "import", home.url, "--key", home.key)
+    same((found["imported"], found["deleted"]), (["m@a", "m@b"], ["m@b", "undone@1"]), "imported and skipped are")
