@@ -22,7 +22,7 @@ def with_small_cache(site):
     return site
 
 
-def leaves_the_bucket_alone(copy, home, original, has_key=True):
+def leaves_the_bucket_alone(copy, home, original):
     """The copy deletes and pushes. The original stands still, so every change would be the copy's."""
     original.nodes[0].kill()
     since = len(home.liar.requests)
@@ -30,7 +30,7 @@ def leaves_the_bucket_alone(copy, home, original, has_key=True):
     before = status(copy)["objects"]
     copy.delete("doomed@1")
     copy.publish("own@1", files=4, size=MEGABYTE)
-    copy("bucket", "check", **({} if has_key else {"status": "failure", "says": "--key FILE"}))
+    copy("bucket", "check", says="only reads")
     eventually("the copy had forgotten the version", lambda: before == 0 or status(copy)["objects"] < before)
     copy.holds(copy.state)
     same(home.changes(since), [], "the copy's changes are")
@@ -79,7 +79,7 @@ def a_restored_cluster_needs_no_bucket_and_takes_it_over_only_when_told(world):
     eventually("the objects were deleted", lambda: len(home.names) < count)
     copy = with_small_cache(Site.restore(world, place))
     copy.written = saved
-    leaves_the_bucket_alone(copy, home, site, has_key=False)
+    leaves_the_bucket_alone(copy, home, site)
     expect(cached(copy.nodes[0]) > 3 * LIMIT, "the copy has dropped chunks")
     copy("bucket", "take-over", status="failure", says="--key FILE")
     copy("bucket", "take-over", "--key", world.seed.key, status="failure", says="This key does not open")
@@ -127,7 +127,7 @@ def what_was_stored_after_the_backup_is_found_in_the_bucket(world):
     world("backup", "restore", "--data", world.path("advised"), *place.options, says="holdfast bucket set")
     reader = Site.restore(world, place)
     since = len(home.liar.requests)
-    reader("bucket", "set", home.url, "--key", home.key, says="has found")
+    reader("bucket", "set", home.url, "--key", home.key)
     expect(reader.pull("waiting@1") == saved.models["waiting@1"], "the reader has other bytes")
     same(home.changes(since), [], "the reader's changes are")
     heir = Site.restore(world, place)

@@ -17,9 +17,9 @@ FILE_BYTES, RUNNING_MAX = 20_000, 3
 # A cache has room for one version of two files.
 SETTINGS = BRIEF | {"cacheBytes": 50_000, "bucketGraceMillisecondsMax": 1000 * GRACE_SECONDS_MAX}
 # A run has each of these steps, in an order that the seed chooses. A step first makes what it needs.
-STEPS = ("push", "push", "push_again", "delete", "delete", "erase", "evict", "back_up_all", "back_up_names",
+STEPS = ("push", "push_again", "delete", "erase", "evict", "back_up_all", "back_up_names",
          "restore_all", "restore_names", "keep_image", "clone", "recover", "take_over", "take_over", "switch_over",
-         "replace", "lose_object", "lose_object", "outlast_grace", "fall_silent")
+         "replace", "lose_object", "lose_object", "fall_silent")
 Backup = collections.namedtuple("Backup", "id place state home freed has_models chunks")
 
 
@@ -28,8 +28,8 @@ def every_version_that_a_running_cluster_lists_can_be_pulled(world):
     """Only excuses.py excuses a loss, and the status must then name the version."""
     story = Story(world)
     try:
-        story.push()
-        story.evict()
+        for step in (story.push, story.evict, story.push, story.evict):
+            step()
         for step in world.random.sample(STEPS, len(STEPS)):
             getattr(story, step)()
             story.look()
@@ -358,27 +358,37 @@ class Story:
         after = self.new_version(self.random.choice([self.files[version].values(), [self.new_file(), self.new_file()]]))
         self.send(life, after)
 
-    def outlast_grace(self, life=None):
-        """An owner frees a version that others may list. It frees one of its own too, whose objects must go."""
-        life = life or self.owner()
-        self.free(life, self.any_version(life))
-        passing = self.new_version([self.new_file()])
-        if not self.send(life, passing):
-            self.take_over(life)
-        self.free(life, passing)
+    def dependant(self, owner):
+        """Another cluster, and a version of both for which that one needs the bucket. Without one, it makes a copy."""
+        pairs = [(each, version) for each in self.running
+                 if each is not owner and each.home is owner.home and not each.partner
+                 for version in each.versions
+                 if version in owner.versions and self.chunks[version] - chunks_in(each.node.directory)]
+        if pairs:
+            return self.random.choice(pairs)
+        while len(owner.versions) < 2:
+            self.push(owner)
+        life = self.image_of(owner, copied)
+        recovered(life.site)
+        return self.arrive(self.start(life)), next(iter(owner.versions))
+
+    def outlast_grace(self, is_silent=False):
+        """An owner frees a version that another cluster lists. It frees a new one too, whose objects must go."""
+        owner, passing = self.owner(), self.new_version([self.new_file()])
+        other, version = self.dependant(owner)
+        if is_silent:
+            self.tell(f"{other} falls silent")
+            other.node.kill()
+        if not self.send(owner, passing):
+            self.take_over(owner)
+        self.free(owner, version)
+        self.free(owner, passing)
         self.tell("a grace period passes")
-        seldom(f"{life} deleted the objects of {passing}.", lambda: not (
-            self.chunks[passing] & self.ledger.in_bucket(life.home) and status(life.site)["isOwn"]))
+        seldom(f"{owner} deleted the objects of {passing}.", lambda: not (
+            self.chunks[passing] & self.ledger.in_bucket(owner.home) and status(owner.site)["isOwn"]))
+        if is_silent:
+            self.start(other)
 
     def fall_silent(self):
         """A cluster is down for a whole grace period, which ends its protection."""
-        owner = self.owner()
-        others = [each for each in self.running if each is not owner and each.home is owner.home and not each.partner]
-        life = self.random.choice(others or [self.image_of(owner, copied)])
-        if not others:
-            recovered(life.site)
-            self.arrive(self.start(life))
-        self.tell(f"{life} falls silent")
-        life.node.kill()
-        self.outlast_grace(owner)
-        self.start(life)
+        self.outlast_grace(is_silent=True)

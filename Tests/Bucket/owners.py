@@ -6,6 +6,8 @@ from conditions import condition, no_condition, seldom
 from doubles import (apart, attached, cloned, copied, fresh, holding, in_terminal, names_only, owner_of,
                      reads_all_from_the_bucket, recovered, restored, source, wake)
 from homes import BRIEF, QUICK, Home, status, stored
+from node import Node
+from ports import free_ports
 from world import eventually, expect, same, test
 
 
@@ -94,7 +96,12 @@ def a_copy_with_a_new_member_erases_nothing_that_its_original_lists(world):
     site, home, names = owner_of(world, "m@1")
     copy = copied(site)
     home.liar.hook = lambda request: "denied" if request.source == source(copy) else None
-    wake(copy).join(world.path("new"))
+    token = wake(copy)("access", "token", "create", "--join").output.decode().strip()
+    new = Node(2, *free_ports(), world.path("new"))
+    new.start(copy.program, environment=copy.options["environment"],
+              arguments=["--listen", new.endpoint, "--join", copy.nodes[0].endpoint, "--join-token", token])
+    copy.nodes.append(new)
+    eventually("the new node was a member", lambda: len(copy.status()["nodes"]) == 2)
     home.liar.hook = None
     holding(site, home)
     holding(copy, home).delete("m@1")
