@@ -82,7 +82,7 @@ extension BucketService {
     }
 
     /// - Parameter work: what needs feature version 5.
-    private func currentRecord(for work: String? = nil) async throws(HoldfastError) -> BucketRecord {
+    func currentRecord(for work: String? = nil) async throws(HoldfastError) -> BucketRecord {
         try await node.replica.barrier(deadline: .now() + .seconds(10))
         if let work, node.state.featureVersion < FeatureVersion.fifth {
             throw HoldfastError(ReplicaCore.Refusal.needsUpgrade(work, to: FeatureVersion.fifth))

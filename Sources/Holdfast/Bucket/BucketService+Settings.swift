@@ -15,6 +15,8 @@ extension BucketService {
             throw HoldfastError(ReplicaCore.Refusal.needsUpgrade("A bucket"))
         }
         let old = wish.takesOver ? try record() : node.state.bucket
+        // An import must not end a leaving, as setting the bucket does.
+        if wish.needsRecords == true, old != nil { _ = try await currentRecord(for: "An import") }
         let location = try await complete(wish, for: old)
         let isKeyUnknown = wish.isKeyNew && location.key == wish.location.key
         let secrets = Identifier(random() | 1, random())

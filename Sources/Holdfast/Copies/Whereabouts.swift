@@ -43,7 +43,11 @@ struct Whereabouts: Sendable {
     private func isAvailable(_ version: StoredVersion) -> Bool { nodes.values.contains { $0.mayServe(version) } }
 
     private func stateInBucket(of version: StoredVersion) -> State {
-        guard stored.contains(version.record.uploadNumber) else { return .lacking }
+        guard stored.contains(version.record.uploadNumber) else {
+            // A cluster that only reads does not look in the bucket for what it has on its disks.
+            let isUnasked = bucket.map { !$0.isOwn && version.publishedRevision <= $0.inheritedThrough } == true
+            return isUnasked && nodes.values.contains { $0.state(of: version) == .whole } ? .unknown : .lacking
+        }
         return !readsBucket ? .unreadable : bucket?.listedAt == 0 ? .unknown : .whole
     }
 

@@ -227,10 +227,12 @@ struct ConditionFacts: Sendable {
         }
         // While the link works, the other site delivers them.
         if let (name, version) = cluster.lostVersions.first, cluster.site?.link != .connected {
+            let hasBadObjects = bucket.contains { $0.id == Kind.bucketDamaged.rawValue }
+            let first = hasBadObjects ? "If you can, bring the bucket's objects back first. " : ""
             add(
                 .versionLost, node: nil,
                 "No node has all parts of \(SiteService.list(cluster.lostVersions.map { "\($0.name)@\($0.version)" })). "
-                    + "Backups and new nodes cannot become complete. "
+                    + "Backups and new nodes cannot become complete. \(first)"
                     + "\(cluster.lostCommit == nil ? "Push" : "Import") the same files again, or delete what nobody has with "
                     + "'holdfast model delete \(name)@\(version) --now'.",
                 cluster.lostCommit.map { "holdfast model import hf://\(name)@\($0)" }

@@ -83,7 +83,8 @@ extension BucketCommand {
                 StandardOutput.json(found)
             } else {
                 var lines =
-                    found.imported.map { "Imported \($0)." } + found.deleted.map { "Skipped \($0): it was deleted." }
+                    found.imported.map { "Imported \($0)." }
+                    + found.deleted.map { "Skipped \($0): the bucket's owner has deleted it." }
                 lines += found.passedOver.map { "Skipped \($0) of another history." }
                 lines += found.failed.map { "FAILED: \($0.name): \($0.reason)" }
                 lines += [

@@ -108,7 +108,7 @@ struct BucketCommand: AsyncParsableCommand {
                   holdfast bucket check --all
                 """)
 
-        @Flag(help: "Also read every object. Without it, only names and sizes are compared.")
+        @Flag(help: "Also read every object. Without it, only names, sizes and samples are checked.")
         var all = false
         @OptionGroup(title: "Global options")
         var global: GlobalOptions

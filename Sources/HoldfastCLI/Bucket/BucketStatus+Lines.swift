@@ -6,12 +6,13 @@ extension BucketStatus {
         var lines = ["bucket   \(url)"]
         lines.append(
             "stored   \(Units.bytes(bytes)) in \(Report.count(objects, "object")), which take \(Units.bytes(storedBytes))"
+                + (badObjects > 0 ? "; of these, \(badObjects) bad" : "")
         )
-        let delay = Units.span(seconds: delayMilliseconds / 1_000)
+        let delay = Units.span(seconds: max(delayMilliseconds / 1_000, 1))
         let when = isOwn && !isLeaving ? "; a version goes after \(delay), or when a cache needs the room" : ""
         lines.append("waiting  " + (waitingBytes == 0 ? "nothing" : Units.bytes(waitingBytes) + when))
         if let markedBytes, let graceMilliseconds, isOwn {
-            let grace = Units.span(seconds: graceMilliseconds / 1_000)
+            let grace = Units.span(seconds: max(graceMilliseconds / 1_000, 1))
             let text = "\(Units.bytes(markedBytes)) wait for deletion: for \(grace), or longer for a backup or a hold"
             lines.append("marked   " + (markedBytes == 0 ? "nothing" : text))
         }
