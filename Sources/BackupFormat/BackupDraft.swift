@@ -150,6 +150,11 @@ package struct BackupDraft: Sendable {
             manifest.lacking + places.map { versions[$0].version }.filter { naming && !$0.deleted }.map(\.label)
         manifest.exclude = manifest.patterns + labels.prefix(BackupLimits.patternsMax)
         if labels.count > BackupLimits.patternsMax { manifest.exclude.append(BackupManifest.moreLacking) }
+        let dropped =
+            (manifest.dropped ?? []) + places.map { versions[$0].version }.filter { !naming || $0.deleted }.map(\.label)
+        if !dropped.isEmpty {
+            manifest.dropped = dropped.count > BackupLimits.patternsMax ? [BackupManifest.moreLacking] : dropped
+        }
         for place in places { versions[place].chunks = nil }
         countVersions()
         return true

@@ -39,8 +39,11 @@ extension BackupManifest {
     /// What it leaves out on request.
     var patterns: [String] { exclude.filter { !$0.contains("@") } }
 
+    /// All that it goes without.
+    fileprivate var leftOut: [String] { exclude + (dropped ?? []) }
+
     fileprivate func lists(_ life: VersionLife) -> Bool { life.exists(from: revision, through: revision) }
-    func holds(_ life: VersionLife) -> Bool { lists(life) && !life.isLeftOut(by: exclude) }
+    func holds(_ life: VersionLife) -> Bool { lists(life) && !life.isLeftOut(by: leftOut) }
 }
 
 /// What tells which versions a sound backup has.
@@ -74,13 +77,13 @@ extension Catalog {
         for backup in backups(of: owner).reversed() where found.count < BackupLimits.holdingsMax {
             let time = verified[backup.id]
             let isCovered = found.contains {
-                $0.exclude.allSatisfy(backup.exclude.contains) && (time == nil || $0.verifiedMilliseconds != nil)
+                $0.exclude.allSatisfy(backup.leftOut.contains) && (time == nil || $0.verifiedMilliseconds != nil)
             }
             guard !isCovered, verdicts[backup.id]?.damage == nil, givenUp(backup.revision, in: backup.timeline) == nil
             else { continue }
             found.append(
                 BackupHolding(
-                    id: backup.id, revision: backup.revision, exclude: backup.exclude, verifiedMilliseconds: time))
+                    id: backup.id, revision: backup.revision, exclude: backup.leftOut, verifiedMilliseconds: time))
         }
         return found
     }

@@ -19,7 +19,8 @@ extension ChunkBucket {
         } catch {
             guard error.code == .corrupted || error.code == .preconditionFailed else { throw error }
             throw HoldfastError(
-                .corrupted, "The object \(name) in the bucket is damaged or archived. Bring it back, or delete it.")
+                .corrupted,
+                "The object \(name) in the bucket cannot be read, or is damaged. Check its server, or bring it back.")
         }
     }
 

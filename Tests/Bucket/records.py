@@ -2,9 +2,9 @@
 
 import threading
 
-from conditions import condition, no_condition, seldom
-from doubles import copied, fresh, holding, owner_of, reads_all_from_the_bucket, wake
-from homes import QUICK, Home, status, stored
+from conditions import condition, no_condition
+from doubles import copied, fresh, holding, names_only, owner_of, reads_all_from_the_bucket, restored, wake
+from homes import QUICK, Home, drop_cache, status, stored
 from sites import follow
 from weights import await_standby
 from world import eventually, expect, same, test
@@ -29,14 +29,13 @@ def an_import_holds_its_versions_before_it_ends(world):
 
 @test
 def a_copied_directory_leaves_the_hold_of_its_stopped_original(world):
-    """The copy's log knows the token of that hold."""
+    """The copy's log knows the token of that hold. So does a copy of the copy."""
     site, home, _ = owner_of(world, "m@1", settings=QUICK)
-    copy = copied(site)
-    site.nodes[0].kill()
-    holds = below(home, "holds/")
-    wake(copy)
-    seldom("the copy saw them as another cluster's",
-           lambda: holds <= {f"home/holds/{each['id']}" for each in status(copy)["holds"]})
+    for _ in range(2):
+        site.nodes[0].kill()
+        holds = below(home, "holds/")
+        site = holding(wake(copied(site)), home)
+        same({f"home/holds/{each['id']}" for each in status(site)["holds"]}, holds, "the other clusters' holds are")
 
 
 @test
@@ -111,3 +110,58 @@ def an_import_skips_what_a_rejoin_has_undone(world):
     eventually("the records said so", lambda: sum(name.endswith("deleted") for name in below(home, "versions/")) == 2)
     found = fresh(world).json("bucket", "import", home.url, "--key", home.key)
     same((found["imported"], found["deleted"]), (["m@a", "m@b"], ["m@b", "undone@1"]), "imported and skipped are")
+
+
+@test
+def a_restored_deletion_does_not_undo_a_later_undelete(world):
+    """The backup was made in between."""
+    site, home, _ = owner_of(world, "m@1", settings=QUICK)
+    saved = site.state
+
+    def record_says(state): eventually(state, lambda: all(name.endswith(state) for name in below(home, "versions/")))
+    site("model", "delete", "m@1")
+    record_says("deleted")
+    place = names_only(site)
+    site("model", "undelete", "m@1")
+    record_says("listed")
+    site.nodes[0].kill()
+    heir = wake(restored(world, place, saved, settings=QUICK))
+    heir("bucket", "take-over", "--key", home.key)
+    heir("bucket", "check")
+    same(fresh(world).json("bucket", "import", home.url, "--key", home.key)["imported"], ["m@1"], "the import has")
+
+
+@test
+def a_cluster_does_not_leave_a_bucket_that_hides_a_version(world):
+    """The restored rows know no object of it."""
+    liar = world.liar()
+    site = fresh(world, QUICK)
+    site.publish("m@1")
+    place = names_only(site)
+    home = Home(site, liar)
+    stored(site)
+    site.nodes[0].kill()
+    hidden = {name: liar.objects[name] for name in home.largest(1)}
+    liar.change(dict.fromkeys(hidden))
+    heir = wake(restored(world, place, site.state, settings=QUICK))
+    heir("bucket", "set", home.url, "--key", home.key)
+    heir("bucket", "leave", status="failure", says="m@1")
+    liar.change(hidden)
+    heir("bucket", "leave")
+    heir.holds(site.state)
+
+
+@test
+def a_backup_does_not_claim_a_deleted_version_that_it_could_not_read(world):
+    """The object comes back afterwards, and somebody undeletes the version."""
+    site, home, _ = owner_of(world, "m@1", settings=QUICK)
+    site.adopt(world.folder())
+    site("model", "delete", "m@1")
+    drop_cache(site, site.nodes[0])
+    hidden = {name: home.liar.objects[name] for name in home.largest(1)}
+    home.liar.change(dict.fromkeys(hidden))
+    site.back_up()
+    home.liar.change(hidden)
+    site("model", "undelete", "m@1")
+    places = site.json("model", "show", "m@1")["copies"]["places"]
+    same([each["state"] for each in places if each["kind"] == "backup"], ["lacking"], "the backup is")

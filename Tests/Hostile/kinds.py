@@ -178,7 +178,7 @@ COMMANDS = [
     bucket_command(19, "abandon", many(bucket_object)),
     bucket_command(20, "unmark", many(bucket_object)),
     bucket_command(21, "found", bucket_rows),
-    bucket_command(22, "hold", varint("clock"), varint("term"), varint("id"), byte("copy"), many(varint("token")),
+    bucket_command(22, "hold", varint("clock"), varint("term"), varint("id"), many(varint("token")),
                    many(record("other", varint("id"), varint("token"), varint("since"), varint("silent at")))),
     bucket_command(23, "revive", varint("time"), upload, name, version, root, varint("bytes", 1), varint("chunks", 1),
                    varint("files", 1), receipts, string("message", "m"), varint("labels", 0), varint("new bytes", 1),

@@ -17,6 +17,9 @@ extension BucketService {
         guard record.isOwn, node.state.featureVersion >= FeatureVersion.fifth else {
             let why = record.isOwn ? "not every node is upgraded yet" : "this cluster only reads the bucket"
             check.findings = ["Nothing is erased, because \(why)."]
+            if try await link.opened(record) == nil {
+                check.findings?.append("WARNING: This cluster lacks the key, so it has not looked at the bucket.")
+            }
             return check
         }
         let waiting = try await node.answering { () throws(ReplicaCore.Refusal) in
@@ -27,7 +30,9 @@ extension BucketService {
         check.findings =
             waiting.map { "WARNING: \($0) is NOT erased. The second site does not have its deletion yet." }
             + erased.versions.filter(\.isChosen).map { version in
-                if let reason = version.staysBecause { return "WARNING: \(version.name) is NOT erased. \(reason)" }
+                if let reason = version.staysBecause {
+                    return "WARNING: \(version.name) is NOT erased\(version.bytes > 0 ? " wholly" : ""). \(reason)"
+                }
                 let backups = version.backups.joined(separator: ", ")
                 return "\(version.name) is erased." + (backups.isEmpty ? "" : " These backups lack it now: \(backups).")
             }
@@ -65,7 +70,7 @@ extension BucketService {
         defer { changing.give(1) }
         state.withLock { $0.isHeldForImport = false }
         defer { state.withLock { $0.isHeldForImport = nil } }
-        while state.withLock({ $0.isHeldForImport == false }), await node.sleeps(.milliseconds(20)) {}
+        while node.leads, state.withLock({ $0.isHeldForImport == false }), await node.sleeps(.milliseconds(20)) {}
         let outcome = try await node.answering { () throws(ReplicaCore.Refusal) in
             try await keeper.importVersions(wish.names, history: history, record)
         }

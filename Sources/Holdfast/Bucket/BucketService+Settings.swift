@@ -63,11 +63,16 @@ extension BucketService {
             await node.sleeps(.milliseconds(20))
         {}
         var findings = holdConditions.map { "WARNING: " + $0.text }
-        let (bad, found) = try await node.answering { () throws(ReplicaCore.Refusal) in
-            (hasMoved ? try await keeper.list(record).bad : 0, try await keeper.findLost(record))
+        var bad: UInt64 = 0
+        do throws(ReplicaCore.Refusal) {
+            // Restored rows may name objects that were stored anew since.
+            if hasMoved || record.listedAt == 0 { bad = try await keeper.list(record).bad }
+        } catch {
+            findings.append("WARNING: The leader has not compared the bucket with its rows yet. \(error.message)")
         }
+        let found = try await node.answering { () throws(ReplicaCore.Refusal) in try await keeper.findLost(record) }
         if found > 0 { findings.append("The cluster has found \(found) objects that its versions lacked.") }
-        if bad > found {
+        if hasMoved, bad > found {
             findings.append("WARNING: Objects are missing there. Keep the old place, and see: holdfast status")
         }
         if !record.isOwn {
@@ -183,6 +188,13 @@ extension BucketService {
                 "The models do not fit, so the bucket stays. Node \(member) needs \((all - used) / 1_000_000 + 1) MB more, and "
                     + "its disk has room for \(report.roomBytes / 1_000_000) MB. Enlarge the disk, or delete versions.",
                 details: ["node": "\(member)", "roomBytes": "\(report.roomBytes)"])
+        }
+        let lost = try await node.answering { () throws(ReplicaCore.Refusal) in try await keeper.lostVersions(record) }
+        guard lost.isEmpty else {
+            throw HoldfastError(
+                .preconditionFailed,
+                "The bucket stays, because neither it nor a node has all of \(SiteService.list(lost)) now. Bring the "
+                    + "objects back, push the same files again, or delete these versions with --now.")
         }
         try await propose(.leave, of: record)
     }

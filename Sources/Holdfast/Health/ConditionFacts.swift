@@ -227,8 +227,9 @@ struct ConditionFacts: Sendable {
         }
         // While the link works, the other site delivers them.
         if let (name, version) = cluster.lostVersions.first, cluster.site?.link != .connected {
-            let hasBadObjects = bucket.contains { $0.id == Kind.bucketDamaged.rawValue }
-            let first = hasBadObjects ? "If you can, bring the bucket's objects back first. " : ""
+            let faults = [Kind.bucketDamaged, .bucketUnavailable].map(\.rawValue)
+            let mayBeInBucket = bucket.contains { faults.contains($0.id) }
+            let first = mayBeInBucket ? "Mend the bucket first: it may have them. If that fails: " : ""
             add(
                 .versionLost, node: nil,
                 "No node has all parts of \(SiteService.list(cluster.lostVersions.map { "\($0.name)@\($0.version)" })). "

@@ -73,10 +73,10 @@ extension BucketCommand {
 
         func run() async throws {
             let (location, names) = (try BucketCommand.location(url, key: key), try BucketCommand.names(models))
-            let (found, isOwn) = try await global.withStore(showing: "bucket import") { store, _ in
+            let (found, status) = try await global.withStore(showing: "bucket import") { store, _ in
                 _ = try await store.attachBucket(location)
                 return (
-                    try await store.importFromBucket(names, history: history), try await store.bucketStatus()?.isOwn
+                    try await store.importFromBucket(names, history: history), try await store.bucketStatus()
                 )
             }
             if global.json {
@@ -92,11 +92,15 @@ extension BucketCommand {
                     "The bucket has no aliases, policies, quotas, keys, tokens or audit trail, and no version that was "
                         + "still waiting for it.",
                 ]
-                if isOwn == false {
+                if status?.isOwn == false {
                     lines.append(
                         "This cluster only reads the bucket. If its owner is gone, type: holdfast bucket take-over")
                 }
                 Report.print(lines)
+            }
+            if let trouble = status?.holdTrouble {
+                StandardError.text(
+                    "WARNING: This cluster has no hold, so the owner may delete these versions. \(trouble)")
             }
             if !found.failed.isEmpty { throw ExitCode(ExitStatus.failed) }
         }

@@ -27,8 +27,6 @@ package struct HoldRenewal: Sendable, Hashable {
     /// The leader's term, and the ID of its hold.
     var term: UInt64 = 0
     var id: UInt64 = 0
-    /// Whether the leader has found that it runs on copied directories.
-    var isCopy = false
     /// The tokens of this cluster that the bucket may show, the newest first.
     var tokens: [UInt64] = []
     package var others: [Sighting] = []
@@ -105,7 +103,6 @@ extension HoldRenewal: Coded {
 
     package func encode(into writer: inout ByteWriter) {
         for number in [term, id] { writer.varint(number) }
-        writer.bool(isCopy)
         writer.numbers(tokens)
         writer.varint(others.count)
         for number in others.flatMap({ [$0.id, $0.token, $0.since, $0.silentAt] }) { writer.varint(number) }
@@ -113,7 +110,7 @@ extension HoldRenewal: Coded {
 
     package static func decode(from reader: inout ByteReader) throws(DecodeError) -> HoldRenewal {
         var renewal = HoldRenewal(
-            term: try reader.varint(), id: try reader.varint(), isCopy: try reader.bool(), tokens: try reader.numbers())
+            term: try reader.varint(), id: try reader.varint(), tokens: try reader.numbers())
         for _ in 0..<(try reader.count(itemBytes: 4)) {
             renewal.others.append(
                 Sighting(

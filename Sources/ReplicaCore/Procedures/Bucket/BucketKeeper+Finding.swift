@@ -16,14 +16,7 @@ extension BucketKeeper {
         guard hasMarks else { return 0 }
         var count = 0
         for upload in try await read(record, { try $0.waitingUploads(open: [], in: $1) }) {
-            var (next, lost) = (UInt64?.some(0), [ChunkID]())
-            while let first = next {
-                let page = try await lacking(in: upload, from: first, since: 0, record)
-                next = page.next
-                guard !page.chunks.isEmpty else { continue }
-                let onDisks = Set(try await host.obtainable(page.chunks))
-                lost += page.chunks.filter { !onDisks.contains($0) }
-            }
+            let lost = try await lostChunks(of: upload, record)
             guard !lost.isEmpty else { continue }
             let bucket = try await host.open(record)
             var recorded: RecordedVersion?
@@ -35,6 +28,31 @@ extension BucketKeeper {
             count += try await find(lost, recorded: recorded?.rows ?? [], record, bucket)
         }
         return count
+    }
+
+    /// The versions with a chunk that neither a member nor a row has.
+    package func lostVersions(_ record: BucketRecord) async throws(Refusal) -> [String] {
+        var names: [String] = []
+        for upload in try await read(record, { try $0.waitingUploads(open: [], in: $1) }) {
+            guard try await !lostChunks(of: upload, record).isEmpty,
+                let version = try await version(of: upload.id, number: upload.number, record),
+                version.record.state != .freed
+            else { continue }
+            names.append(version.fullName)
+        }
+        return names
+    }
+
+    private func lostChunks(of upload: LiveUpload, _ record: BucketRecord) async throws(Refusal) -> [ChunkID] {
+        var (next, lost) = (UInt64?.some(0), [ChunkID]())
+        while let first = next {
+            let page = try await lacking(in: upload, from: first, since: 0, record)
+            next = page.next
+            guard !page.chunks.isEmpty else { continue }
+            let onDisks = Set(try await host.obtainable(page.chunks))
+            lost += page.chunks.filter { !onDisks.contains($0) }
+        }
+        return lost
     }
 
     /// Gives rows to the objects of named chunks, and returns their number. It downloads no object that has the size

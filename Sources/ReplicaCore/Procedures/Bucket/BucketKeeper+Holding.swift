@@ -37,8 +37,10 @@ extension BucketKeeper {
         let bucket = try await host.open(record)
         let isCopy = try await host.isCopy(of: record)
         var (holds, old) = try await holds(in: bucket, record)
-        // The tokens of a new copy are those of its original.
-        if isCopy == true, !old.renewal.isCopy { old.renewal.tokens = [] }
+        // The tokens in a copied directory may be those of its original, which may be a copy too.
+        if isCopy == true {
+            old.renewal.tokens.removeAll { token in holds.contains { $0.id != holder.id && $0.hold.token == token } }
+        }
         // This leader's own hold may be damaged, or may have been copied to a new address long ago.
         holds.removeAll { $0.id == holder.id && ($0.hold.token == 0 || holder.url != record.url) }
         let step = holder.clock.step(
@@ -62,7 +64,7 @@ extension BucketKeeper {
                     silentAt: ledger.clock.plus(hold.silenceMilliseconds))
         }
         ledger.renewal = HoldRenewal(
-            term: term, id: holder.id, isCopy: isCopy ?? old.renewal.isCopy,
+            term: term, id: holder.id,
             tokens: [hold.token] + tokens.prefix(Limits.holdsMax - 1).map(\.element),
             others: sightings)
         guard try await propose(.hold(clock: ledger.clock, ledger.renewal), record) else { throw .bucketChanged }

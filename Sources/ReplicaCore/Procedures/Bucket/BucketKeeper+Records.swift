@@ -111,6 +111,9 @@ extension BucketKeeper {
         guard case (var new, let state)? = found else { return }
         if isForced || entries.last.map({ says($0, state, record) }) != true {
             if let last = entries.last, let old = try await bucket.soundRecord(last) {
+                if state == .deleted || state == .freed, try await hasMissedUndelete(old.version, last, record) {
+                    return
+                }
                 new.histories = old.histories.filter { $0 != record.claim } + [record.claim]
                 if old.hasAllChunks { new.rows = old.rows }
             }
@@ -126,6 +129,17 @@ extension BucketKeeper {
             entries.append(entry)
         }
         if entries.count > 1 { try await bucket.delete(entries.dropLast().map(\.name)) }
+    }
+
+    /// Whether a record shows an undelete that these rows lack. Their deletion is then out of date, as after a restore.
+    private func hasMissedUndelete(_ recorded: StoredVersion, _ entry: RecordedVersion.Entry, _ record: BucketRecord)
+        async throws(Refusal) -> Bool
+    {
+        guard entry.state == .listed, recorded.record.state == .undeleted else { return false }
+        // Retiring gives the same state, and leaves no entry in the model's log.
+        if recorded.record.isRetired { return entry.era != record.era }
+        let key = ModelLog.key(recorded.name, ModelLog.Place(revision: recorded.modRevision, subject: recorded.version))
+        return try await read(record) { try History.key(key, in: .system, at: .max, rows: $1) == nil }
     }
 
     /// The version that an upload has brought; nil if it is open, aborted or undone.
