@@ -9,6 +9,8 @@ from world import KEEP_EVERYTHING, eventually, expect
 
 def start(world, recorded):
     nodes = [world.node(name, host) for name, host in recorded["nodes"].items()]
+    for node in nodes:
+        make_original(node.directory)
     world.start(*nodes)
     return nodes
 
@@ -128,7 +130,6 @@ def packed(world, recorded):
 
 def goes_on_with_bucket(world, recorded, home):
     """The node is still the owner, and a check costs it nothing. Then the bucket and its key alone have all models."""
-    make_original(world.work / "node")
     node, = start(world, recorded)
     client = world.client(node)
     contents.compare(client, recorded)
