@@ -25,9 +25,10 @@ struct KeptSeedsTests {
     @Test(
         "a cluster with a bucket that dies without a rule for deleting lives with it",
         arguments: [
-            (1, "bucket-name-used-twice, bucket-owned-by-a-copy, bucket-takes-an-old-generation"),
-            (4, "bucket-deletes-this-generation"),
-            (5, "bucket-deletes-what-has-a-row, bucket-forgets-what-is-named, bucket-generation-never-rises"),
+            (1, "bucket-deletes-what-has-a-row, bucket-owned-by-a-copy"),
+            (3, "bucket-forgets-what-is-named"),
+            (13, "bucket-ignores-holds"),
+            (215, "bucket-name-used-twice"),
         ] as [(UInt64, String)])
     func keptBucket(_ seed: UInt64, _ mutations: String) {
         let violation = Storm.ofBucket(seed).violation
