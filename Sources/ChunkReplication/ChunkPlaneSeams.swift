@@ -48,7 +48,7 @@ package protocol BucketPlane: Sendable {
     func read(_ row: BucketRow, of record: BucketRecord) async throws(HoldfastError) -> ByteBuffer
     /// Reads one byte of a row's object, and checks its size. Throws as `read`.
     func touch(_ row: BucketRow, of record: BucketRecord) async throws(HoldfastError)
-    /// The checked bytes of a chunk under any other name than `known`; nil if the bucket has none.
+    /// Reads and checks a chunk from any object except `known`. Nil if the bucket has no other.
     func search(_ id: ChunkID, besides known: BucketObject?, of record: BucketRecord) async throws(HoldfastError)
         -> ByteBuffer?
     /// Throws if the server has lost sight of the whole bucket. Then it has not lost each object.

@@ -65,7 +65,7 @@ package struct S3Address: Sendable, Hashable, CustomStringConvertible {
     /// Whether both name one bucket at one server.
     package func sharesBucket(with other: S3Address) -> Bool { bucket == other.bucket && endpoint == other.endpoint }
 
-    /// Whether both name one folder, or one lies inside the other.
+    /// Whether the two prefixes are equal, or one contains the other.
     package func overlaps(_ other: S3Address) -> Bool {
         sharesBucket(with: other)
             && zip(prefix.split(separator: "/"), other.prefix.split(separator: "/")).allSatisfy { $0 == $1 }

@@ -326,7 +326,7 @@ struct Restoration: Sendable {
             let isExcluded = excluded.contains { $0.covers(NamePattern(exactly: version.name)) }
             sources[version.upload] = isExcluded ? version : nil
         }
-        // Nobody has asked to leave out what an incomplete backup lacks.
+        // An incomplete backup lacks versions that nobody has excluded.
         if ([plan.base] + plan.donors).contains(where: { !$0.lacking.isEmpty }) {
             return sources.filter { _, version in
                 version.list != nil || excluded.contains { $0.covers(NamePattern(exactly: version.name)) }

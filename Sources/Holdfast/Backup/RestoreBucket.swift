@@ -7,7 +7,7 @@ internal import Synchronization
 /// The bucket that a restore fills in place of a disk, and that the new cluster owns.
 ///
 /// Invariants:
-/// 1. The key is in the directory, and the caller has heard a new one, before the bucket gets a claim or a chunk.
+/// 1. The restore saves the key before it writes to the bucket. It also gives a new key to the caller first.
 /// 2. Until all chunks are stored, the only claim has the era 0, which no cluster uses. So a later attempt tells an
 ///    unfinished restore from a cluster's bucket.
 final class RestoreBucket: Sendable {

@@ -25,7 +25,7 @@ final class BucketLink: BucketPlane {
     /// The file of `BackupSecrets`.
     private let secretsPath: String
     private let state = Mutex(State())
-    /// Slow listings must leave connections to the probes.
+    /// Slow listings must not take the probes' connections.
     private let listings = ByteBudget(bytes: 8)
 
     init(secretsPath: String) { self.secretsPath = secretsPath }

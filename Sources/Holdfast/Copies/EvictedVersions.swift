@@ -63,7 +63,7 @@ final class EvictedVersions: Sendable {
         hasFailed = false
     }
 
-    /// A new look if that is quick, and otherwise the last one.
+    /// Looks at the cache again if that is quick. Otherwise it returns the last result.
     func recent() async throws(HoldfastError) -> Look {
         let known = last.withLock { $0 }
         let isQuick = (bucket?.objects ?? 0) < Self.fewObjects || known.map { $0.took < ChunkLimits.quickLook } == true

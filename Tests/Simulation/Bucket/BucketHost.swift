@@ -5,7 +5,7 @@ internal import ReplicaCore
 /// It is `Sendable` because everything in a world runs on one thread.
 struct BucketHost<Node: Services>: BucketServices, @unchecked Sendable {
     let node: Node
-    /// The node itself, or the one that a clone was made from.
+    /// The node whose timers this host uses. A clone uses those of its original.
     let timers: SimulatedServices
     let bucket: SimulatedBucket
 

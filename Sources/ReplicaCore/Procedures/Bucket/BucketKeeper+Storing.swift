@@ -58,7 +58,7 @@ extension BucketKeeper {
         return hasStored
     }
 
-    /// Stores one batch of chunks, each from another object or from a disk. Returns whether the bucket took any.
+    /// Stores one batch. A chunk comes from its `source`, or else from a disk. Returns whether any was stored.
     func put(_ chunks: [(id: ChunkID, source: BucketObject?)], _ record: BucketRecord, _ bucket: any OpenBucket)
         async throws(Refusal) -> Bool
     {
