@@ -19,8 +19,8 @@ package enum Effect: Sendable {
     case snapshotNeeded(for: NodeID, atLeast: LogIndex)
     /// The other members remember that this replica held more than it holds now: somebody put an older copy of its disk
     /// back. The replica withholds its vote. Record that durably, and repair the replica like one whose log was damaged
-    /// (`.progressForgotten`, `.votesAllowed`).
-    case setBack(Remembered)
+    /// (`.progressForgotten`, `.votesAllowed`). The value is nil after `Event.displaced`.
+    case setBack(Remembered?)
     /// The proposal in this very step took `count` indexes from `first` at `term`.
     case proposed(first: LogIndex, term: Term, count: Int)
     /// The request or message in this very step was dropped: nothing of it happened or will happen.

@@ -50,6 +50,8 @@ package enum Event: Sendable {
     /// A member says what it remembers of this replica, and which term the member is in. This is the first message on a
     /// new connection.
     case recalled(Remembered, by: NodeID, in: Term)
+    /// A copy of this replica has had its place meanwhile, and may have acknowledged entries in its name.
+    case displaced
     /// The turn ends: release the work that gathered since the last `.collect`.
     case collect
 }

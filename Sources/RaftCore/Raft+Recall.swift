@@ -51,7 +51,7 @@ extension Raft {
 
     /// This replica holds less than it acknowledged. Its vote counts again once the others have repaired it. This
     /// happens at most once while it runs.
-    mutating func admitLoss(_ remembered: Remembered) {
+    mutating func admitLoss(_ remembered: Remembered?) {
         guard !withholdsVotes, !isRepaired else { return }
         withholdsVotes = true
         if role != .follower { becomeFollower(term: term, leader: noNode) }

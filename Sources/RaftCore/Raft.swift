@@ -168,6 +168,8 @@ package struct Raft: ~Copyable {
         case .votesAllowed:
             withholdsVotes = hasParted
             isRepaired = true
+        case .displaced:
+            admitLoss(nil)
         case .parted:
             part()
         case .recalled(let remembered, let node, let term):

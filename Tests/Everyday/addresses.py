@@ -203,6 +203,8 @@ def the_original_takes_its_place_back(world):
     site.write("with all")
     site("cluster", "status", "--wait", "complete")
     two.kill()
+    # A node saves its memory of the others only once a second, so a crash can lose all that it knew of the copy.
+    (two.directory / "remembered").unlink(missing_ok=True)
     site.write("without the second")
     copy.kill()
     one.kill()

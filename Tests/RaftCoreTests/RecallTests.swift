@@ -45,6 +45,16 @@ struct RecallTests {
         #expect(node.raft.vote == 2)
     }
 
+    @Test("a replica whose place a copy has had helps nobody to lead, even if no member remembers more of it")
+    func aDisplacedReplicaWithholdsItsVote() {
+        let node = setBack()[3]
+        _ = node.step(.displaced)
+        for other in [1, 2] as [NodeID] { _ = node.step(.recalled(Remembered(), by: other, in: 1)) }
+        #expect(node.raft.withholdsVotes == true)
+        _ = node.step(.votesAllowed)
+        #expect(node.raft.withholdsVotes == false)
+    }
+
     @Test("it waits no longer than it was told, so that a cluster with a dead node elects")
     func theWaitEnds() {
         let node = setBack()[3]

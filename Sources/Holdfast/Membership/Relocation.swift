@@ -21,8 +21,8 @@ internal import Transport
 /// 3. The directory has the new address before the node is let go, so a restart without options stays there.
 /// 4. A node with `join` tells its address only to the members that `join` names, and to those that work with them or
 ///    with this node. So copies that name only each other get no place beside their originals.
-/// 5. A node that takes its place back is an old copy of a disk. It must still be able to hear what the members remember
-///    of its successor (`Raft+Recall.swift`).
+/// 5. A node that takes its place back is an old copy of a disk, so it has no vote until a leader has repaired it. It does
+///    not wait to be told so: a member that crashed may have forgotten what the successor acknowledged.
 struct Relocation: Sendable {
     let member: Member
     /// Addresses that the operator has named.
@@ -136,8 +136,12 @@ struct Relocation: Sendable {
         }
         // One member's word takes no node out of a quorum.
         guard !now.members.isQuorum(partners + [node]) else { return false }
-        // Keeps (5): a member's word counts once for each start. It may have taken the vote away already.
-        guard !hasHeard || now.hasNoVote && now.standing != .confirmed else {
+        // Keeps (5). A member's word counts once for each start, and a node is repaired only once (`Raft+Recall.swift`).
+        let withholdsVotes = await member.replica.loop.run { [replica = member.replica] in
+            if !hasHeard { replica.take(.displaced) }
+            return replica.raft.withholdsVotes
+        }
+        guard withholdsVotes, !hasHeard || now.standing != .confirmed else {
             throw HoldfastError(
                 .preconditionFailed,
                 "A copy of node \(node) at \(successor.endpoint) has taken its place. To take the place back, stop the "

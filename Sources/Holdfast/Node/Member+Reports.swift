@@ -167,11 +167,15 @@ extension Member {
 
     /// The other members have noticed that somebody put an older copy of this node's disk back. The node has its vote
     /// again once they have repaired it.
-    func wasSetBack(_ remembered: Remembered) {
+    func wasSetBack(_ remembered: Remembered?) {
         let found =
-            "other members remember that this node was in term \(remembered.term) and had entry "
-            + "\(remembered.entry.index) of term \(remembered.entry.term), which it now lacks: an older copy of its "
-            + "disk was put back"
+            if let remembered {
+                "other members remember that this node was in term \(remembered.term) and had entry "
+                    + "\(remembered.entry.index) of term \(remembered.entry.term), which it now lacks: an older copy of "
+                    + "its disk was put back"
+            } else {
+                "a copy of this node has had its place, and may have acknowledged writes that this node lacks"
+            }
         logger.critical(
             "This node runs on an older copy of its disk. It does not vote until the other nodes have repaired it.",
             metadata: ["found": "\(found)", "last-index": "\(replica.raft.lastIndex)"])

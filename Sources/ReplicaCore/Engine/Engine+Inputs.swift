@@ -70,6 +70,8 @@ extension Engine {
         /// A member may have lost what it acknowledged.
         case forgetProgress(of: NodeID)
         case allowVotes
+        /// A copy of this node has had its place.
+        case displaced
         /// This node's history is not that of the others.
         case part
 
@@ -173,7 +175,7 @@ extension Engine {
         /// A leader's log contradicts an entry that is committed here.
         case contradiction(EntryID, leader: NodeID)
         /// Somebody put an older copy of this node's disk back.
-        case setBack(Remembered)
+        case setBack(Remembered?)
         /// Consensus has other members than the rows that took the place of damaged ones.
         case otherMembers(Members, inRows: Members)
         /// This leader lacks published chunks, and hands over to a member that has them.

@@ -160,6 +160,7 @@ package struct Engine: ~Copyable {
         case .campaign: pass(.campaign)
         case .forgetProgress(let node): pass(.progressForgotten(of: node))
         case .allowVotes: pass(.votesAllowed)
+        case .displaced: pass(.displaced)
         case .part: pass(.parted)
         case .quarantine(let isOn): quarantine(isOn)
         case .fail: fail()
