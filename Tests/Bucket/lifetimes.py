@@ -384,8 +384,12 @@ class Story:
         self.free(owner, version)
         self.free(owner, passing)
         self.tell("a grace period passes")
-        seldom(f"{owner} deleted the objects of {passing}.", lambda: not (
-            self.chunks[passing] & self.ledger.in_bucket(owner.home) and status(owner.site)["isOwn"]))
+        try:
+            seldom(f"{owner} deleted the objects of {passing}.", lambda: not (
+                self.chunks[passing] & self.ledger.in_bucket(owner.home) and status(owner.site)["isOwn"]))
+        except Broken as error:
+            plan = owner.site("bucket", "purge", "--dry-run", status=None).text
+            raise Broken(f"{error} Its status: {status(owner.site)}. A purge says: {plan}") from error
         if is_silent:
             self.start(other)
 

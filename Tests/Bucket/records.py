@@ -2,9 +2,9 @@
 
 import threading
 
-from conditions import condition, no_condition
+from conditions import condition, no_condition, seldom
 from doubles import copied, fresh, holding, names_only, owner_of, reads_all_from_the_bucket, restored, wake
-from homes import QUICK, Home, drop_cache, status, stored
+from homes import BRIEF, QUICK, Home, drop_cache, status, stored
 from sites import follow
 from weights import await_standby
 from world import eventually, expect, same, test
@@ -25,6 +25,56 @@ def an_import_holds_its_versions_before_it_ends(world):
     said = site("bucket", "check", says="NOT erased").text
     expect("Nothing is wrong" not in said, said)
     reads_all_from_the_bucket(reader)
+
+
+@test
+def an_import_refuses_a_version_whose_deletion_is_on_its_way(world):
+    """All objects are still there, and no hold can stop that request."""
+    site, home, names = owner_of(world, "m@1", settings=QUICK)
+    has_begun, may_end = threading.Event(), threading.Event()
+
+    def stall(request):
+        if request.method == "DELETE" and "chunks/" in request.name:
+            has_begun.set()
+            may_end.wait(50)
+    reader = fresh(world)
+    home.liar.hook = stall
+    site.delete("m@1")
+    check = site.begin("bucket", "check")
+    eventually("the deletion had begun", has_begun.is_set)
+    reader("bucket", "import", home.url, "m@1", "--key", home.key, status="failure", says="has begun to delete")
+    may_end.set()
+    check.end()
+    home.loses(names)
+    same(list(reader.versions()), [], "the reader lists")
+
+
+@test
+def nothing_is_stored_before_the_first_hold(world):
+    """The server confirms the holds, and loses them."""
+    liar, site = world.liar(), fresh(world, BRIEF)
+    liar.hook = lambda request: "lose" if request.method == "PUT" and "holds/" in request.name else None
+    eventually("the feature version rose", lambda: site.metric(site.nodes[0], "feature_version") >= 5)
+    home = Home(site, liar)
+    site.publish("m@1")
+    seldom("the status named the cause", lambda: "first hold" in site("status", status=None).text)
+    same(home.names, [], "the objects are")
+    liar.hook = None
+    stored(site)
+
+
+@test
+def a_full_bucket_can_be_emptied(world):
+    """It refuses every put, even that of a record."""
+    site, home, kept = owner_of(world, "kept@1", settings=QUICK)
+    ways = [(version, home.store(site, version), words)
+            for version, words in (("a@1", ["check"]), ("b@1", ["purge", "--yes"]))]
+    home.liar.hook = lambda request: "full" if request.method == "PUT" else None
+    for version, names, words in ways:
+        site.delete(version)
+        site("bucket", *words, says=version)
+        same(names & set(home.names), set(), f"of {version}, the bucket has")
+    same((set(home.names), len(below(home, "versions/"))), (set(kept), 1), "the objects and the records are")
 
 
 @test

@@ -3,11 +3,14 @@ package struct RecordedVersion: Sendable, Hashable {
     /// What the name of a record says. A change makes a new name, and the highest one of a key counts.
     package struct Entry: Sendable, Hashable, Comparable {
         package enum State: String, Sendable, CaseIterable {
+            /// An owner has begun to delete its objects.
+            case removing
             /// Freed by `delete --now`, or when the time for an undelete was over.
             case erased, freed
             case deleted, listed
 
-            var isFreed: Bool { self == .erased || self == .freed }
+            var isErased: Bool { self == .erased || self == .removing }
+            var isFreed: Bool { isErased || self == .freed }
         }
 
         static let folder = "versions/"

@@ -32,8 +32,7 @@ final class ClonedCluster: Services, @unchecked Sendable {
         let grace = bucket.settings.graceMilliseconds * 1_000
         // Until the original has renewed its hold, this cluster takes that hold for its own.
         let isKnown = times.count { $0 > born } >= 2
-        // Protection begins with the first hold.
-        let isSilent = times.last.map { now - $0 >= grace } != false || now - (heldAt ?? born) >= grace
+        let isSilent = now - (times.last ?? 0) >= grace || now - (heldAt ?? born) >= grace
         hasEnded = lender.world.isCalm || isSilent || !isKnown && now - born >= 2_000_000
         return !hasEnded
     }

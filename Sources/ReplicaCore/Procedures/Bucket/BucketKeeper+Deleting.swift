@@ -46,10 +46,20 @@ extension BucketKeeper {
     package func sweep(_ wish: BucketSweep, _ record: BucketRecord) async throws(Refusal) -> BucketSweep {
         var sweep = wish
         let bucket = try await host.open(record)
-        try await forgetUnnamed(record)
-        try await updateRecords(record, bucket)
-        if sweep.reach == .erased, try await read(record, { try $0.marks(from: .zero, limit: 1, in: $1).isEmpty }) {
-            guard try await bucket.records().values.contains(where: { $0.last?.state == .erased }) else { return sweep }
+        do throws(Refusal) {
+            try await forgetUnnamed(record)
+            try await updateRecords(record, bucket)
+        } catch {
+            guard error.code == .resourceExhausted else { throw error }
+            sweep.isBucketFull = true
+            try await forgetUnnamed(record, writesRecords: false)
+        }
+        if sweep.reach == .erased, !sweep.isBucketFull,
+            try await read(record, { try $0.marks(from: .zero, limit: 1, in: $1).isEmpty })
+        {
+            guard try await bucket.records().values.contains(where: { $0.last?.state.isErased == true }) else {
+                return sweep
+            }
         }
         try await look(&sweep, record, bucket)
         if let name = sweep.names.first(where: { name in !sweep.versions.values.contains { $0.stored.isAmong([name]) } }
@@ -132,7 +142,9 @@ extension BucketKeeper {
             unused += batch
         }
         for piece in unused.pieces(of: Limits.bucketSweepMax) {
-            try await look(&sweep, record, bucket)
+            repeat {
+                try await look(&sweep, record, bucket)
+            } while try await announce(piece, &sweep, bucket)
             var doomed: [Candidate] = []
             for each in piece {
                 // Keeps (4).
@@ -147,6 +159,38 @@ extension BucketKeeper {
             try await bucket.delete(doomed.map(\.name))
             for objects in doomed.compactMap(\.object).batches { try await propose(.unmark(objects), record) }
         }
+    }
+
+    /// Records that the versions of these objects are being removed. Returns false if their records have said so before.
+    ///
+    /// An import writes its hold and then reads the records. The leader writes these records and then reads the holds. So
+    /// at least one of the two sees the other.
+    private func announce(_ candidates: [Candidate], _ sweep: inout BucketSweep, _ bucket: any OpenBucket)
+        async throws(Refusal) -> Bool
+    {
+        guard !sweep.isDry, !sweep.isBucketFull else { return false }
+        let keys = candidates.filter { sweep.obstacle(tag: $0.tag, generation: $0.generation) == nil }
+            .flatMap { sweep.chosen[$0.tag] ?? [] }
+        let entries = Set(keys).sorted().compactMap { sweep.versions[$0]?.entries.last }
+            .filter { $0.state != .removing && sweep.announced.insert($0).inserted }
+        let (written, failure) = await entries.gather(window: settings.window) {
+            entry throws(Refusal) -> RecordedVersion.Entry? in
+            // If it is gone, the next look finds what has replaced it.
+            guard let recorded = try await bucket.document(at: entry.name) else { return nil }
+            var new = entry
+            (new.sequence, new.state) = (entry.sequence + 1, .removing)
+            try await bucket.put(recorded, at: new.name)
+            if try await bucket.soundRecord(new) == nil, try await bucket.document(at: entry.name) != nil {
+                throw .writeLost
+            }
+            return new
+        }
+        for entry in written { sweep.versions[entry.key]?.entries.append(entry) }
+        if let failure {
+            guard failure.code == .resourceExhausted else { throw failure }
+            sweep.isBucketFull = true
+        }
+        return !entries.isEmpty
     }
 
     /// Those that have no row. If a chunk is named, the bucket must first show another sound object of it.
@@ -191,122 +235,5 @@ extension BucketKeeper {
         // An erased version keeps its record until its last object can go, so that the next check says so again.
         let names = gone.filter { sweep.reach != .erased || !$0.isShared }.flatMap(\.entries).map(\.name)
         if !names.isEmpty { try await bucket.delete(names.sorted()) }
-    }
-
-    // MARK: Who else needs an object
-
-    /// Adds what the records and the holds say now. The holds come last, so that they are as new as they can be.
-    private func look(_ sweep: inout BucketSweep, _ record: BucketRecord, _ bucket: any OpenBucket)
-        async throws(Refusal)
-    {
-        var tries = 0
-        while true {
-            do throws(Refusal) {
-                let records = try await bucket.records()
-                try await weigh(records, &sweep, record, bucket)
-                try await respectHolds(&sweep, record, bucket)
-                try await confirm(record, bucket)
-                return
-            } catch {
-                // A record or a hold was replaced between its listing and its reading.
-                tries += 1
-                guard error == .bucketChanged, tries < 5 else { throw error }
-            }
-        }
-    }
-
-    /// Decides for each record whether its version goes.
-    private func weigh(
-        _ records: [UInt64: [RecordedVersion.Entry]], _ sweep: inout BucketSweep, _ record: BucketRecord,
-        _ bucket: any OpenBucket
-    ) async throws(Refusal) {
-        let (versions, point) = try await versions(record)
-        let clock = try await read(record) { try $0.ledger(in: $1).clock }
-        let isKept = Dictionary(versions.map { (bucket.key(of: $0), $0.isKept(at: point)) }) { $0 || $1 }
-        var new: [(key: UInt64, version: BucketSweep.Version, tags: Set<UInt64>, isPastLimit: Bool)] = []
-        for (key, entries) in records.sorted(by: { $0.key < $1.key }) where isKept[key] != true {
-            guard let entry = entries.last, sweep.versions[key]?.entries.last != entry else { continue }
-            guard let recorded = try await bucket.read(RecordedVersion.self, at: entry.name) else {
-                throw .bucketChanged
-            }
-            let isChosen =
-                switch sweep.reach {
-                case .due:
-                    isKept[key] == false && entry.state.isFreed && entry.era == record.era
-                        && settings.isOver(settings.graceMilliseconds, since: recorded.clock, at: clock)
-                case .erased: isKept[key] == false && entry.state == .erased
-                case .all:
-                    (entry.state != .listed || recorded.version.isAmong(sweep.names))
-                        && sweep.confirmed?.contains(recorded.version.fullName) != false
-                }
-            new.append(
-                (
-                    key, .init(stored: recorded.version, entries: entries, isChosen: isChosen),
-                    Set(recorded.rows.map { bucket.tag(of: $0.object.chunk) }),
-                    settings.isOver(settings.graceMillisecondsMax, since: recorded.clock, at: clock)
-                ))
-        }
-        let asked = new.indices.filter { new[$0].version.isChosen && !(sweep.reach == .due && new[$0].isPastLimit) }
-        let promises = asked.isEmpty ? [] : await host.backups(lacking: asked.map { new[$0].version.stored })
-        for (place, backups) in zip(asked, promises) {
-            new[place].version.backups = backups
-            if sweep.reach == .due, !backups.isEmpty { new[place].version.isChosen = false }
-        }
-        for (key, version, tags, _) in new {
-            sweep.versions[key] = version
-            if version.isChosen {
-                for tag in tags { sweep.chosen[tag, default: []].append(key) }
-            } else {
-                sweep.spared.formUnion(tags)
-            }
-        }
-    }
-
-    private func respectHolds(_ sweep: inout BucketSweep, _ record: BucketRecord, _ bucket: any OpenBucket)
-        async throws(Refusal)
-    {
-        let (others, ledger) = try await settledHolds(in: bucket, record)
-        for (id, hold) in others where !hasExpired((id, hold), ledger) {
-            guard !sweep.endedHolds.contains(id) else {
-                let seen = ledger.renewal.others.first { ($0.id, $0.token) == (id, hold.token) }
-                if seen?.isSilent(at: ledger.clock) == true { continue }
-                throw Refusal(
-                    .preconditionFailed,
-                    "The cluster with the hold \(BucketHold.label(id)) may still run. Stop it, and wait for a minute.")
-            }
-            sweep.holders.insert(id)
-            if hold.needsEverything { sweep.holdsEverything = true }
-            sweep.heldEras.insert(hold.era)
-            sweep.held.formUnion(hold.chunks)
-            let new = hold.versions.filter { !sweep.heldVersions.contains($0) }
-            let records = new.isEmpty ? [:] : try await bucket.records()
-            for key in new {
-                var recorded: RecordedVersion?
-                if let entry = records[key]?.last { recorded = try await bucket.soundRecord(entry) }
-                // Without the whole record, nobody knows which chunks the holder means.
-                if recorded?.hasAllChunks != true { sweep.holdsEverything = true }
-                sweep.held.formUnion(recorded?.rows.map { bucket.tag(of: $0.object.chunk) } ?? [])
-                sweep.heldVersions.insert(key)
-            }
-        }
-        for key in sweep.heldVersions { sweep.versions[key]?.isHeld = true }
-    }
-
-    /// The holds of other clusters. It waits until the bucket shows this leader's hold, and no former leader's.
-    private func settledHolds(in bucket: any OpenBucket, _ record: BucketRecord) async throws(Refusal) -> (
-        others: [(id: UInt64, hold: BucketHold)], ledger: BucketLedger
-    ) {
-        let begun = milliseconds
-        while milliseconds - begun < settings.lookMilliseconds * 4 {
-            try node.requireLeader()
-            let (holds, ledger) = try await holds(in: bucket, record)
-            let own = holds.filter(ledger.renewal.isOwn).map(\.id)
-            if ledger.renewal.term == node.ledTerm, own == [ledger.renewal.id] {
-                return (holds.filter { $0.id != ledger.renewal.id }, ledger)
-            }
-            try await node.sleep(.milliseconds(min(settings.holdMilliseconds, 1_000)))
-        }
-        throw Refusal(
-            .unavailable, "The leader cannot renew its hold, so it deletes nothing. See: holdfast bucket status")
     }
 }

@@ -113,6 +113,16 @@ extension BucketKeeper {
         return (holds, try await read(record) { try $0.ledger(in: $1) })
     }
 
+    /// Returns when the bucket shows a hold of this cluster.
+    func awaitFirstHold(_ record: BucketRecord, _ bucket: any OpenBucket) async throws(Refusal) {
+        for _ in 0..<10 {
+            let (holds, ledger) = try await holds(in: bucket, record)
+            if holds.contains(where: ledger.renewal.isOwn) { return }
+            try await node.sleep(.milliseconds(settings.tickMilliseconds * 2))
+        }
+        throw Refusal(.unavailable, "The bucket has not taken this cluster's first hold. See: holdfast status")
+    }
+
     /// Whether another cluster's hold has not changed for its grace period, and for ours.
     func hasExpired(_ other: (id: UInt64, hold: BucketHold), _ ledger: BucketLedger) -> Bool {
         let grace = max(settings.graceMilliseconds, other.hold.graceMilliseconds, other.hold.silenceMilliseconds)

@@ -103,6 +103,7 @@ extension BucketKeeper {
     private func revive(_ entry: RecordedVersion.Entry, _ record: BucketRecord, _ bucket: any OpenBucket)
         async throws(Refusal) -> Bool
     {
+        guard entry.state != .removing else { throw Refusal(.notFound, "Its owner has begun to delete its objects.") }
         guard let recorded = try await bucket.soundRecord(entry), recorded.hasAllChunks else {
             throw Refusal(.notFound, "The bucket has only a part of it.")
         }

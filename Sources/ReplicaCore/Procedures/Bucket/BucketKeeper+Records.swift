@@ -124,7 +124,7 @@ extension BucketKeeper {
             guard try await bucket.soundRecord(entry) != nil else {
                 // Another task may have replaced it already.
                 if try await bucket.records(of: key)[key]?.contains(where: { $0 > entry }) == true { return }
-                throw Refusal(.unavailable, "The bucket confirmed a write, but did not keep it. Check its server.")
+                throw .writeLost
             }
             entries.append(entry)
         }

@@ -62,6 +62,8 @@ extension BucketKeeper {
     func put(_ chunks: [(id: ChunkID, source: BucketObject?)], _ record: BucketRecord, _ bucket: any OpenBucket)
         async throws(Refusal) -> Bool
     {
+        // A clone would see no trace of a cluster without a hold, and could purge what that one has evicted.
+        if hasMarks, settings.holds, node.state.bucket?.objects == 0 { try await awaitFirstHold(record, bucket) }
         let (now, hasMarks) = (try await confirm(record, bucket).record, hasMarks)
         // Keeps (1).
         let objects = chunks.map { BucketObject(chunk: $0.id, generation: now.generation, random: host.random()) }

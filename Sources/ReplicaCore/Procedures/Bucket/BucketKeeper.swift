@@ -125,13 +125,14 @@ package struct BucketKeeper<Host: BucketServices>: Sendable {
         }
     }
 
-    func forgetUnnamed(_ record: BucketRecord) async throws(Refusal) {
+    func forgetUnnamed(_ record: BucketRecord, writesRecords: Bool = true) async throws(Refusal) {
         guard hasMarks else { return }
         var (cursor, recorded) = (RowKey.chunkLists.from, UInt64?.none)
         while let (rows, piece) = try await read(record, { [cursor] in try $0.unneeded(from: cursor, in: $1) }) {
             cursor = piece.key + [0]
             // Even a version that was only partly stored gets a record, so that it can be erased.
-            if record.takesChunks, !rows.isEmpty, exchange(&recorded, with: piece.number) != piece.number,
+            if writesRecords, record.takesChunks, !rows.isEmpty,
+                exchange(&recorded, with: piece.number) != piece.number,
                 let version = try await version(of: piece.id, number: piece.number, record)
             {
                 try await writeRecord(of: version, record, try await host.open(record))
@@ -158,6 +159,8 @@ package struct BucketKeeper<Host: BucketServices>: Sendable {
 extension Refusal {
     /// False if the work only came too late.
     var isAboutBucket: Bool { code != .notLeader && self != .bucketChanged }
+
+    static let writeLost = Refusal(.unavailable, "The bucket confirmed a write, but did not keep it. Check its server.")
 
     /// The bucket does not show whose it is. So nothing that it says about objects is believed.
     package static let claimMissing = Refusal(

@@ -42,6 +42,11 @@ package struct BucketSweep: Sendable {
     package internal(set) var bytes: UInt64 = 0
     package internal(set) var heldObjects: UInt64 = 0
 
+    /// A full bucket takes no record, and only deleting makes room again.
+    var isBucketFull = false
+    /// The records that it has tried to replace by one in the state `removing`.
+    var announced: Set<RecordedVersion.Entry> = []
+
     var holdsEverything = false
     var heldEras: Set<UInt64> = []
     var heldVersions: Set<UInt64> = []

@@ -1,0 +1,123 @@
+// Before a deletion, the leader finds out from the records and the holds who else needs an object.
+extension BucketKeeper {
+    /// Adds what the records and the holds say now. The holds come last, so that they are as new as they can be.
+    func look(_ sweep: inout BucketSweep, _ record: BucketRecord, _ bucket: any OpenBucket)
+        async throws(Refusal)
+    {
+        var tries = 0
+        while true {
+            do throws(Refusal) {
+                let records = try await bucket.records()
+                try await weigh(records, &sweep, record, bucket)
+                try await respectHolds(&sweep, record, bucket)
+                try await confirm(record, bucket)
+                return
+            } catch {
+                // A record or a hold was replaced between its listing and its reading.
+                tries += 1
+                guard error == .bucketChanged, tries < 5 else { throw error }
+            }
+        }
+    }
+
+    /// Decides for each record whether its version goes.
+    private func weigh(
+        _ records: [UInt64: [RecordedVersion.Entry]], _ sweep: inout BucketSweep, _ record: BucketRecord,
+        _ bucket: any OpenBucket
+    ) async throws(Refusal) {
+        let (versions, point) = try await versions(record)
+        let clock = try await read(record) { try $0.ledger(in: $1).clock }
+        let known = Dictionary(versions.map { (bucket.key(of: $0), $0) }) { $0.isKept(at: point) ? $0 : $1 }
+        let isKept = known.mapValues { $0.isKept(at: point) }
+        var new: [(key: UInt64, version: BucketSweep.Version, tags: Set<UInt64>, isPastLimit: Bool)] = []
+        for (key, entries) in records.sorted(by: { $0.key < $1.key }) where isKept[key] != true {
+            guard let entry = entries.last, sweep.versions[key]?.entries.last != entry else { continue }
+            guard let recorded = try await bucket.read(RecordedVersion.self, at: entry.name) else {
+                throw .bucketChanged
+            }
+            var state = entry.state
+            // A full bucket has not taken the record of this owner's deletion.
+            if sweep.isBucketFull, !state.isFreed, entry.era == record.era, let own = known[key] {
+                state = try await read(record) { try own.recordedState(in: $1) }
+            }
+            let isChosen =
+                switch sweep.reach {
+                case .due:
+                    isKept[key] == false && entry.state.isFreed && entry.era == record.era
+                        && settings.isOver(settings.graceMilliseconds, since: recorded.clock, at: clock)
+                case .erased: isKept[key] == false && state.isErased
+                case .all:
+                    (state != .listed || recorded.version.isAmong(sweep.names))
+                        && sweep.confirmed?.contains(recorded.version.fullName) != false
+                }
+            new.append(
+                (
+                    key, .init(stored: recorded.version, entries: entries, isChosen: isChosen),
+                    Set(recorded.rows.map { bucket.tag(of: $0.object.chunk) }),
+                    settings.isOver(settings.graceMillisecondsMax, since: recorded.clock, at: clock)
+                ))
+        }
+        let asked = new.indices.filter { new[$0].version.isChosen && !(sweep.reach == .due && new[$0].isPastLimit) }
+        let promises = asked.isEmpty ? [] : await host.backups(lacking: asked.map { new[$0].version.stored })
+        for (place, backups) in zip(asked, promises) {
+            new[place].version.backups = backups
+            if sweep.reach == .due, !backups.isEmpty { new[place].version.isChosen = false }
+        }
+        for (key, version, tags, _) in new {
+            sweep.versions[key] = version
+            if version.isChosen {
+                for tag in tags { sweep.chosen[tag, default: []].append(key) }
+            } else {
+                sweep.spared.formUnion(tags)
+            }
+        }
+    }
+
+    private func respectHolds(_ sweep: inout BucketSweep, _ record: BucketRecord, _ bucket: any OpenBucket)
+        async throws(Refusal)
+    {
+        let (others, ledger) = try await settledHolds(in: bucket, record)
+        for (id, hold) in others where !hasExpired((id, hold), ledger) {
+            guard !sweep.endedHolds.contains(id) else {
+                let seen = ledger.renewal.others.first { ($0.id, $0.token) == (id, hold.token) }
+                if seen?.isSilent(at: ledger.clock) == true { continue }
+                throw Refusal(
+                    .preconditionFailed,
+                    "The cluster with the hold \(BucketHold.label(id)) may still run. Stop it, and wait for a minute.")
+            }
+            sweep.holders.insert(id)
+            if hold.needsEverything { sweep.holdsEverything = true }
+            sweep.heldEras.insert(hold.era)
+            sweep.held.formUnion(hold.chunks)
+            let new = hold.versions.filter { !sweep.heldVersions.contains($0) }
+            let records = new.isEmpty ? [:] : try await bucket.records()
+            for key in new {
+                var recorded: RecordedVersion?
+                if let entry = records[key]?.last { recorded = try await bucket.soundRecord(entry) }
+                // Without the whole record, nobody knows which chunks the holder means.
+                if recorded?.hasAllChunks != true { sweep.holdsEverything = true }
+                sweep.held.formUnion(recorded?.rows.map { bucket.tag(of: $0.object.chunk) } ?? [])
+                sweep.heldVersions.insert(key)
+            }
+        }
+        for key in sweep.heldVersions { sweep.versions[key]?.isHeld = true }
+    }
+
+    /// The holds of other clusters. It waits until the bucket shows this leader's hold, and no former leader's.
+    private func settledHolds(in bucket: any OpenBucket, _ record: BucketRecord) async throws(Refusal) -> (
+        others: [(id: UInt64, hold: BucketHold)], ledger: BucketLedger
+    ) {
+        let begun = milliseconds
+        while milliseconds - begun < settings.lookMilliseconds * 4 {
+            try node.requireLeader()
+            let (holds, ledger) = try await holds(in: bucket, record)
+            let own = holds.filter(ledger.renewal.isOwn).map(\.id)
+            if ledger.renewal.term == node.ledTerm, own == [ledger.renewal.id] {
+                return (holds.filter { $0.id != ledger.renewal.id }, ledger)
+            }
+            try await node.sleep(.milliseconds(min(settings.holdMilliseconds, 1_000)))
+        }
+        throw Refusal(
+            .unavailable, "The leader cannot renew its hold, so it deletes nothing. See: holdfast bucket status")
+    }
+}
