@@ -45,8 +45,8 @@ package final class ChunkKeeper: Sendable {
     let roomRefusal: @Sendable (Int) -> HoldfastError?
     package let form: @Sendable () -> ChunkForm?
     let bucket: (any BucketPlane)?
-    /// For each open upload, the random numbers of the objects that the bucket has given, and whether it gave all bytes.
-    let tried = Mutex<[ChunkSurvey.Version: [UInt64: Bool]]>([:])
+    /// For each open upload, the random numbers of the objects that the bucket has given whole.
+    let tried = Mutex<[ChunkSurvey.Version: Set<UInt64>]>([:])
 
     init(
         store: ChunkStore, commands: any CommandPlane, writers: Int, readers: Int,

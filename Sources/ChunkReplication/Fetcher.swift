@@ -231,7 +231,7 @@ package final class Fetcher: Sendable {
         _ ids: [ChunkID], from holders: [NodeID], since revision: UInt64? = nil
     ) async throws(HoldfastError) -> Result {
         let untried = try await bucket.tryRows(
-            of: revision == nil ? ids : [], isWhole: false, until: .now() + ChunkLimits.trialWait * 2)
+            of: revision == nil ? ids : [], until: .now() + ChunkLimits.trialWait * 2)
         let lacking = try await keeper.readers.run { () throws(HoldfastError) in
             var lacking: [ChunkID] = []
             for id in ids where try !self.keeper.isSafe(id, since: revision) { lacking.append(id) }
@@ -324,7 +324,7 @@ package final class Fetcher: Sendable {
     }
 
     /// Which of the nodes have each chunk, and which have answered.
-    private func locate(_ ids: [ChunkID], at nodes: [NodeID], patience: TimeAmount = ChunkLimits.askWait) async -> (
+    func locate(_ ids: [ChunkID], at nodes: [NodeID], patience: TimeAmount = ChunkLimits.askWait) async -> (
         holders: [[NodeID]], answered: Set<NodeID>
     ) {
         let asked = nodes.filter { $0 != commands.node && !isResting($0) }
@@ -390,9 +390,8 @@ extension Fetcher {
                 let ids = await resolve(announcement)
                 await forEach(ids, window: ChunkLimits.fetchBytesPerPeerMax / ChunkLimits.chunkBytesMax) { id in
                     do throws(HoldfastError) {
-                        if let (row, record) = try await self.keeper.object(of: id), record.counts(row, since: nil),
-                            await self.bucket.confirms(row, isWhole: false)
-                        {
+                        // The bucket has it by now. The receipt tries that object, and fetches the chunk if it is bad.
+                        if let (row, record) = try await self.keeper.object(of: id), record.counts(row, since: nil) {
                             return
                         }
                         try await self.fetch(id, from: [holder])

@@ -315,6 +315,8 @@ class Story:
         if not old.partner:
             new = self.found()
             follow(new.site, old.site)
+            # The primary's tokens cross the link like any write.
+            await_standby(old.site, new.site)
             new.site.token, new.site.written = old.site.token, old.site.written
             old.partner, new.partner, new.is_standby = new, old, True
         self.tell(f"{old} switches over to {old.partner}")

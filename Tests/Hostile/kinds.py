@@ -351,6 +351,7 @@ MESSAGES = [
     named("node.seal", featureVersion=1),
     named("node.needs"),
     named("node.copies"),
+    named("node.leaving"),
     named("site.copies"),
     named("model.copies", name="hostile", version="1", revision=1),
     named("node.events", marks=[1, 1]),

@@ -139,6 +139,9 @@ final class SimulatedServices: MemberServices, @unchecked Sendable {
         }
     }
 
+    /// `LastCopies` reads real files, so `Tests/Bucket` checks it.
+    func mayDropCache(_ member: NodeID, patience: Duration) -> Bool { true }
+
     func completeness(of member: NodeID, age: Duration, patience: Duration) async throws(Refusal) -> UInt64 {
         try await ask(member, patience: patience) { there throws(Refusal) in
             try await there.read { _ in there.process.missingChunks().isEmpty ? there.state.applied.revision : 0 }

@@ -44,8 +44,9 @@ package final class BucketReader: Sendable {
 
     // MARK: Trying rows
 
-    /// Whether the bucket gives the object of a row that counts. Only a whole read finds a wrong bit.
-    func confirms(_ row: BucketRow, isWhole: Bool) async -> Bool {
+    /// Whether the bucket gives the object of a row that counts. Only a whole read finds a wrong bit, so only that counts
+    /// for an upload.
+    func confirms(_ row: BucketRow, isWhole: Bool = true) async -> Bool {
         guard let plane = keeper.bucket, let record = keeper.commands.bucket else { return false }
         do throws(HoldfastError) {
             let uploads = try await keeper.readers.run { () throws(HoldfastError) in
@@ -56,9 +57,7 @@ package final class BucketReader: Sendable {
             defer { budget.give(bytes) }
             if isWhole { _ = try await plane.read(row, of: record) } else { try await plane.touch(row, of: record) }
             keeper.tried.withLock { tried in
-                for upload in uploads where isWhole || tried[upload]?[row.object.random] == nil {
-                    tried[upload, default: [:]][row.object.random] = isWhole
-                }
+                for upload in uploads where isWhole { tried[upload, default: []].insert(row.object.random) }
             }
             return true
         } catch {
@@ -70,33 +69,32 @@ package final class BucketReader: Sendable {
     /// Tries the rows on which an open upload would rest, several at once. Those that are under way at the deadline
     /// go on. Returns the chunks whose rows it could not confirm by then.
     ///
-    /// - Parameter repeats: gives a short read to the objects that were tried before.
+    /// - Parameter repeats: also reads the objects that were tried before.
     @discardableResult
-    package func tryRows(of ids: [ChunkID], isWhole: Bool, repeats: Bool = false, until deadline: NIODeadline)
+    package func tryRows(of ids: [ChunkID], repeats: Bool = false, until deadline: NIODeadline)
         async throws(HoldfastError) -> Set<ChunkID>
     {
         guard keeper.commands.bucket != nil else { return [] }
         let due = try await keeper.readers.run { [keeper] () throws(HoldfastError) in
-            var due: [(row: BucketRow, isWhole: Bool)] = []
+            var due: [BucketRow] = []
             for id in Set(ids) where try !keeper.holds(id) {
                 guard let row = try keeper.countingRow(of: id, since: nil) else { continue }
-                let isTried = try keeper.hasTried(row, isWhole: isWhole)
-                if repeats || !isTried { due.append((row, isWhole && !isTried)) }
+                if try !keeper.hasTried(row) || repeats { due.append(row) }
             }
             return due
         }
         guard !due.isEmpty else { return [] }
         let (confirmed, sink) = AsyncStream<ChunkID>.makeStream()
         let work = Task {
-            await forEach(due, window: ChunkLimits.trialsMax) { row, isWhole in
-                if NIODeadline.now() < deadline, await self.confirms(row, isWhole: isWhole) {
+            await forEach(due, window: ChunkLimits.trialsMax) { row in
+                if NIODeadline.now() < deadline, await self.confirms(row) {
                     sink.yield(row.object.chunk)
                 }
             }
         }
         await work.value(until: deadline)
         sink.finish()
-        var left = Set(due.map(\.row.object.chunk))
+        var left = Set(due.map(\.object.chunk))
         for await id in confirmed { left.remove(id) }
         return left
     }
@@ -108,7 +106,7 @@ package final class BucketReader: Sendable {
         let deadline = NIODeadline.now() + (isSlow ? .zero : ChunkLimits.trialWait)
         // A push that is resumed asks batch by batch again. Only its last look at all chunks relies on memory.
         let repeats = ids.count <= ModelLimits.batchChunksMax
-        let left = try await tryRows(of: ids, isWhole: true, repeats: repeats, until: deadline)
+        let left = try await tryRows(of: ids, repeats: repeats, until: deadline)
         if !isSlow, !left.isEmpty, NIODeadline.now() >= deadline {
             state.withLock { $0.slowUntil = .now() + ChunkLimits.trialWait * 2 }
         }
@@ -131,13 +129,13 @@ package final class BucketReader: Sendable {
     func settleBad() async throws(HoldfastError) {
         guard let bad = state.withLock({ $0.bad }) else { return }
         if let row = try await keeper.object(of: bad.chunk)?.row, row.object == bad, !row.isDoubted {
-            guard await confirms(row, isWhole: true) else { return }
+            guard await confirms(row) else { return }
         }
         state.withLock { if $0.bad == bad { $0.bad = nil } }
     }
 
     private func failed(_ row: BucketRow, of record: BucketRecord, _ error: HoldfastError) async {
-        keeper.tried.withLock { for upload in Array($0.keys) { $0[upload]?[row.object.random] = nil } }
+        keeper.tried.withLock { for upload in Array($0.keys) { $0[upload]?.remove(row.object.random) } }
         guard error.code == .notFound, !row.isDoubted else { return }
         state.withLock { $0.bad = row.object }
         do throws(HoldfastError) {

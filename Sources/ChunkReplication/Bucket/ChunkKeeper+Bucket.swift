@@ -14,15 +14,15 @@ extension ChunkKeeper {
     /// The chunk's row, if it counts. For an open upload, this node must also have tried it. Blocks.
     func safeRow(of id: ChunkID, since revision: UInt64?) throws(HoldfastError) -> BucketRow? {
         guard let row = try countingRow(of: id, since: revision) else { return nil }
-        if revision == nil, try !hasTried(row, isWhole: false) { return nil }
+        if revision == nil, try !hasTried(row) { return nil }
         return row
     }
 
     /// Whether the bucket has given the object since each open upload with this chunk has named it. Blocks.
-    func hasTried(_ row: BucketRow, isWhole: Bool) throws(HoldfastError) -> Bool {
+    func hasTried(_ row: BucketRow) throws(HoldfastError) -> Bool {
         let uploads = try openUploads(naming: row.object.chunk)
         return tried.withLock { tried in
-            uploads.allSatisfy { upload in tried[upload]?[row.object.random].map { $0 || !isWhole } ?? false }
+            uploads.allSatisfy { upload in tried[upload]?.contains(row.object.random) == true }
         }
     }
 

@@ -53,6 +53,18 @@ struct Branch: Sendable {
         return try await catalog.open(version, as: author.store)
     }
 
+    /// Whether a client may skip the files of a head. If no disk has them, the client may have their last copy.
+    func vouches(for head: Head) async throws -> Bool {
+        guard let version = head.version else { return false }
+        do throws(HoldfastError) {
+            return try await author.store.copies(of: version).isOnDisk
+        } catch {
+            // The nodes run an older release, or this one does not know the version yet.
+            guard error.code == .incompatible || error.code == .notFound else { throw error }
+            return false
+        }
+    }
+
     /// Moves the branch to a version that was just published. Returns false if it no longer stands at `head`.
     func move(from head: Head, to version: ModelVersion) async throws -> Bool {
         // The publish has moved `latest`. But somebody may have made `main` an alias just before.

@@ -49,7 +49,7 @@ struct Committer {
         // A client that has lost the answer sends the same commit again. Its parent and its deleted files are gone then.
         let isRepeated = outcome.isUnchanged && (hasPublished || head.version?.message == commit.message)
         if !isRepeated { try check(outcome, at: head) }
-        if outcome.isUnchanged, let version = head.version {
+        if outcome.isUnchanged, let version = head.version, try await hasPublished ? true : branch.vouches(for: head) {
             await spool.release(hashes, of: author, now: true)
             return version
         }
@@ -111,17 +111,18 @@ struct Committer {
         }
     }
 
-    /// Finds the bytes of each file: in the commit, in the head, in the spool, or in another version of this model.
+    /// Finds the bytes of each file: in the commit, in the spool, in the head, or in another version of this model.
     private func sources(of files: [Commit.File], in base: Model?) async throws -> [FileSource] {
         var wanted = Set(files.filter { $0.content == nil }.map(\.sha256))
         var stored: [String: (model: Model, file: ModelFile)] = [:]
         func search(_ model: Model) {
             for file in model.files where wanted.remove(file.sha256) != nil { stored[file.sha256] = (model, file) }
         }
+        // What the client has sent comes first, because it repairs chunks that the cluster has lost.
+        let spooled = await spool.files(wanted.intersection(commit.hashes), of: author)
+        wanted.subtract(spooled.keys)
         if let base { search(base) }
         if let last = leftovers.last { search(try await branch.catalog.open(last, as: author.store)) }
-        let spooled = await spool.files(wanted, of: author)
-        wanted.subtract(spooled.keys)
         if !wanted.isEmpty {
             var roots: Set<String> = []
             let versions = try await branch.catalog.versions(of: author.name, as: author.store)

@@ -27,6 +27,8 @@ extension HubUploads {
             guard stored.bytes <= Limits.ignoreBytesMax else { throw IgnoreRules.tooLarge }
             patterns = try await base.data(of: stored.path)
         }
+        let repeats = asked.files.contains { base?.files.file(at: $0.path) != nil }
+        let maySkip = repeats ? try await target.branch.vouches(for: target.head) : false
         let (files, newBytes) = try await offThePool { [patterns] in
             var (rules, newBytes) = (try IgnoreRules(patterns ?? []), UInt64(0))
             let files = try asked.files.map { file in
@@ -38,7 +40,8 @@ extension HubUploads {
                 // Clients know an `lfs` file by its SHA-256. They send an empty one in the commit, and know it as git does.
                 let oid = old.map { $0.bytes == 0 ? "e69de29bb2d1d6434b8b29ae775ad8c2e48c5391" : $0.sha256 }
                 return Answer(
-                    path: file.path, uploadMode: file.size == 0 ? "regular" : "lfs", shouldIgnore: isIgnored, oid: oid)
+                    path: file.path, uploadMode: file.size == 0 ? "regular" : "lfs", shouldIgnore: isIgnored,
+                    oid: maySkip ? oid : nil)
             }
             return (files, newBytes)
         }
@@ -78,9 +81,8 @@ extension HubUploads {
         let (branch, head) = try await branch(asked.ref?["name"] ?? Branch.main, of: name, visit)
         var wanted: [String: UInt64] = [:]
         for object in asked.objects { wanted[object.oid] = try Self.checked(size: object.size) }
-        for file in try await branch.open(head)?.files ?? [] where wanted[file.sha256] == file.bytes {
-            wanted[file.sha256] = nil
-        }
+        let present = try await branch.open(head)?.files.filter { wanted[$0.sha256] == $0.bytes } ?? []
+        if !present.isEmpty, try await branch.vouches(for: head) { for file in present { wanted[file.sha256] = nil } }
         for (sha256, file) in await spool.files(Set(wanted.keys), of: branch.author) where wanted[sha256] == file.bytes
         {
             if case .plain = file.content { wanted[sha256] = nil }
@@ -140,7 +142,8 @@ extension HubUploads {
         let files = try await visit.request.body.read(upTo: Limits.shardBytesMax, into: ShardReader()).intake.finish()
         // Clients send unchanged files too, and then leave them out of the commit, or make none.
         let branch = try Branch(grant.branch, of: grant.author, in: catalog)
-        let present = try await branch.open(try await branch.head())?.files.map(\.sha256) ?? []
+        let head = try await branch.head()
+        let present = try await branch.vouches(for: head) ? branch.open(head)?.files.map(\.sha256) ?? [] : []
         try await spool.add(shard: files, to: key)
         await spool.release(Set(present), of: grant.author, now: false)
         return try .json(["result": 1])

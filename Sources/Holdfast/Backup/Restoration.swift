@@ -326,13 +326,12 @@ struct Restoration: Sendable {
             let isExcluded = excluded.contains { $0.covers(NamePattern(exactly: version.name)) }
             sources[version.upload] = isExcluded ? version : nil
         }
-        // An incomplete backup lacks versions that nobody has excluded.
-        if ([plan.base] + plan.donors).contains(where: { !$0.lacking.isEmpty }) {
-            return sources.filter { _, version in
-                version.list != nil || excluded.contains { $0.covers(NamePattern(exactly: version.name)) }
-            }
+        // An incomplete backup lacks versions that nobody has excluded. Any backup may lack one that was deleted then.
+        let isIncomplete = ([plan.base] + plan.donors).contains { !$0.lacking.isEmpty }
+        return sources.filter { _, version in
+            version.list != nil || !(isIncomplete || version.deleted)
+                || excluded.contains { $0.covers(NamePattern(exactly: version.name)) }
         }
-        return sources
     }
 
     /// Copies objects out of the repository.

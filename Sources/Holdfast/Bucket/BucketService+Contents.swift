@@ -1,3 +1,4 @@
+internal import ChunkReplication
 internal import NIOCore
 internal import ReplicaCore
 internal import Synchronization
@@ -25,7 +26,8 @@ extension BucketService {
         let waiting = try await node.answering { () throws(ReplicaCore.Refusal) in
             try await keeper.versionsWaitingForStandby(record)
         }
-        let erased = BucketPurge(try await sweep(BucketSweep(.erased), record))
+        let swept = try await sweep(BucketSweep(.erased), record)
+        let erased = BucketPurge(swept)
         (check.deletedObjects, check.heldObjects) = (erased.objects, erased.heldObjects)
         check.findings =
             waiting.map { "WARNING: \($0) is NOT erased. The second site does not have its deletion yet." }
@@ -36,7 +38,22 @@ extension BucketService {
                 let backups = version.backups.joined(separator: ", ")
                 return "\(version.name) is erased." + (backups.isEmpty ? "" : " These backups lack it now: \(backups).")
             }
+        check.findings? += swept.repaired.map { "WARNING: The record of \($0) was damaged. It is repaired." }
         return check
+    }
+
+    /// Compares as much of the bucket with the rows as the time allows, so that lost objects are doubted.
+    func list(until deadline: NIODeadline) async {
+        guard let record = node.state.bucket, !record.isLeaving, link.works(record) else { return }
+        let listing = Task<Void, Never> {
+            do throws(ReplicaCore.Refusal) {
+                _ = try await keeper.list(record)
+            } catch {
+                node.log(.notice, "The leader has not listed the whole bucket.", ["reason": error.message])
+            }
+        }
+        await listing.value(until: deadline)
+        listing.cancel()
     }
 
     func purge(_ wish: BucketPurge.Wish) async throws(HoldfastError) -> BucketPurge {

@@ -44,8 +44,8 @@ extension BucketService {
         guard count == 0 || wish.isForced == true else {
             throw HoldfastError(
                 .preconditionFailed,
-                "\(url) lacks \(count) of the cluster's objects, so the bucket stays where it is. Copy them, and try "
-                    + "again. If they are lost, add --force.")
+                "\(url) lacks \(count) of the cluster's objects, or has them damaged. So the bucket stays where it is. "
+                    + "Copy them, and try again. If they are lost, add --force.")
         }
         return place
     }

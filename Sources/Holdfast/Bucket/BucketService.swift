@@ -54,6 +54,7 @@ final class BucketService: Sendable {
             await keepLinked()
         }
         await jobs.stop()
+        await node.looks.lastCopies.stop()
         await link.close()
     }
 

@@ -10,6 +10,8 @@ enum CopiesRequests {
         on: { .model(.pull, $0.name) })
     /// What does your node have?
     static let node = Request("node.copies", Nothing.self, answers: CopiesReport.self, for: .members)
+    /// You are about to be removed. Is your cache still needed?
+    static let leaving = Request("node.leaving", Nothing.self, answers: LeavingReport.self, for: .members)
     /// What does your site have?
     static let site = Request("site.copies", Nothing.self, answers: CopiesReport.self, for: .otherSite)
 
@@ -25,11 +27,19 @@ enum CopiesRequests {
                 return copies
             },
             .task(node) { (_, call) async throws(HoldfastError) in try await call.parts.ownCopies() },
+            .task(leaving) { (_, call) async throws(HoldfastError) in
+                let copies = call.parts.services.looks.lastCopies
+                return LeavingReport(mayDropCache: try await copies.areNeedless(by: .now() + .milliseconds(250)))
+            },
             .task(site) { (_, call) async throws(HoldfastError) in
                 try await call.parts.whereabouts(asksOtherSite: false).report
             },
         ]
     }
+}
+
+struct LeavingReport: Codable, Sendable {
+    var mayDropCache: Bool
 }
 
 struct CopiesQuestion: Codable, Sendable {

@@ -79,7 +79,9 @@ struct Whereabouts: Sendable {
                 "backup", repository.name, state(of: version, in: repository),
                 repository.copy(of: version)?.verifiedMilliseconds)
         }
-        return VersionCopies(isAvailable: isAvailable(version), places: places)
+        let known = nodes.values.map { $0.state(of: version) }.filter { $0 != .unknown }
+        return VersionCopies(
+            isAvailable: isAvailable(version), isOnDisk: known.isEmpty || known.contains(.whole), places: places)
     }
 
     /// What this site tells the other one.

@@ -11,6 +11,7 @@ struct DiskLooks: Sendable {
     let chunks: NodeChunks
     let peers: Peers
     let evicted: EvictedVersions
+    let lastCopies: LastCopies
 
     /// The oldest look, in milliseconds, that an answer may be based on, whatever the question allows.
     private static let ageMax: UInt64 = 600_000

@@ -243,7 +243,8 @@ final class Member: Sendable {
 
         // The other site, changes of the members, and the requests about all of it.
         let looks = DiskLooks(
-            node: identity.node, chunks: chunks, peers: peers, evicted: EvictedVersions(chunks: chunks, link: link))
+            node: identity.node, chunks: chunks, peers: peers, evicted: EvictedVersions(chunks: chunks, link: link),
+            lastCopies: LastCopies(chunks))
         services = NodeServices(
             directory: stores.directory, keyring: stores.keyring, replica: replica, member: state, commands: commands,
             chunks: chunks,
@@ -260,7 +261,7 @@ final class Member: Sendable {
         site = SiteService(
             node: services,
             fork: SiteFork(directory: stores.directory, rows: stores.rows, chunks: chunks, logger: logger),
-            looks: looks, logger: logger)
+            looks: looks, bucket: bucket, logger: logger)
         let raiser = FeatureRaiser(
             replica: replica, peers: peers, versions: versions, state: state, seal: seal, logger: logger)
         self.raiser = raiser

@@ -59,6 +59,14 @@ extension NodeServices: MemberServices {
         }
     }
 
+    func mayDropCache(_ node: NodeID, patience: Duration) async throws(ReplicaCore.Refusal) -> Bool {
+        try await refusing { () throws(HoldfastError) in
+            try await replica.peers.ask(
+                node, CopiesRequests.leaving, Nothing(), deadline: .now() + TimeAmount(patience)
+            ).mayDropCache
+        }
+    }
+
     func askToForget(at node: NodeID, patience: Duration) async throws(ReplicaCore.Refusal) -> LogIndex {
         try await refusing { () throws(HoldfastError) in
             try await replica.peers.ask(

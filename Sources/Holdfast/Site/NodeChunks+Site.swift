@@ -14,7 +14,7 @@ extension NodeChunks {
         bases findBases: ([ChunkID]) async throws(HoldfastError) -> [ChunkID: ChunkID],
         from elsewhere: @escaping @Sendable (ChunkID, _ base: ChunkID?) async throws(HoldfastError) -> (WireChunk, Int)
     ) async throws(HoldfastError) {
-        try await fetcher.bucket.tryRows(of: ids, isWhole: true, until: .now() + ChunkLimits.fetchWait * 10)
+        try await fetcher.bucket.tryRows(of: ids, until: .now() + ChunkLimits.fetchWait * 10)
         var missing = try await lacking(ids)
         guard !missing.isEmpty else { return }
         _ = try await fetcher.ensure(missing, from: [])

@@ -15,6 +15,7 @@ final class SiteService: Sendable {
     let standby: StandbyWatch
     let fork: SiteFork
     let looks: DiskLooks
+    let bucket: BucketService
     let gate = SiteGate()
     let isDrilling = Mutex(false)
     let settings = SiteSettings()
@@ -28,10 +29,11 @@ final class SiteService: Sendable {
     /// How long to wait for members that apply what was published last.
     private static let lookPatience = TimeAmount.seconds(1)
 
-    init(node: NodeServices, fork: SiteFork, looks: DiskLooks, logger: Logger) {
+    init(node: NodeServices, fork: SiteFork, looks: DiskLooks, bucket: BucketService, logger: Logger) {
         self.node = node
         self.fork = fork
         self.looks = looks
+        self.bucket = bucket
         self.logger = logger
         source = SiteSource(node: node, settings: settings)
         leader = SiteLeader(node: node, settings: settings)
@@ -146,6 +148,7 @@ final class SiteService: Sendable {
     /// The same, but the members look at their disks first: files may have disappeared since their last reports, or
     /// before the first.
     func missingVersions(afterLooking deadline: NIODeadline) async throws(HoldfastError) -> [String] {
+        await bucket.list(until: .now() + min(Self.levelTime, .nanoseconds((deadline - .now()).nanoseconds / 3)))
         // A member may still be applying what was published a moment ago.
         let end = min(deadline, .now() + Self.lookPatience)
         while true {

@@ -54,6 +54,12 @@ package struct Reconfiguration<Node: MemberServices>: Sendable {
                 _ = try await node.ask { .transfer($0, to: successor) }
                 throw Refusal(.notLeader, "Leadership went to node \(successor).")
             case .propose(let change):
+                if let leaver = try await unreadyLeaver(in: change, since: began) {
+                    reason =
+                        "Node \(leaver) may have the last copy of a model, and is comparing its cache with the bucket. "
+                        + "Repeat the command to wait longer."
+                    break
+                }
                 guard let obstacle = try await propose(change) else { continue }
                 reason = obstacle
             case .look(let members):
@@ -87,6 +93,22 @@ package struct Reconfiguration<Node: MemberServices>: Sendable {
         guard var view = known else { throw .notLeader }
         for member in view.members.everyone { view.endpoints[member] = node.endpoint(of: member) }
         return view
+    }
+
+    /// A member that this change removes, that runs, and whose cache may still be needed.
+    private func unreadyLeaver(in change: ConfigurationChange, since began: UInt64) async throws(Refusal) -> NodeID? {
+        guard node.state.bucket != nil else { return nil }
+        for step in change.steps where step == .init(.remove, step.node) {
+            do throws(Refusal) {
+                if try await !node.mayDropCache(step.node, patience: .seconds(1)) { return step.node }
+            } catch {
+                // An older release cannot tell, and neither can a node that is down or damaged.
+                node.log(.debug, "A leaving node has not checked its cache.", ["reason": error.message])
+                guard error.code == .deadlineExceeded else { continue }
+                if try await view(needed: 0, since: began).answering.contains(step.node) { return step.node }
+            }
+        }
+        return nil
     }
 
     /// Proposes one step. Returns nil once it is applied, or why it must be tried again.

@@ -29,7 +29,7 @@ import Testing
             Set(names) == [
                 "backup.node", "backup.visit", "bucket.node", "bucket.visit", "cluster.forgetProgress", "cluster.move",
                 "node.address", "node.compare", "node.copies", "node.differs", "node.events",
-                "node.feedHash", "node.forgetOrphans",
+                "node.feedHash", "node.forgetOrphans", "node.leaving",
                 "node.look", "node.needs", "node.position", "node.probe", "node.reaches", "node.seal", "node.vitals",
             ])
     }
@@ -188,7 +188,8 @@ import Testing
             try same(CopiesRequests.node, "{}", report), try same(CopiesRequests.site, "{}", report),
             try same(
                 CopiesRequests.version, #"{"name":"m","revision":3,"version":"1"}"#,
-                #"{"isAvailable":true,"places":[{"kind":"node","name":"1","state":"whole","verifiedMilliseconds":5}]}"#),
+                #"{"isAvailable":true,"isOnDisk":true,"places":[{"kind":"node","name":"1","state":"whole","verifiedMilliseconds":5}]}"#
+            ),
         ]
     }
 

@@ -18,6 +18,8 @@ public struct VersionCopies: Codable, Sendable, Hashable {
 
     /// False if no node that answers has the version, or can read it from the bucket.
     public var isAvailable: Bool
+    /// False if the nodes that answer lack a part of it, or need the bucket for it.
+    public var isOnDisk: Bool
     /// The nodes, the bucket, the other site and the repositories. Empty for a token without the verb `status`.
     public var places: [Place]
 }

@@ -133,21 +133,32 @@ extension BucketKeeper {
         }
     }
 
-    /// How many of the chunks in the cluster's bucket another place lacks.
+    /// How many of the chunks in the cluster's bucket another place lacks. It reads a sample of the objects there.
     package func lacking(in other: any OpenBucket, _ record: BucketRecord) async throws(Refusal) -> Int {
-        var count = 0
+        var (count, sample) = (0, [BucketObject]())
         for part in settings.parts(for: record.objects) {
-            let listed = Set(try await other.list(part).map { [other.tag(inName: $0.name), $0.readableBytes ?? 0] })
+            let listed = Dictionary(grouping: try await other.list(part)) {
+                [other.tag(inName: $0.name), $0.readableBytes ?? 0]
+            }
             var next = ChunkID?.some(part?.first ?? .zero)
             while let first = next {
                 let (page, unnamed) = try await namedRows(from: first, in: part, record)
                 next = (page + unnamed).map(\.object.chunk).max()?.successor
-                count += page.count {
-                    !$0.isDoubted && !listed.contains([other.tag(of: $0.object.chunk), $0.storedBytes])
+                for row in page where !row.isDoubted {
+                    let found = listed[[other.tag(of: row.object.chunk), row.storedBytes]] ?? []
+                    if found.isEmpty { count += 1 }
+                    // The rows are in the order of their hashes, so the first ones are a fair sample.
+                    if sample.count < settings.batch, found.contains(where: { $0.random == row.object.random }) {
+                        sample.append(row.object)
+                    }
                 }
             }
         }
-        return count
+        let (damaged, failure) = await sample.gather(window: settings.window) { object throws(Refusal) in
+            try await other.row(of: object) == nil ? object : nil
+        }
+        if let failure { throw failure }
+        return count + damaged.count
     }
 
     /// Reads every object, and doubts those that are not whole. Returns their number.
@@ -185,7 +196,11 @@ extension BucketKeeper {
             noted = node.now
             try await propose(.read(next), record)
         }
-        if hasMarks, record.takesChunks { try await updateRecords(record, bucket, verifies: true) }
+        if isPaced, hasMarks, record.takesChunks {
+            for name in try await updateRecords(record, bucket, verifies: true) {
+                node.log(.warning, "The leader has repaired a damaged record in the bucket.", ["version": name])
+            }
+        }
         try await propose(.read(.zero), record)
         return count
     }

@@ -48,7 +48,7 @@ extension BucketKeeper {
         let bucket = try await host.open(record)
         do throws(Refusal) {
             try await forgetUnnamed(record)
-            try await updateRecords(record, bucket)
+            sweep.repaired = try await updateRecords(record, bucket, verifies: sweep.reach == .erased)
         } catch {
             guard error.code == .resourceExhausted else { throw error }
             sweep.isBucketFull = true

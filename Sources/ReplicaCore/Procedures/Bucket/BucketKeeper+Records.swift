@@ -36,14 +36,22 @@ extension BucketKeeper {
     /// Makes the records say what the rows say. It leaves those of other clusters' versions alone.
     ///
     /// - Parameter verifies: also reads the records of kept versions, and replaces those that are damaged.
-    func updateRecords(_ record: BucketRecord, _ bucket: any OpenBucket, verifies: Bool = false) async throws(Refusal) {
+    /// - Returns: the versions of those.
+    @discardableResult
+    func updateRecords(_ record: BucketRecord, _ bucket: any OpenBucket, verifies: Bool = false) async throws(Refusal)
+        -> [String]
+    {
+        var repaired: [String] = []
         let records = try await bucket.records()
         let (versions, point) = try await versions(record)
         for version in versions {
             let (entries, isKept) = (records[bucket.key(of: version)] ?? [], version.isKept(at: point))
             var isDamaged = false
             if let newest = entries.last {
-                if verifies, isKept { isDamaged = try await bucket.soundRecord(newest) == nil }
+                if verifies, isKept, try await bucket.soundRecord(newest) == nil {
+                    // It may only have been replaced since the listing.
+                    isDamaged = try await bucket.records(of: newest.key)[newest.key]?.last ?? newest == newest
+                }
                 let state: RecordedVersion.Entry.State =
                     !isKept ? .freed : version.record.isDeleted ? .deleted : .listed
                 if !isDamaged, entries.count == 1, says(newest, state, record) { continue }
@@ -52,10 +60,12 @@ extension BucketKeeper {
                 guard isKept, try await read(record, { try $0.hasWhole(id, number: number, in: $1) }) else { continue }
             }
             try await writeRecord(of: version, record, bucket, isForced: isDamaged)
+            if isDamaged { repaired.append(version.fullName) }
         }
         let known = Set(versions.map(bucket.key(of:)))
         let unknown = records.values.compactMap(\.last).filter { !known.contains($0.key) && $0.state == .listed }
         try await withdrawUndone(unknown.sorted { $0.key < $1.key }, record, bucket)
+        return repaired
     }
 
     /// Records as deleted the versions that a rewind has undone, so that an import skips them.

@@ -117,7 +117,9 @@ package struct BucketKeeper<Host: BucketServices>: Sendable {
 
     /// Forgets the chunks of dead uploads. While the cluster leaves the bucket, this ends that instead.
     private func keepForgetting() async {
-        await whileLeading("clear the bucket", every: settings.lookMilliseconds * 2) { state, record in
+        // Nothing tells when a reader lets go of a freed chunk, and its grace period begins only after that.
+        let interval = min(settings.lookMilliseconds * 2, settings.sweepMilliseconds)
+        await whileLeading("clear the bucket", every: interval) { state, record in
             [state.applied.freedFloor, record.isLeaving ? milliseconds / (settings.tickMilliseconds * 5) : 0]
         } work: { record, _ throws(Refusal) in
             if let leaving = record.leaving { return try await close(record, leaving) }

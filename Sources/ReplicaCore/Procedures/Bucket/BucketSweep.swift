@@ -37,6 +37,8 @@ package struct BucketSweep: Sendable {
     package var isDry = false
 
     package internal(set) var versions: [UInt64: Version] = [:]
+    /// The versions whose damaged records it has written again.
+    package internal(set) var repaired: [String] = []
     package internal(set) var holders: Set<UInt64> = []
     package internal(set) var objects: UInt64 = 0
     package internal(set) var bytes: UInt64 = 0

@@ -1,0 +1,142 @@
+"""No success rests on an object that nobody has read."""
+
+import os
+
+from conditions import seldom
+from harness import node_door
+from homes import QUICK, Home, drop_cache, stored
+from hub_uploads import address, by_hash, commit
+from newcomers import replace_only_node
+from sites import follow
+from weights import await_standby
+from world import eventually, expect, same, test
+
+
+def flipped(data): return data[:500] + bytes([data[500] ^ 1]) + data[501:]
+
+
+def flip(home, name): home.liar.change({name: flipped(home.liar.objects[name])})
+
+
+def uneven(): return {f"{number}.bin": os.urandom(20_000 + 5_000 * number) for number in range(4)}
+
+
+def with_version(world, files, members=1, is_cold=True):
+    site = world.site(members, settings=QUICK)
+    home = Home(site)
+    site.publish("m@1", content=files)
+    stored(site)
+    for node in site.nodes if is_cold else []:
+        drop_cache(site, node)
+    return site, home
+
+
+@test
+def no_node_leaves_with_the_last_copy(world):
+    """The object has a wrong bit, which no listing shows."""
+    site, home = with_version(world, uneven(), is_cold=False)
+    flip(home, *home.largest(1))
+    replace_only_node(site)
+    site.holds(site.state)
+
+
+@test
+def what_a_push_has_sent_reaches_a_quorum(world):
+    """The object is damaged, and only short reads of it get through."""
+    files = uneven()
+    site, home = with_version(world, files, 3)
+    name, = home.largest(1)
+    flip(home, name)
+    home.liar.hook = lambda request: "slow-down" if request.name == name and not request.range else None
+    site.publish("n@1", content=files)
+    holders = [node for node in site.nodes
+               if any(file.stat().st_size >= 35_000 for file in node.directory.glob("chunks/??/*"))]
+    expect(len(holders) >= 2, f"only {holders} has the chunk")
+
+
+@test
+def a_hub_upload_of_the_same_files_repairs_them(world):
+    """Nobody has noticed the loss yet."""
+    files = uneven()
+    site, home = with_version(world, files)
+    home.liar.change(dict.fromkeys(home.largest(1)))
+    door = node_door(site)
+    for data in files.values():
+        if place := address(door, "m", data):
+            door.request("PUT", place, data)
+    commit(door, "m", *(by_hash(*each) for each in files.items()))
+    site.holds(site.state)
+
+
+@test
+def a_copy_of_a_damaged_version_fails(world):
+    """The last chunk of a file has a wrong bit."""
+    site, home = with_version(world, {"w.dat": os.urandom(8 * 2**20 + 300_000)})
+    flip(home, home.largest(3)[0])
+    site("model", "copy", "m@1", "copy@1", "--timeout", 3, status="failure")
+    same(list(site.versions()), ["m@1"], "the versions are")
+
+
+@test
+def an_object_that_alone_is_denied_is_repaired(world):
+    """A backup has the chunk."""
+    site, home = with_version(world, uneven(), is_cold=False)
+    site.adopt(world.folder())
+    site.back_up()
+    drop_cache(site, site.nodes[0])
+    name, = home.largest(1)
+    home.liar.hook = lambda request: "denied" if request.name == name else None
+    seldom("the pull worked", lambda: site("model", "pull", "m@1", world.path("pulled"), status=None).status == 0)
+    site.holds(site.state)
+
+
+@test
+def a_restore_refuses_an_undeleted_version_that_its_backup_could_not_read(world):
+    """The object was archived during the backup, and came back."""
+    site, home = with_version(world, uneven())
+    site("model", "delete", "m@1")
+    home.liar.archived |= set(home.largest(1))
+    place = world.folder()
+    site.adopt(place, "--archive-every", "1s")
+    eventually("there was a backup", lambda: world.listed(place))
+    site("model", "undelete", "m@1")
+    site.archived(place)
+    world("backup", "restore", "--data", world.path("restored"), *place.options, status="failure", says="m@1")
+
+
+@test
+def a_standby_finds_lost_objects_before_a_switchover(world):
+    """It fetches them again, so it needs the former primary no longer."""
+    primary, standby = world.site(), world.site(settings=QUICK)
+    home = Home(standby)
+    follow(standby, primary)
+    primary.publish("m@1", content=uneven())
+    await_standby(primary, standby)
+    stored(standby)
+    drop_cache(standby, standby.nodes[0])
+    home.liar.change(dict.fromkeys(home.largest(3)))
+    seldom("the sites switched over", lambda: primary("site", "switchover", status=None).status == 0)
+    primary.nodes[0].kill()
+    standby.token = primary.token
+    standby.holds(primary.state)
+
+
+@test
+def the_bucket_does_not_move_to_a_damaged_copy(world):
+    """Names and sizes are right."""
+    site, home = with_version(world, uneven())
+    weights = home.largest(4)
+    with home.liar.lock:
+        home.liar.change({name.replace("home/", "new/", 1): flipped(data) if name in weights else data
+                          for name, data in home.liar.objects.items() if "holds/" not in name})
+    site("bucket", "set", home.liar.url("new"), status="failure", says="lacks 4 of")
+    site.holds(site.state)
+
+
+@test
+def a_check_repairs_a_record_and_says_so(world):
+    """An import needs it."""
+    site, home = with_version(world, uneven(), is_cold=False)
+    home.liar.change({name: b"" for name in list(home.liar.objects) if "versions/" in name})
+    site("bucket", "check", says="The record of m@1 was damaged")
+    site("bucket", "check", says="Nothing is wrong")
