@@ -49,7 +49,7 @@ package struct BackupManifest: Codable, Sendable, Hashable {
     /// The versions that were freed since the owner's backup before it. Nil before release 0.3.0, as is the next field.
     var freed: [VersionLife]?
     /// Lost versions that leave the backup complete, such as deleted ones. They have the form of `lacking`.
-    var dropped: [String]?
+    package var dropped: [String]?
     package var bucket: Bucket?
 
     /// The bucket of the cluster's models, and how long it keeps a freed version for a backup that lacks its bytes.

@@ -1,6 +1,7 @@
 """No success rests on an object that nobody has read."""
 
 import os
+import threading
 
 from conditions import seldom
 from harness import node_door
@@ -40,6 +41,48 @@ def no_node_leaves_with_the_last_copy(world):
     site.holds(site.state)
 
 
+def evict(node, bytes_max):
+    for file in node.directory.glob("chunks/??/*"):
+        if 20_000 <= file.stat().st_size < bytes_max:
+            file.unlink()
+
+
+def with_two_holders(world):
+    """Only the two followers have the largest chunk, and its object is damaged."""
+    site, home = with_version(world, uneven(), 3, is_cold=False)
+    site("cluster", "status", "--wait", "complete")
+    leader = site.nodes[site.status()["leader"] - 1]
+    evict(leader, 40_000)
+    flip(home, *home.largest(1))
+    return site, home, *(node for node in site.nodes if node is not leader)
+
+
+def stall(home, name):
+    has_begun, may_end = threading.Event(), threading.Event()
+
+    def hook(request):
+        if request.name == name and not request.range:
+            has_begun.set()
+            may_end.wait(50)
+    home.liar.hook = hook
+    return has_begun, may_end
+
+
+@test
+def two_leaving_nodes_do_not_rely_on_each_other(world):
+    """The first removal runs out of time, and is repeated after the second."""
+    site, home, first, second = with_two_holders(world)
+    evict(second, 30_000)
+    has_begun, may_end = stall(home, home.largest(3)[0])
+    eventually("the check had begun", lambda: (
+        site("cluster", "remove", first.number, "--timeout", 3, status="failure") and has_begun.is_set()))
+    may_end.set()
+    for node in (second, first):
+        site("cluster", "remove", node.number, "--timeout", 60)
+    eventually("both had left", lambda: first.ended and second.ended)
+    site.holds(site.state)
+
+
 @test
 def what_a_push_has_sent_reaches_a_quorum(world):
     """The object is damaged, and only short reads of it get through."""
@@ -69,6 +112,20 @@ def a_hub_upload_of_the_same_files_repairs_them(world):
 
 
 @test
+def an_unchanged_commit_to_an_evicted_branch_makes_no_version(world):
+    """So `latest` stays where it is."""
+    files = uneven()
+    site, _ = with_version(world, files, is_cold=False)
+    site("model", "alias", "set", "m", "dev", "1")
+    site.publish("m@2")
+    stored(site)
+    drop_cache(site, site.nodes[0])
+    commit(node_door(site), "m", *(by_hash(*each) for each in files.items()), branch="dev")
+    same(sorted(site.versions()), ["m@1", "m@2"], "the versions are")
+    expect(site.pull("m") == site.state.models["m@2"], "latest has moved")
+
+
+@test
 def a_copy_of_a_damaged_version_fails(world):
     """The last chunk of a file has a wrong bit."""
     site, home = with_version(world, {"w.dat": os.urandom(8 * 2**20 + 300_000)})
@@ -85,7 +142,7 @@ def an_object_that_alone_is_denied_is_repaired(world):
     site.back_up()
     drop_cache(site, site.nodes[0])
     name, = home.largest(1)
-    home.liar.hook = lambda request: "denied" if request.name == name else None
+    home.liar.hook = lambda request: "denied" if request.name.startswith(name) else None
     seldom("the pull worked", lambda: site("model", "pull", "m@1", world.path("pulled"), status=None).status == 0)
     site.holds(site.state)
 
@@ -102,6 +159,10 @@ def a_restore_refuses_an_undeleted_version_that_its_backup_could_not_read(world)
     site("model", "undelete", "m@1")
     site.archived(place)
     world("backup", "restore", "--data", world.path("restored"), *place.options, status="failure", says="m@1")
+    home.liar.archived.clear()
+    site("bucket", "check", status=None)
+    seldom("a backup had saved the version", lambda: world(
+        "backup", "restore", "--data", world.path("restored"), *place.options, status=None).status == 0)
 
 
 @test
@@ -140,3 +201,13 @@ def a_check_repairs_a_record_and_says_so(world):
     home.liar.change({name: b"" for name in list(home.liar.objects) if "versions/" in name})
     site("bucket", "check", says="The record of m@1 was damaged")
     site("bucket", "check", says="Nothing is wrong")
+
+
+@test
+def no_wait_ends_as_complete_while_a_version_cannot_be_pulled(world):
+    """The bucket denies everything."""
+    site, home = with_version(world, uneven())
+    home.liar.hook = lambda request: "denied"
+    site("bucket", "check", status="failure")
+    seldom("the status named the version", lambda: "m@1" in site("status", status=None).text)
+    site("cluster", "status", "--wait", "complete", "--timeout", 3, status=69, says="m@1")

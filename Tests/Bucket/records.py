@@ -182,6 +182,24 @@ def a_restored_deletion_does_not_undo_a_later_undelete(world):
 
 
 @test
+def a_restored_deletion_does_not_undo_an_undelete_during_an_outage(world):
+    """The record has never shown the deletion."""
+    site, home, _ = owner_of(world, "m@1", settings=QUICK)
+    first = below(home, "versions/")
+    home.liar.hook = lambda request: "denied"
+    site("model", "delete", "m@1")
+    place = names_only(site)
+    site("model", "undelete", "m@1")
+    home.liar.hook = None
+    eventually("the record was replaced", lambda: not first & below(home, "versions/"))
+    site.nodes[0].kill()
+    heir = wake(restored(world, place, site.state, settings=QUICK))
+    heir("bucket", "take-over", "--key", home.key)
+    heir("bucket", "check")
+    same(fresh(world).json("bucket", "import", home.url, "--key", home.key)["imported"], ["m@1"], "the import has")
+
+
+@test
 def a_cluster_does_not_leave_a_bucket_that_hides_a_version(world):
     """The restored rows know no object of it."""
     liar = world.liar()

@@ -140,7 +140,7 @@ final class SimulatedServices: MemberServices, @unchecked Sendable {
     }
 
     /// `LastCopies` reads real files, so `Tests/Bucket` checks it.
-    func mayDropCache(_ member: NodeID, patience: Duration) -> Bool { true }
+    func mayDropCache(_ member: NodeID, beside members: [NodeID], patience: Duration) -> Bool { true }
 
     func completeness(of member: NodeID, age: Duration, patience: Duration) async throws(Refusal) -> UInt64 {
         try await ask(member, patience: patience) { there throws(Refusal) in

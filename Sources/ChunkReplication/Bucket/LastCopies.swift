@@ -10,24 +10,28 @@ package final class LastCopies: Sendable {
     private typealias Check = Task<Result<Void, HoldfastError>, Never>
 
     private let fetcher: Fetcher
-    private let state = Mutex<(check: Check, asked: NIODeadline)?>(nil)
+    private let state = Mutex<(check: Check, others: [UInt64], asked: NIODeadline)?>(nil)
 
     package init(_ chunks: NodeChunks) { fetcher = chunks.fetcher }
 
-    /// Whether another member or a sound object has each chunk of this disk for which the others rely on the bucket.
-    package func areNeedless(by deadline: NIODeadline) async throws(HoldfastError) -> Bool {
+    /// Whether a sound object or one of the members that stay has each chunk of this disk that has a row.
+    package func areNeedless(beside staying: [UInt64], by deadline: NIODeadline) async throws(HoldfastError) -> Bool {
         let check = state.withLock { state in
-            if let old = state, NIODeadline.now() > old.asked + ChunkLimits.soundTime {
+            // The check may have relied on a member that has left since.
+            if let old = state, .now() > old.asked + ChunkLimits.soundTime || !old.others.allSatisfy(staying.contains) {
                 old.check.cancel()
                 state = nil
             }
-            let check = state?.check ?? Task { await Result.of(self.check) }
-            state = (check, .now())
+            let others = state?.others ?? fetcher.others.filter(staying.contains)
+            let check =
+                state?.check
+                ?? Task { await Result.of { () async throws(HoldfastError) in try await self.check(beside: others) } }
+            state = (check, others, .now())
             return check
         }
         guard let result = await check.value(until: deadline) else { return false }
         // An answer counts once, because the objects may be gone before the next attempt to leave.
-        state.withLock { $0 = nil }
+        guard state.withLock({ $0?.check == check && $0.take() != nil }) else { return false }
         try result.get()
         return true
     }
@@ -39,27 +43,27 @@ package final class LastCopies: Sendable {
         _ = await check?.value
     }
 
-    private func check() async throws(HoldfastError) {
+    private func check(beside others: [UInt64]) async throws(HoldfastError) {
         let keeper = fetcher.keeper
         for first in UInt8.min...UInt8.max {
             let ids = try await keeper.readers.run { () throws(HoldfastError) in
                 try ChunkKeeper.asking { () throws(ChunkError) in try keeper.store.list(beginningWith: first) }
             }
             for start in stride(from: 0, to: ids.count, by: ChunkLimits.locateMax) {
-                var left = try await unconfirmed(Array(ids[start...].prefix(ChunkLimits.locateMax)))
+                var left = try await unconfirmed(Array(ids[start...].prefix(ChunkLimits.locateMax)), beside: others)
                 // A bad object is doubted by now, so the leader stores it again, and the others fetch it.
                 var pause = RetryPause()
                 while !left.isEmpty {
                     let end = (state.withLock { $0?.asked } ?? .distantPast) + ChunkLimits.soundTime
                     guard !Task.isCancelled, .now() < end else { throw HoldfastError(wrapping: CancellationError()) }
                     await pause.wait(until: end)
-                    left = try await unconfirmed(left)
+                    left = try await unconfirmed(left, beside: others)
                 }
             }
         }
     }
 
-    private func unconfirmed(_ ids: [ChunkID]) async throws(HoldfastError) -> [ChunkID] {
+    private func unconfirmed(_ ids: [ChunkID], beside others: [UInt64]) async throws(HoldfastError) -> [ChunkID] {
         let keeper = fetcher.keeper
         let rows = try await keeper.readers.run { () throws(HoldfastError) in
             var rows: [BucketRow] = []
@@ -70,7 +74,7 @@ package final class LastCopies: Sendable {
             return rows
         }
         guard !rows.isEmpty else { return [] }
-        let holders = await fetcher.locate(rows.map(\.object.chunk), at: fetcher.others).holders
+        let holders = await fetcher.locate(rows.map(\.object.chunk), at: others).holders
         let sole = zip(rows, holders).filter { $1.isEmpty }.map(\.0)
         let left = Mutex(Set(sole.map(\.object.chunk)))
         await forEach(sole.filter { !$0.isDoubted }, window: ChunkLimits.trialsMax) { [fetcher] row in

@@ -49,7 +49,10 @@ struct Committer {
         // A client that has lost the answer sends the same commit again. Its parent and its deleted files are gone then.
         let isRepeated = outcome.isUnchanged && (hasPublished || head.version?.message == commit.message)
         if !isRepeated { try check(outcome, at: head) }
-        if outcome.isUnchanged, let version = head.version, try await hasPublished ? true : branch.vouches(for: head) {
+        if outcome.isUnchanged, let version = head.version {
+            if !hasPublished, try await !branch.vouches(for: head) {
+                try await repair(version, from: try await sources(of: outcome.files, in: base))
+            }
             await spool.release(hashes, of: author, now: true)
             return version
         }
@@ -88,16 +91,31 @@ struct Committer {
         }
     }
 
+    /// A publish waits until a quorum has the bytes. It gets a millisecond for each 10 kB.
+    private func store(for bytes: UInt64) -> Store {
+        author.store.withTimeout(milliseconds: 30_000 + Int(min(bytes / 10_000, 3_600_000)))
+    }
+
+    /// Pushes a version's own files again, which sends the chunks that the cluster has lost.
+    private func repair(_ version: ModelVersion, from files: [FileSource]) async throws {
+        do throws(HoldfastError) {
+            _ = try await store(for: version.bytes).push(
+                files, as: author.name, options: PushOptions(version: version.version))
+        } catch {
+            // The same bytes can have another manifest, because a commit does not say which files are executable.
+            guard error.code == .alreadyExists else { throw error }
+            _ = try await author.store.verify(version.reference)
+        }
+    }
+
     /// Nil if `latest` has moved.
     private func publish(_ files: [FileSource], at head: Branch.Head, bytes: UInt64) async throws -> PushResult? {
         var options = PushOptions(message: commit.message)
         if head.latest == nil || (branch.isMain && !head.isAlias) {
             options.ifLatest = head.latest.map { .names($0.version) } ?? .absent
         }
-        // The publish waits until a quorum has the bytes. It gets a millisecond for each 10 kB.
-        let store = author.store.withTimeout(milliseconds: 30_000 + Int(min(bytes / 10_000, 3_600_000)))
         do throws(HoldfastError) {
-            return try await store.push(files, as: author.name, options: options)
+            return try await store(for: bytes).push(files, as: author.name, options: options)
         } catch {
             if error.code == .preconditionFailed, options.ifLatest != nil,
                 try await branch.head().latest?.version != head.latest?.version

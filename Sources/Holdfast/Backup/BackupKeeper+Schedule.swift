@@ -50,7 +50,20 @@ extension BackupKeeper {
         return try await catalog()
     }
 
+    /// Those of these `NAME@VERSION` that are not deleted.
+    private func listed(among labels: [String]) async throws(HoldfastError) -> Set<String> {
+        guard !labels.isEmpty else { return [] }
+        return try await node.answering { () throws(Refusal) in
+            try await node.read { rows in
+                let all = try ModelReader.list(at: ReadPoint(AppliedState(loading: rows)), rows: rows)
+                return Set(labels).intersection(all.filter { !$0.record.isDeleted }.map(\.fullName))
+            }
+        }
+    }
+
     private func backUpIfDue(_ schedule: BackupSchedule, _ timeline: Timeline) async throws(HoldfastError) {
+        let dropped = try await recentCatalog().backups.last { $0.timeline == timeline }?.dropped ?? []
+        let undeleted = try await listed(among: dropped)
         func due(in catalog: Catalog) -> BackupKind? {
             let (replicated, now) = (node.state, WallClock.milliseconds)
             let hasGap = standing.hasGap && Self.hasGap(catalog, timeline, floor: replicated.applied.feedFloor)
@@ -61,7 +74,8 @@ extension BackupKeeper {
             // Nor does the archive tell where the models are that the backups leave out.
             let lacksBucket = !schedule.exclude.isEmpty && last?.bucket?.url != replicated.bucket?.url
             // A version that is whole again is saved like a new one.
-            let isMended = last?.lacking.isEmpty == false && node.chunks.completeness.through == .max
+            let isLacking = last?.lacking.isEmpty == false || !undeleted.isDisjoint(with: last?.dropped ?? [])
+            let isMended = isLacking && node.chunks.completeness.through == .max
             return schedule.dueBackup(
                 in: catalog, timeline, published: isMended ? .max : replicated.publishedRevision,
                 hasGap: hasGap || lacksTokens || lacksBucket, now: now)

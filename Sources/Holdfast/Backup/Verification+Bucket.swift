@@ -35,7 +35,10 @@ extension Verification {
         let gone = try outcome.get()
         let lost = stored.filter { $0.chunks.contains(where: gone.contains) }.map(\.label)
         guard lost.isEmpty else {
-            throw HoldfastError(.corrupted, "It relies on the bucket, which lacks parts of \(lost.inWords).")
+            throw HoldfastError(
+                .corrupted,
+                "It relies on the bucket, which lacks parts of \(lost.inWords). A new backup does not repair that, so run 'holdfast bucket check'."
+            )
         }
         return stored.count { !$0.waits }
     }

@@ -10,9 +10,14 @@ extension BucketService {
     func check(readsAll: Bool) async throws(HoldfastError) -> BucketCheck {
         let record = try await currentRecord()
         let findings = try await node.answering { () throws(ReplicaCore.Refusal) in
-            var findings = try await keeper.list(record)
-            if readsAll { findings.bad += try await keeper.readAll(record, isPaced: false) }
-            return findings
+            do throws(ReplicaCore.Refusal) {
+                var findings = try await keeper.list(record)
+                if readsAll { findings.bad += try await keeper.readAll(record, isPaced: false) }
+                return findings
+            } catch {
+                link.noteFailure()
+                throw error
+            }
         }
         var check = BucketCheck(objects: findings.objects, deletedObjects: 0, badObjects: findings.bad, heldObjects: 0)
         guard record.isOwn, node.state.featureVersion >= FeatureVersion.fifth else {

@@ -25,8 +25,9 @@ extension BucketService {
         if wish.needsRecords == true, eras.isEmpty {
             throw HoldfastError(
                 .notFound,
-                "\(url) has no records of versions. Check the address. A bucket that only release 0.2.0 has used has "
-                    + "none, and needs a backup.")
+                "\(url) has no records of versions. Check the address. After 'backup restore --bucket', the restored "
+                    + "node writes them when it starts. A bucket that only release 0.2.0 has used has none, and needs a "
+                    + "backup.")
         }
         var place = Place(highest: highest, era: max(highest?.era ?? 0, eras.max() ?? 0), findings: findings)
         guard let old else {

@@ -11,7 +11,7 @@ enum CopiesRequests {
     /// What does your node have?
     static let node = Request("node.copies", Nothing.self, answers: CopiesReport.self, for: .members)
     /// You are about to be removed. Is your cache still needed?
-    static let leaving = Request("node.leaving", Nothing.self, answers: LeavingReport.self, for: .members)
+    static let leaving = Request("node.leaving", LeavingQuestion.self, answers: LeavingReport.self, for: .members)
     /// What does your site have?
     static let site = Request("site.copies", Nothing.self, answers: CopiesReport.self, for: .otherSite)
 
@@ -27,15 +27,21 @@ enum CopiesRequests {
                 return copies
             },
             .task(node) { (_, call) async throws(HoldfastError) in try await call.parts.ownCopies() },
-            .task(leaving) { (_, call) async throws(HoldfastError) in
+            .task(leaving) { (asked, call) async throws(HoldfastError) in
                 let copies = call.parts.services.looks.lastCopies
-                return LeavingReport(mayDropCache: try await copies.areNeedless(by: .now() + .milliseconds(250)))
+                return LeavingReport(
+                    mayDropCache: try await copies.areNeedless(beside: asked.members, by: .now() + .milliseconds(250)))
             },
             .task(site) { (_, call) async throws(HoldfastError) in
                 try await call.parts.whereabouts(asksOtherSite: false).report
             },
         ]
     }
+}
+
+struct LeavingQuestion: Codable, Sendable {
+    /// As the leader knows them.
+    var members: [UInt64]
 }
 
 struct LeavingReport: Codable, Sendable {
@@ -120,8 +126,8 @@ extension NodeParts {
                     do throws(HoldfastError) {
                         return (member, try await peers.ask(member, CopiesRequests.node, Nothing(), deadline: deadline))
                     } catch {
-                        // A node of an older release may serve anything. A silent one serves nothing.
-                        return (member, error.code == .incompatible ? CopiesReport() : nil)
+                        // A node of an older release may serve anything, but tells nothing about the bucket.
+                        return (member, error.code == .incompatible ? CopiesReport(readsBucket: false) : nil)
                     }
                 }
             }

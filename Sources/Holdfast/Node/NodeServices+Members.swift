@@ -59,10 +59,12 @@ extension NodeServices: MemberServices {
         }
     }
 
-    func mayDropCache(_ node: NodeID, patience: Duration) async throws(ReplicaCore.Refusal) -> Bool {
+    func mayDropCache(_ node: NodeID, beside members: [NodeID], patience: Duration) async throws(ReplicaCore.Refusal)
+        -> Bool
+    {
         try await refusing { () throws(HoldfastError) in
             try await replica.peers.ask(
-                node, CopiesRequests.leaving, Nothing(), deadline: .now() + TimeAmount(patience)
+                node, CopiesRequests.leaving, LeavingQuestion(members: members), deadline: .now() + TimeAmount(patience)
             ).mayDropCache
         }
     }

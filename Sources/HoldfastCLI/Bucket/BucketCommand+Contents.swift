@@ -121,8 +121,8 @@ extension BucketPurge {
         }
         if case let rest = bytes - min(bytes, versions.reduce(0) { $0 + $1.bytes }), rest > 0 {
             lines.append(
-                "Without a record: \(Units.bytes(rest)). These are second copies, interrupted uploads, or the versions of "
-                    + "a former owner that ran release 0.2.0.")
+                "Without a record: \(Units.bytes(rest)). These are second copies, interrupted uploads, versions whose "
+                    + "records are lost, or those of a former owner that ran release 0.2.0.")
         }
         lines.append(
             "\(isDone ? "Deleted" : "Would delete") \(Report.count(objects, "object")), \(Units.bytes(bytes)).")

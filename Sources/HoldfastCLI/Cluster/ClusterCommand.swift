@@ -99,7 +99,8 @@ struct StatusVerb: AsyncParsableCommand {
                 options.json = true  // This loop shows the waiting, not each of its questions.
                 options.timeout = min(2, max(0.05, left.inSeconds))
                 let status = try await options.withStore { store in try await store.status() }
-                if condition.holds(in: status) {
+                // A node that relies on the bucket calls itself complete even while it cannot read there.
+                if condition.holds(in: status), await condition == .ready ? true : unavailableVersions() == nil {
                     show(status)
                     return
                 }

@@ -13,6 +13,8 @@ package struct Reconfiguration<Node: MemberServices>: Sendable {
     private var looks: [NodeID: (isComplete: Bool, until: UInt64)] = [:]
     /// When the leader first asked each member that has not answered yet. A slow look then counts for the next question.
     private var askedAt: [NodeID: UInt64] = [:]
+    /// The leaving members that have begun to check their caches. This change waits for them through a restart.
+    private var checking: Set<NodeID> = []
 
     /// How long a member may be silent before a change that needs it is refused.
     private let silencePatience = Duration.seconds(3)
@@ -44,7 +46,8 @@ package struct Reconfiguration<Node: MemberServices>: Sendable {
         var silentSince: UInt64?
         while true {
             let needed = try await node.read { rows in try ModelReader.lastPublish(rows: rows) }
-            let plan = MembershipPlan(request, try await view(needed: needed, since: began))
+            let known = try await view(needed: needed, since: began)
+            let plan = MembershipPlan(request, known)
             if case .waitBriefly = plan { silentSince = silentSince ?? node.now } else { silentSince = nil }
             let reason: String
             switch plan {
@@ -54,10 +57,8 @@ package struct Reconfiguration<Node: MemberServices>: Sendable {
                 _ = try await node.ask { .transfer($0, to: successor) }
                 throw Refusal(.notLeader, "Leadership went to node \(successor).")
             case .propose(let change):
-                if let leaver = try await unreadyLeaver(in: change, since: began) {
-                    reason =
-                        "Node \(leaver) may have the last copy of a model, and is comparing its cache with the bucket. "
-                        + "Repeat the command to wait longer."
+                if let obstacle = try await needOfCache(before: change, among: known.members, since: began) {
+                    reason = obstacle
                     break
                 }
                 guard let obstacle = try await propose(change) else { continue }
@@ -95,20 +96,28 @@ package struct Reconfiguration<Node: MemberServices>: Sendable {
         return view
     }
 
-    /// A member that this change removes, that runs, and whose cache may still be needed.
-    private func unreadyLeaver(in change: ConfigurationChange, since began: UInt64) async throws(Refusal) -> NodeID? {
-        guard node.state.bucket != nil else { return nil }
-        for step in change.steps where step == .init(.remove, step.node) {
-            do throws(Refusal) {
-                if try await !node.mayDropCache(step.node, patience: .seconds(1)) { return step.node }
-            } catch {
-                // An older release cannot tell, and neither can a node that is down or damaged.
-                node.log(.debug, "A leaving node has not checked its cache.", ["reason": error.message])
-                guard error.code == .deadlineExceeded else { continue }
-                if try await view(needed: 0, since: began).answering.contains(step.node) { return step.node }
-            }
+    /// Why a running member cannot take its cache away yet; nil if this change removes no such member.
+    private mutating func needOfCache(before change: ConfigurationChange, among members: Members, since began: UInt64)
+        async throws(Refusal) -> String?
+    {
+        guard node.state.bucket != nil, let leaver = change.steps.first(where: { $0 == .init(.remove, $0.node) })?.node
+        else { return nil }
+        var mayLeave: Bool?
+        do throws(Refusal) {
+            mayLeave = try await node.mayDropCache(leaver, beside: members.everyone, patience: .seconds(1))
+            checking.insert(leaver)
+        } catch {
+            node.log(.debug, "A leaving node has not checked its cache.", ["reason": error.message])
+            // An older release cannot tell, and neither can a node with a damaged disk.
+            if error.code == .incompatible || error.code == .corrupted { mayLeave = true }
         }
-        return nil
+        // Another change may have come first, so that the plan and the answer are both out of date.
+        let now = try await view(needed: 0, since: began)
+        let isDown = !now.answering.contains(leaver) && !checking.contains(leaver)
+        if mayLeave ?? isDown, now.members == members, !now.isChanging { return nil }
+        return
+            "Node \(leaver) may have the last copy of a model, and is comparing its cache with the bucket. Repeat the "
+            + "command to wait longer. If its disk is failing, stop that node first."
     }
 
     /// Proposes one step. Returns nil once it is applied, or why it must be tried again.

@@ -46,7 +46,7 @@ extension BucketKeeper {
         let (versions, point) = try await versions(record)
         for version in versions {
             let (entries, isKept) = (records[bucket.key(of: version)] ?? [], version.isKept(at: point))
-            var isDamaged = false
+            var (isDamaged, isStale) = (false, false)
             if let newest = entries.last {
                 if verifies, isKept, try await bucket.soundRecord(newest) == nil {
                     // It may only have been replaced since the listing.
@@ -54,12 +54,18 @@ extension BucketKeeper {
                 }
                 let state: RecordedVersion.Entry.State =
                     !isKept ? .freed : version.record.isDeleted ? .deleted : .listed
-                if !isDamaged, entries.count == 1, says(newest, state, record) { continue }
+                // The name is the same after a deletion and an undelete, and `hasMissedUndelete` reads the content.
+                if version.record.state == .undeleted, !version.record.isRetired, newest.state == .listed,
+                    let recorded = try await bucket.soundRecord(newest)
+                {
+                    isStale = recorded.version.modRevision < version.modRevision
+                }
+                if !isDamaged, !isStale, entries.count == 1, says(newest, state, record) { continue }
             } else {
                 let (id, number) = (version.record.upload, version.record.uploadNumber)
                 guard isKept, try await read(record, { try $0.hasWhole(id, number: number, in: $1) }) else { continue }
             }
-            try await writeRecord(of: version, record, bucket, isForced: isDamaged)
+            try await writeRecord(of: version, record, bucket, isForced: isDamaged || isStale)
             if isDamaged { repaired.append(version.fullName) }
         }
         let known = Set(versions.map(bucket.key(of:)))
