@@ -16,7 +16,8 @@ extension Sweeper {
             } catch {
                 if error.code == .resourceExhausted, cache.awaitsBucket {
                     throw HoldfastError(
-                        .unavailable, "The disk is full, and the bucket is too busy to make room. Try again later.",
+                        .unavailable,
+                        "The disk is full. The node cannot evict chunks while the bucket is busy. Try again later.",
                         details: [ChunkFault.bucket: BucketDelay.busy.rawValue])
                 }
                 guard error.code == .resourceExhausted, await makeRoom(for: bytes) else { throw error }

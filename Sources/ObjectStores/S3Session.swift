@@ -128,9 +128,9 @@ final class S3Session: Sendable {
 
     /// Whether the server says at the first attempt that a name beside that of the request does not exist.
     private func answers(beside request: Request, _ credentials: S3Credentials, _ route: Route) async -> Bool {
-        // A rule for the object may also cover longer names.
-        let other = signed(
-            Request(method: .GET, name: request.name.map { String($0.dropLast()) + "x" }), with: credentials)
+        // A fault of the object may also hit names that begin like its own.
+        let name = request.name.map { ($0.split(separator: "/").dropLast() + ["none"]).joined(separator: "/") }
+        let other = signed(Request(method: .GET, name: name), with: credentials)
         guard let answer = try? await clients.small.send(other, by: route) else { return false }
         return S3Document(answer.body)["Code"]?.text == "NoSuchKey"
     }

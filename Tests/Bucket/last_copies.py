@@ -211,3 +211,16 @@ def no_wait_ends_as_complete_while_a_version_cannot_be_pulled(world):
     site("bucket", "check", status="failure")
     seldom("the status named the version", lambda: "m@1" in site("status", status=None).text)
     site("cluster", "status", "--wait", "complete", "--timeout", 3, status=69, says="m@1")
+
+
+@test
+def the_status_shows_one_object_that_keeps_failing(world):
+    """The answer does not say that the object is bad, and all others can be read."""
+    site, home = with_version(world, uneven())
+    name, = home.largest(1)
+    home.liar.hook = lambda request: (400, "InvalidRequest") if request.name == name else None
+    site("model", "pull", "m@1", world.path("pulled"), status="failure")
+    seldom("the status named the version", lambda: "m@1" in site("status", status=None).text)
+    home.liar.hook = None
+    site("cluster", "status", "--wait", "complete")
+    site.holds(site.state)

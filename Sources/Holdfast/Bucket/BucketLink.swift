@@ -15,6 +15,7 @@ final class BucketLink: BucketPlane {
         var trouble: (reason: String, delay: BucketDelay?)?
         var isSuspected = true
         var hasFailed = false
+        var failedChunk: ChunkID?
         /// When a probe was last answered, and how long that took.
         var answered = (end: NIODeadline.distantPast, time: TimeAmount.zero)
     }
@@ -48,6 +49,9 @@ final class BucketLink: BucketPlane {
 
     /// Whether a read has failed since the last call, and not because of one bad object.
     func takeFailure() -> Bool { state.withLock { exchange(&$0.hasFailed, with: false) } }
+
+    /// The chunk of the last such read.
+    var failedChunk: ChunkID? { state.withLock { $0.failedChunk } }
 
     /// The bucket of a record, for background work; nil while this node lacks its key.
     func opened(_ record: BucketRecord) async throws(HoldfastError) -> ChunkBucket? {
@@ -85,7 +89,9 @@ final class BucketLink: BucketPlane {
     // MARK: Reading
 
     func read(_ row: BucketRow, of record: BucketRecord) async throws(HoldfastError) -> ByteBuffer {
-        try await ask(record) { (bucket) throws(HoldfastError) in try await bucket.read(row.object) }
+        try await ask(record, for: row.object.chunk) { (bucket) throws(HoldfastError) in
+            try await bucket.read(row.object)
+        }
     }
 
     func touch(_ row: BucketRow, of record: BucketRecord) async throws(HoldfastError) {
@@ -123,7 +129,8 @@ final class BucketLink: BucketPlane {
 
     /// Lets a request take its time for as long as the probes succeed.
     private func ask<Value: Sendable>(
-        _ record: BucketRecord, _ request: @escaping @Sendable (ChunkBucket) async throws(HoldfastError) -> Value
+        _ record: BucketRecord, for chunk: ChunkID? = nil,
+        _ request: @escaping @Sendable (ChunkBucket) async throws(HoldfastError) -> Value
     ) async throws(HoldfastError) -> Value {
         if let outage { throw outage }
         let work = Task {
@@ -135,6 +142,7 @@ final class BucketLink: BucketPlane {
             case .success(let value): return value
             case .failure(let error) where error.code == .notFound: throw error
             case .failure(let error):
+                if let chunk { state.withLock { $0.failedChunk = chunk } }
                 noteFailure()
                 throw delay?.error(error.message) ?? ChunkFault.bucketFailed(error.message)
             case nil:

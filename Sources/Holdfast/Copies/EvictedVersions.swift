@@ -59,7 +59,8 @@ final class EvictedVersions: Sendable {
         let sample = try await recent().versions.randomElement()
         var hasFailed = true
         defer { isRefused.withLock { $0 = hasFailed } }
-        if let sample { _ = try await chunks.inspect(sample.absent) }
+        // A sample alone would miss the one object that keeps failing.
+        for case let chunk? in [link.failedChunk, sample?.absent] { _ = try await chunks.inspect(chunk) }
         hasFailed = false
     }
 
