@@ -117,7 +117,7 @@ final class S3Session: Sendable {
             let waitsLong = trouble.isBusy && hasServed.load(ordering: .relaxed)
             let deadline = begun + (waitsLong ? patience.busy : patience.retries)
             let pause = patience.firstPause * (1 << min(attempts - 1, 7)) * Double.random(in: 0.5...1)
-            guard trouble.isTransient || strikes > 0, !(mayHaveChanged && request.method == .PUT),
+            guard trouble.isTransient, !(mayHaveChanged && request.method == .PUT),
                 waitsLong || attempts < attemptsMax,
                 attempts == 1 || strikes > 0 || .now + pause < deadline, (try? await Task.sleep(for: pause)) != nil
             else { throw trouble.refusal }

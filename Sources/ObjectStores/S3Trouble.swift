@@ -57,8 +57,6 @@ struct S3Trouble {
             refusal = Refusal(
                 .permissionDenied,
                 "\(server) denies access \(detail). Check what the credentials may do in the bucket \(address.bucket).")
-            // An object may have rights or a server's key of its own.
-            mayBlameObject = true
         case (301, _), (307, _), (_, "AuthorizationHeaderMalformed"), (_, "IllegalLocationConstraintException"):
             let region = region.flatMap { ObjectName.isValid($0) && $0.utf8.count < 32 ? $0 : nil } ?? "REGION"
             refusal = Refusal(

@@ -84,6 +84,32 @@ def two_leaving_nodes_do_not_rely_on_each_other(world):
 
 
 @test
+def a_restart_of_a_leaving_node_does_not_end_its_check(world):
+    """The removal waits for it."""
+    site, home, leaver, other = with_two_holders(world)
+    evict(other, 40_000)
+    has_begun, may_end = stall(home, *home.largest(1))
+    removal = site.begin("cluster", "remove", leaver.number, "--timeout", 60)
+    eventually("the check had begun", has_begun.is_set)
+    leaver.kill()
+    site.start(leaver)
+    may_end.set()
+    removal.end()
+    eventually("the node had left", lambda: leaver.ended)
+    site.holds(site.state)
+
+
+@test
+def a_slow_object_is_downloaded_once_for_a_receipt(world):
+    """It takes longer than a node waits at a time."""
+    site, home = with_version(world, {"w.dat": os.urandom(8 * 2**20 + 300_000)})
+    name, since = home.largest(3)[0], len(home.liar.requests)
+    home.liar.hook = lambda request: (request.name == name and home.liar.stopped.wait(9)) or None
+    site("model", "copy", "m@1", "copy@1", "--timeout", 60)
+    same(sum(each.name == name for each in home.liar.requests[since:]), 1, "the downloads are")
+
+
+@test
 def what_a_push_has_sent_reaches_a_quorum(world):
     """The object is damaged, and only short reads of it get through."""
     files = uneven()
@@ -135,14 +161,15 @@ def a_copy_of_a_damaged_version_fails(world):
 
 
 @test
-def an_object_that_alone_is_denied_is_repaired(world):
+def an_object_whose_reads_break_off_is_repaired(world):
     """A backup has the chunk."""
     site, home = with_version(world, uneven(), is_cold=False)
     site.adopt(world.folder())
     site.back_up()
     drop_cache(site, site.nodes[0])
     name, = home.largest(1)
-    home.liar.hook = lambda request: "denied" if request.name.startswith(name) else None
+    head = b"HTTP/1.1 200 OK\r\nContent-Length: 35000\r\n\r\n"
+    home.liar.hook = lambda request: head if request.name.startswith(name) else None
     seldom("the pull worked", lambda: site("model", "pull", "m@1", world.path("pulled"), status=None).status == 0)
     site.holds(site.state)
 
@@ -218,7 +245,7 @@ def the_status_shows_one_object_that_keeps_failing(world):
     """The answer does not say that the object is bad, and all others can be read."""
     site, home = with_version(world, uneven())
     name, = home.largest(1)
-    home.liar.hook = lambda request: (400, "InvalidRequest") if request.name == name else None
+    home.liar.hook = lambda request: "denied" if request.name == name else None
     site("model", "pull", "m@1", world.path("pulled"), status="failure")
     seldom("the status named the version", lambda: "m@1" in site("status", status=None).text)
     home.liar.hook = None

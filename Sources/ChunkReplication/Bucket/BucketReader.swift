@@ -11,6 +11,8 @@ package final class BucketReader: Sendable {
         var bad: BucketObject?
         /// Until then, senders do not wait for a bucket that was too slow for the last one.
         var slowUntil = NIODeadline.distantPast
+        /// The reads for uploads that are under way.
+        var trials: [BucketObject: Task<Bool, Never>] = [:]
     }
 
     let keeper: ChunkKeeper
@@ -77,7 +79,8 @@ package final class BucketReader: Sendable {
         guard keeper.commands.bucket != nil else { return [] }
         let due = try await keeper.readers.run { [keeper] () throws(HoldfastError) in
             var due: [BucketRow] = []
-            for id in Set(ids) where try !keeper.holds(id) {
+            // In one order, so that the next call meets the reads that this one leaves under way.
+            for id in Set(ids).sorted() where try !keeper.holds(id) {
                 guard let row = try keeper.countingRow(of: id, since: nil) else { continue }
                 if try !keeper.hasTried(row) || repeats { due.append(row) }
             }
@@ -87,7 +90,7 @@ package final class BucketReader: Sendable {
         let (confirmed, sink) = AsyncStream<ChunkID>.makeStream()
         let work = Task {
             await forEach(due, window: ChunkLimits.trialsMax) { row in
-                if NIODeadline.now() < deadline, await self.confirms(row) {
+                if NIODeadline.now() < deadline, await self.trial(of: row).value {
                     sink.yield(row.object.chunk)
                 }
             }
@@ -97,6 +100,20 @@ package final class BucketReader: Sendable {
         var left = Set(due.map(\.object.chunk))
         for await id in confirmed { left.remove(id) }
         return left
+    }
+
+    /// A slow read outlasts its caller, who asks again. That must not begin a second download.
+    private func trial(of row: BucketRow) -> Task<Bool, Never> {
+        state.withLock { state in
+            let trial =
+                state.trials[row.object]
+                ?? Task {
+                    defer { self.state.withLock { $0.trials[row.object] = nil } }
+                    return await self.confirms(row)
+                }
+            state.trials[row.object] = trial
+            return trial
+        }
     }
 
     /// Those of the chunks that a sender may skip. While the bucket is down, these are only the ones on this disk,

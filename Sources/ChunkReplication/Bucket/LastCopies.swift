@@ -16,7 +16,7 @@ package final class LastCopies: Sendable {
 
     /// Whether a sound object or one of the members that stay has each chunk of this disk that has a row.
     package func areNeedless(beside staying: [UInt64], by deadline: NIODeadline) async throws(HoldfastError) -> Bool {
-        let check = state.withLock { state in
+        let (check, isNew) = state.withLock { state in
             // The check may have relied on a member that has left since.
             if let old = state, .now() > old.asked + ChunkLimits.soundTime || !old.others.allSatisfy(staying.contains) {
                 old.check.cancel()
@@ -26,10 +26,10 @@ package final class LastCopies: Sendable {
             let check =
                 state?.check
                 ?? Task { await Result.of { () async throws(HoldfastError) in try await self.check(beside: others) } }
-            state = (check, others, .now())
-            return check
+            return (check, exchange(&state, with: (check, others, .now())) == nil)
         }
-        guard let result = await check.value(until: deadline) else { return false }
+        // The first answer comes at once, so the leader knows of the check even if this node crashes.
+        guard !isNew, let result = await check.value(until: deadline) else { return false }
         // An answer counts once, because the objects may be gone before the next attempt to leave.
         guard state.withLock({ $0?.check == check && $0.take() != nil }) else { return false }
         try result.get()

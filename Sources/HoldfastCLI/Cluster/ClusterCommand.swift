@@ -100,7 +100,7 @@ struct StatusVerb: AsyncParsableCommand {
                 options.timeout = min(2, max(0.05, left.inSeconds))
                 let status = try await options.withStore { store in try await store.status() }
                 // A node that relies on the bucket calls itself complete even while it cannot read there.
-                if condition.holds(in: status), await condition == .ready ? true : unavailableVersions() == nil {
+                if condition.holds(in: status), try await condition == .ready ? true : unavailableVersions() == nil {
                     show(status)
                     return
                 }
@@ -119,7 +119,8 @@ struct StatusVerb: AsyncParsableCommand {
             let late = "Not all nodes became \(condition.rawValue) in time. Give a longer --timeout."
             let lost = condition == .complete ? last.lostVersions.map { "Waiting does not help. \($0)" } : nil
             if let reason = last.lackOfQuorum ?? lost { throw HoldfastError(.unavailable, reason) }
-            let unavailable = condition == .complete ? await unavailableVersions() : nil
+            // The wait has failed anyway, and this only looks for a better reason.
+            let unavailable = condition == .complete ? try? await unavailableVersions() : nil
             throw HoldfastError(.unavailable, unavailable ?? late)
         }
         showNothingKnown()
@@ -127,11 +128,16 @@ struct StatusVerb: AsyncParsableCommand {
     }
 
     /// The sentences about versions that cannot be pulled; nil if there are none, or if the cluster does not say.
-    private func unavailableVersions() async -> String? {
+    private func unavailableVersions() async throws -> String? {
         var options = global
-        (options.json, options.timeout) = (true, 2)
-        let overview = try? await options.withStore { store in try await store.overview() }
-        return overview?.conditions.first { $0.id == "version-unavailable" }?.text
+        // A node first waits some seconds for a second site that is silent.
+        (options.json, options.timeout) = (true, 10)
+        do {
+            let overview = try await options.withStore { store in try await store.overview() }
+            return overview.conditions.first { $0.id == "version-unavailable" }?.text
+        } catch let error as HoldfastError where error.code == .incompatible || error.code == .permissionDenied {
+            return nil
+        }
     }
 
     /// The document of a cluster of which no node answered: scripts get one document in every case.
