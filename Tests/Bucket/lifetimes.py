@@ -383,6 +383,9 @@ class Story:
             other.node.kill()
         if not self.send(owner, passing):
             self.take_over(owner)
+        if not owner.partner and owner.site.json("site", "status")["role"] == "primary":
+            # The copy of a primary would keep freed versions for a standby that never comes.
+            owner.site("site", "limit", "--keep-bytes", 1, "--keep-hours", 1)
         self.free(owner, version)
         self.free(owner, passing)
         self.tell("a grace period passes")
