@@ -220,6 +220,34 @@ def the_original_takes_its_place_back(world):
 
 
 @test
+def the_original_forms_no_quorum_with_members_that_missed_its_copy(world):
+    """The two other voters have the write. They dial only the copy, and campaign late."""
+    site = world.site(5)
+    witnesses, absent = site.nodes[:2], site.nodes[2:]
+    site("cluster", "status", "--wait", "complete")
+    for node in absent:
+        node.kill()
+    copy = snapshot(site, absent[-1])
+    try:
+        start(world, copy, "--listen", copy.endpoint, "--join", ",".join(node.endpoint for node in witnesses))
+        eventually("the copy had moved", lambda: said(copy, "has moved to"))
+        site.write("with the copy")
+    finally:
+        copy.kill()
+    for node in witnesses:
+        node.kill()
+        starts = said(node, "ready node=")
+        node.start(site.program, environment={"HOLDFAST_ELECTION_MILLISECONDS": "4000"})
+        eventually(f"{node} was ready", lambda node=node, starts=starts: said(node, "ready node=") > starts)
+    for node in absent:
+        site.start(node)
+    eventually("the original had its vote again", lambda: said(absent[-1], "The log is repaired"))
+    eventually("the list had its address", lambda: listed(site)[5] == absent[-1].endpoint)
+    settled(site)
+    site.holds(site.state)
+
+
+@test
 def a_cluster_that_serve_made_moves_and_logins_follow(world):
     """A lone node moves, then a learner, which still gets its vote, then all. Without --join, a node says so."""
     site = world.site(1)

@@ -23,6 +23,8 @@ internal import Transport
 ///    with this node. So copies that name only each other get no place beside their originals.
 /// 5. A node that takes its place back is an old copy of a disk, so it has no vote until a leader has repaired it. It does
 ///    not wait to be told so: a member that crashed may have forgotten what the successor acknowledged.
+/// 6. After its start, a node takes part in no election until it has had time to ask the voters that run, but do not
+///    dial it. Otherwise it could form a quorum with members that have missed its successor.
 struct Relocation: Sendable {
     let member: Member
     /// Addresses that the operator has named.
@@ -134,8 +136,8 @@ struct Relocation: Sendable {
             }
             return (member.peers.partners, hasHeard)
         }
-        // One member's word takes no node out of a quorum.
-        guard !now.members.isQuorum(partners + [node]) else { return false }
+        // One member's word takes no node out of a quorum, unless it is that member's first word to a node that starts.
+        if now.members.isQuorum(partners + [node]), hasHeard || now.standing == .confirmed { return false }
         // Keeps (5). A member's word counts once for each start, and a node is repaired only once (`Raft+Recall.swift`).
         let withholdsVotes = await member.replica.loop.run { [replica = member.replica] in
             if !hasHeard { replica.take(.displaced) }

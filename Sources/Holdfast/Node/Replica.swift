@@ -177,7 +177,11 @@ final class Replica: @unchecked Sendable {
 
     private func carryOut(_ output: Engine.Output) {
         switch output {
-        case .send(let message): if !peers.send(message) { take(.undelivered(message.to)) }
+        case .send(let message):
+            // Keeps (6) of `Relocation`. Consensus may lose any message.
+            let isVote = message.kind == .requestVote || message.kind == .requestVoteResponse
+            if isVote, peers.awaitsFirstCall(of: raft.confState.voters) { return }
+            if !peers.send(message) { take(.undelivered(message.to)) }
         case .write(let operation): log.submit(operation)
         case .apply(let entries): apply(entries)
         case .answer(let ticket, let answer): self.answer(waiting.take(ticket), answer)
