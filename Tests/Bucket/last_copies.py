@@ -3,7 +3,7 @@
 import os
 import threading
 
-from conditions import seldom
+from conditions import condition, no_condition, seldom
 from harness import node_door
 from homes import QUICK, Home, drop_cache, stored
 from hub_uploads import address, by_hash, commit
@@ -90,16 +90,18 @@ def two_leaving_nodes_do_not_rely_on_each_other(world):
 
 @test
 def a_restart_of_a_leaving_node_does_not_end_its_check(world):
-    """The removal waits for it."""
+    """The removal waits for it, even at another leader."""
     site, home, leaver, other = with_two_holders(world)
     evict(other, 40_000)
     has_begun, may_end = stall(home, *home.largest(1))
-    removal = site.begin("cluster", "remove", leaver.number, "--timeout", 60)
-    eventually("the check had begun", has_begun.is_set)
+    removal = ("cluster", "remove", leaver.number, "--timeout")
+    eventually("the check had begun", lambda: site(*removal, 3, status="failure") and has_begun.is_set())
     leaver.kill()
+    site("cluster", "transfer-leader", other.number)
+    site(*removal, 4, status="failure")
     site.start(leaver)
     may_end.set()
-    removal.end()
+    site(*removal, 60)
     await_end(site, leaver)
     site.holds(site.state)
 
@@ -251,9 +253,11 @@ def the_status_shows_one_object_that_keeps_failing(world):
     """The answer does not say that the object is bad, and all others can be read."""
     site, home = with_version(world, uneven())
     name, = home.largest(1)
-    home.liar.hook = lambda request: "denied" if request.name == name else None
-    site("model", "pull", "m@1", world.path("pulled"), status="failure")
-    seldom("the status named the version", lambda: "m@1" in site("status", status=None).text)
-    home.liar.hook = None
-    site("cluster", "status", "--wait", "complete")
+    for words in (("bucket", "check", "--all"), ("model", "pull", "m@1", world.path("pulled"))):
+        home.liar.hook = lambda request: "denied" if request.name == name else None
+        site(*words, status="failure")
+        condition(site, "bucket-unavailable")
+        site("status", status=2, says="m@1")
+        home.liar.hook = None
+        no_condition(site, "bucket-unavailable")
     site.holds(site.state)

@@ -11,6 +11,10 @@ package final class LastCopies: Sendable {
 
     private let fetcher: Fetcher
     private let state = Mutex<(check: Check, others: [UInt64], asked: NIODeadline)?>(nil)
+    /// When each other member last said that it was checking.
+    private let checking = Mutex<[UInt64: NIODeadline]>([:])
+    /// A member that stops during its check may only be restarting.
+    private static let restartPatience = TimeAmount.seconds(60)
 
     package init(_ chunks: NodeChunks) { fetcher = chunks.fetcher }
 
@@ -34,6 +38,16 @@ package final class LastCopies: Sendable {
         guard state.withLock({ $0?.check == check && $0.take() != nil }) else { return false }
         try result.get()
         return true
+    }
+
+    /// Another member is checking its cache. Every node hears that, because it may be the next leader.
+    package func noteCheck(at member: UInt64) {
+        if fetcher.others.contains(member) { checking.withLock { $0[member] = .now() } }
+    }
+
+    /// Whether another member was checking its cache a moment ago.
+    package func wasChecking(_ member: UInt64) -> Bool {
+        checking.withLock { $0[member] }.map { .now() < $0 + Self.restartPatience } ?? false
     }
 
     /// Ends the check.

@@ -45,7 +45,9 @@ final class BucketLink: BucketPlane {
     func suspect() { state.withLock { $0.isSuspected = true } }
 
     /// Makes the node try the bucket, so that the status shows a fault that lasts.
-    func noteFailure() { state.withLock { ($0.isSuspected, $0.hasFailed) = (true, true) } }
+    func noteFailure(of chunk: ChunkID? = nil) {
+        state.withLock { ($0.isSuspected, $0.hasFailed, $0.failedChunk) = (true, true, chunk ?? $0.failedChunk) }
+    }
 
     /// Whether a read has failed since the last call, and not because of one bad object.
     func takeFailure() -> Bool { state.withLock { exchange(&$0.hasFailed, with: false) } }
@@ -142,8 +144,7 @@ final class BucketLink: BucketPlane {
             case .success(let value): return value
             case .failure(let error) where error.code == .notFound: throw error
             case .failure(let error):
-                if let chunk { state.withLock { $0.failedChunk = chunk } }
-                noteFailure()
+                noteFailure(of: chunk)
                 throw delay?.error(error.message) ?? ChunkFault.bucketFailed(error.message)
             case nil:
                 suspect()

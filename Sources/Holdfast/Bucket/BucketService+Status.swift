@@ -142,6 +142,11 @@ extension BucketService {
             add(
                 .bucketUnavailable, node: own,
                 "Node \(own) cannot read the bucket, so it serves only cached models. \(trouble)")
+        } else if record.trouble.isEmpty, link.trouble == nil, !node.looks.evicted.areReadable {
+            let own = node.commands.node
+            add(
+                .bucketUnavailable, node: own, "Node \(own) reaches the bucket, but cannot read some of its objects.",
+                "holdfast bucket check --all")
         }
         guard node.leads else { return found }
         if !record.trouble.isEmpty {

@@ -184,7 +184,7 @@ extension BucketService: BucketServices {
         // Rows that may be wrong decide nothing about objects.
         guard !node.commands.isQuarantined else { throw .notLeader }
         return try await node.refusing { () throws(HoldfastError) in
-            LeadersBucket(bucket: try await link.open(record), node: node)
+            LeadersBucket(bucket: try await link.open(record), node: node, link: link)
         }
     }
 

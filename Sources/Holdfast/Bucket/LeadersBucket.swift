@@ -9,6 +9,8 @@ struct LeadersBucket: OpenBucket {
 
     let bucket: ChunkBucket
     let node: NodeServices
+    /// Hears of objects that cannot be read. Nil for a place that the cluster does not use yet.
+    var link: BucketLink?
 
     var serverMilliseconds: UInt64? {
         (bucket.vault.store as? S3Store)?.serverSeconds.map { UInt64(clamping: $0) &* 1_000 }
@@ -37,13 +39,19 @@ struct LeadersBucket: OpenBucket {
         do throws(Refusal) {
             return try await node.refusing { () throws(HoldfastError) in try await bucket.row(of: object) }
         } catch {
-            guard error.code == .notFound else { throw error }
-            return nil
+            if error.code == .notFound { return nil }
+            link?.noteFailure(of: object.chunk)
+            throw error
         }
     }
 
     func isReadable(_ row: BucketRow) async throws(Refusal) -> Bool {
-        try await node.refusing { () throws(HoldfastError) in try await bucket.isReadable(row) }
+        do throws(Refusal) {
+            return try await node.refusing { () throws(HoldfastError) in try await bucket.isReadable(row) }
+        } catch {
+            link?.noteFailure(of: row.object.chunk)
+            throw error
+        }
     }
 
     func list(of chunk: ChunkID) async throws(Refusal) -> [ListedObject] {

@@ -10,7 +10,7 @@ enum CopiesRequests {
         on: { .model(.pull, $0.name) })
     /// What does your node have?
     static let node = Request("node.copies", Nothing.self, answers: CopiesReport.self, for: .members)
-    /// You are about to be removed. Is your cache still needed?
+    /// This node is about to be removed. If you are that node: is your cache still needed?
     static let leaving = Request("node.leaving", LeavingQuestion.self, answers: LeavingReport.self, for: .members)
     /// What does your site have?
     static let site = Request("site.copies", Nothing.self, answers: CopiesReport.self, for: .otherSite)
@@ -29,6 +29,10 @@ enum CopiesRequests {
             .task(node) { (_, call) async throws(HoldfastError) in try await call.parts.ownCopies() },
             .task(leaving) { (asked, call) async throws(HoldfastError) in
                 let copies = call.parts.services.looks.lastCopies
+                guard asked.node == call.parts.identity.node else {
+                    copies.noteCheck(at: asked.node)
+                    return LeavingReport(mayDropCache: false)
+                }
                 return LeavingReport(
                     mayDropCache: try await copies.areNeedless(beside: asked.members, by: .now() + .milliseconds(250)))
             },
@@ -40,6 +44,7 @@ enum CopiesRequests {
 }
 
 struct LeavingQuestion: Codable, Sendable {
+    var node: UInt64
     /// As the leader knows them.
     var members: [UInt64]
 }

@@ -1,3 +1,4 @@
+internal import ChunkReplication
 internal import NIOCore
 internal import RaftCore
 internal import ReplicaCore
@@ -62,11 +63,26 @@ extension NodeServices: MemberServices {
     func mayDropCache(_ node: NodeID, beside members: [NodeID], patience: Duration) async throws(ReplicaCore.Refusal)
         -> Bool
     {
-        try await refusing { () throws(HoldfastError) in
-            try await replica.peers.ask(
-                node, CopiesRequests.leaving, LeavingQuestion(members: members), deadline: .now() + TimeAmount(patience)
-            ).mayDropCache
+        let question = LeavingQuestion(node: node, members: members)
+        @Sendable func ask(_ member: NodeID) async throws(ReplicaCore.Refusal) -> Bool {
+            try await refusing { () throws(HoldfastError) in
+                try await replica.peers.ask(
+                    member, CopiesRequests.leaving, question, deadline: .now() + TimeAmount(patience)
+                ).mayDropCache
+            }
         }
+        do throws(ReplicaCore.Refusal) {
+            if try await ask(node) { return true }
+        } catch {
+            guard error.code != .corrupted, looks.lastCopies.wasChecking(node) else { throw error }
+            return false
+        }
+        looks.lastCopies.noteCheck(at: node)
+        await forEach(members.filter { $0 != node && $0 != commands.node }, window: members.count) { member in
+            // A member that misses this hears it with the next question.
+            _ = try? await ask(member)
+        }
+        return false
     }
 
     func askToForget(at node: NodeID, patience: Duration) async throws(ReplicaCore.Refusal) -> LogIndex {
