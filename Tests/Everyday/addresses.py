@@ -219,9 +219,8 @@ def the_original_takes_its_place_back(world):
     site.holds(site.state)
 
 
-@test
-def the_original_forms_no_quorum_with_members_that_missed_its_copy(world):
-    """The two other voters have the write. They dial only the copy, and campaign late."""
+def with_a_missed_copy(world):
+    """Three of five nodes stop. A copy of the last one acknowledges a write with the other two, and all stop."""
     site = world.site(5)
     witnesses, absent = site.nodes[:2], site.nodes[2:]
     site("cluster", "status", "--wait", "complete")
@@ -236,6 +235,29 @@ def the_original_forms_no_quorum_with_members_that_missed_its_copy(world):
         copy.kill()
     for node in witnesses:
         node.kill()
+    return site, witnesses, absent
+
+
+@test
+def the_writes_of_a_copy_that_a_quorum_has_missed_can_be_exported(world):
+    """No node that has them ran during the election. These nodes know only the copy's address."""
+    site, witnesses, absent = with_a_missed_copy(world)
+    for node in absent:
+        site.start(node)
+    place = ("--endpoint", absent[0].endpoint)
+    eventually("the three took writes", lambda: site("key", "put", "later", "x", *place, status=None).status == 0)
+    site.start(witnesses[0])
+    file = world.path("orphans")
+    eventually("the export worked", lambda: (
+        site("cluster", "orphans", "export", 1, file, *place, status=None).status == 0))
+    expect("with the copy" in file.read_text(), file.read_text())
+
+
+@test
+def the_original_forms_no_quorum_with_members_that_missed_its_copy(world):
+    """The two other voters have the write. They dial only the copy, and campaign late."""
+    site, witnesses, absent = with_a_missed_copy(world)
+    for node in witnesses:
         starts = said(node, "ready node=")
         node.start(site.program, environment={"HOLDFAST_ELECTION_MILLISECONDS": "4000"})
         eventually(f"{node} was ready", lambda node=node, starts=starts: said(node, "ready node=") > starts)

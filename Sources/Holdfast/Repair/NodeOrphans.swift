@@ -1,3 +1,4 @@
+internal import Transport
 internal import ChunkReplication
 internal import Logging
 internal import NIOCore
@@ -161,6 +162,7 @@ final class NodeOrphans: Sendable {
         let own = state.now.applied
         let last = EntryID(term: own.term, index: own.index)
         let members = state.now.members
+        await useAddressesOfLeader()
         var ballot = HistoryBallot(on: node, members: members)
         for other in members.everyone where other != node {
             guard let position = await position(of: other, at: own.index, own.revision) else { continue }
@@ -181,6 +183,19 @@ final class NodeOrphans: Sendable {
                     + "without it",
                 milliseconds: WallClock.milliseconds, revision: common))
         return ballot.verdict
+    }
+
+    /// The move of a member may be among the writes that the others lack. It then answers only where they know it.
+    private func useAddressesOfLeader() async {
+        let leader = state.now.leadership.leader
+        guard leader != noNode, leader != node,
+            case .success(let report) = await ask(leader, ClusterRequests.members, Nothing())
+        else { return }
+        await onLoop { [peers] _ in
+            for member in report.addresses {
+                if let endpoint = Endpoint(member.endpoint) { peers.follow(member.node, to: endpoint) }
+            }
+        }
     }
 
     private func part(_ mark: RepairMark) async {
