@@ -81,7 +81,7 @@ struct Restoration: Sendable {
             let first = found.published.filter { lacking.contains($0.label) }.map(\.revision).min() ?? 0
             let older =
                 first > plan.base.revision
-                ? " Or restore the newest moment that has all its models: --revision \(first - 1)"
+                ? " Or go back to the moment before the first lacking version came: --revision \(first - 1)"
                 : plan.base.lacking.isEmpty
                     ? " Or name backup \(plan.base.id), which is older."
                     : " Or name a backup that is not incomplete, from: holdfast backup list"

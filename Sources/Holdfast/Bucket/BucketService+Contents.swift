@@ -9,6 +9,16 @@ extension BucketService {
     /// freed.
     func check(readsAll: Bool) async throws(HoldfastError) -> BucketCheck {
         let record = try await currentRecord()
+        do throws(HoldfastError) {
+            return try await check(record, readsAll: readsAll)
+        } catch {
+            // A clone may find out only now that another cluster writes.
+            guard record.isOwn, node.state.bucket?.isOwn == false else { throw error }
+            return try await check(try await currentRecord(), readsAll: readsAll)
+        }
+    }
+
+    private func check(_ record: BucketRecord, readsAll: Bool) async throws(HoldfastError) -> BucketCheck {
         let findings = try await node.answering { () throws(ReplicaCore.Refusal) in
             do throws(ReplicaCore.Refusal) {
                 var findings = try await keeper.list(record)
@@ -44,6 +54,9 @@ extension BucketService {
                 return "\(version.name) is erased." + (backups.isEmpty ? "" : " These backups lack it now: \(backups).")
             }
         check.findings? += swept.repaired.map { "WARNING: The record of \($0) was damaged. It is repaired." }
+        if let trouble = node.state.bucket?.trouble, !trouble.isEmpty {
+            check.findings?.append("WARNING: The leader's last attempt to store chunks has failed. \(trouble)")
+        }
         return check
     }
 

@@ -161,7 +161,7 @@ extension BucketService {
             add(
                 .bucketDamaged,
                 "Objects in the bucket are missing, damaged or archived: \(record.doubted). The leader stores again what "
-                    + "a node or the other site has.")
+                    + "a node, the other site or a backup has.")
         }
         if record.isLeaving {
             add(.bucketLeaving, "The cluster is leaving its bucket. Every node fetches all models.")

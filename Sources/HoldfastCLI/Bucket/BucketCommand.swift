@@ -127,8 +127,8 @@ struct BucketCommand: AsyncParsableCommand {
                         found.badObjects == 0
                             ? (found.findings?.contains { $0.hasPrefix("WARNING") } == true
                                 ? "No object is bad." : "Nothing is wrong.")
-                            : "FAILED: Missing, damaged or archived: \(found.badObjects). The leader stores again what a node "
-                                + "or the other site has. See what is left with: holdfast status",
+                            : "FAILED: Missing, damaged or archived: \(found.badObjects). The leader stores again what a node, "
+                                + "the other site or a backup has. See what is left with: holdfast status",
                     ] + (found.findings ?? []))
             }
             if found.badObjects > 0 { throw ExitCode(ExitStatus.failed) }
