@@ -219,6 +219,29 @@ def the_original_takes_its_place_back(world):
     site.holds(site.state)
 
 
+@test
+def the_original_does_not_vote_while_a_member_is_connected_to_its_copy(world):
+    """The copy is frozen. The third node has missed the copy's write."""
+    site = world.site(3)
+    witness, other, original = site.nodes
+    site("cluster", "status", "--wait", "complete")
+    for node in (other, original):
+        node.kill()
+    copy = snapshot(site, original)
+    try:
+        start(world, copy, "--listen", copy.endpoint, "--join", witness.endpoint)
+        eventually("the copy had moved", lambda: said(copy, "has moved to"))
+        site.write("with the copy")
+        copy.process.send_signal(signal.SIGSTOP)
+        for node in (original, other):
+            site.start(node)
+        eventually("the write was there", lambda: site("key", "get", "with the copy", status=None).status == 0)
+    finally:
+        copy.kill()
+        original.kill()
+    site.holds(site.state)
+
+
 def with_a_missed_copy(world):
     """Three of five nodes stop. A copy of the last one acknowledges a write with the other two, and all stop."""
     site = world.site(5)

@@ -23,8 +23,8 @@ internal import Transport
 ///    with this node. So copies that name only each other get no place beside their originals.
 /// 5. A node that takes its place back is an old copy of a disk, so it has no vote until a leader has repaired it. It does
 ///    not wait to be told so: a member that crashed may have forgotten what the successor acknowledged.
-/// 6. After its start, a node takes part in no election until it has had time to ask the voters that run, but do not
-///    dial it. Otherwise it could form a quorum with members that have missed its successor.
+/// 6. After its start, a node takes part in no election until it has asked its `Witnesses`. Otherwise it could form a
+///    quorum with members that have missed its successor.
 struct Relocation: Sendable {
     let member: Member
     /// Addresses that the operator has named.
@@ -75,6 +75,7 @@ struct Relocation: Sendable {
             if isCleared, old != nil, displaced == nil { await record() }
             guard await member.services.sleeps(isCleared && old != nil ? Self.movingPause : Self.pause) else { return }
             if isCleared || old == nil, try await beginsReturn(after: await tellThoseWhoLag()) { isCleared = false }
+            await member.replica.loop.run { [peers = member.peers] in peers.witnesses.endRound() }  // Keeps (6).
         }
     }
 

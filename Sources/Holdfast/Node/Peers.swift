@@ -72,10 +72,7 @@ final class Peers: @unchecked Sendable {
     private var isHeld: Bool
     /// The nodes that have a consensus connection to this one.
     private var callers: Set<NodeID> = []
-    /// Until when this node waits for the first call of each node that it has reached.
-    private var firstCallDue: [NodeID: NIODeadline] = [:]
-    /// Long enough for `Relocation` to ask a member twice why it does not call.
-    private static let firstCallPatience = TimeAmount.seconds(5)
+    var witnesses = Witnesses()
 
     init(
         members: [NodeID: Endpoint], self id: NodeID, loops: ClientLoops, settings: TransportSettings,
@@ -188,18 +185,12 @@ final class Peers: @unchecked Sendable {
 
     /// Notes which process a link leads to; nil for none.
     fileprivate func reached(_ node: NodeID, _ peer: PeerIdentity?) {
-        if peer != nil, firstCallDue[node] == nil { firstCallDue[node] = .now() + Self.firstCallPatience }
+        if peer != nil { witnesses.expect(node) }
         introduction.rules.state.update { $0.reached[node] = peer?.endpoint }
     }
 
     /// The members that this node has reached, and that have not dialled it.
     var unaware: [NodeID] { connected.subtracting(callers).sorted() }
-
-    /// Whether one of these runs, but has not dialled this node since its start. It may dial a copy that has got this
-    /// node's place, so this node cannot hear what it remembers.
-    func awaitsFirstCall(of voters: [NodeID]) -> Bool {
-        unaware.contains { voters.contains($0) && .now() < firstCallDue[$0] ?? .distantPast }
-    }
 
     /// The members that this node has reached, and that dial it too.
     var partners: [NodeID] { connected.intersection(callers).sorted() }
@@ -215,7 +206,6 @@ final class Peers: @unchecked Sendable {
         let peer = accepted.peer
         let node = peer.nodeID
         callers.insert(node)
-        firstCallDue[node] = .distantPast
         if let known = peers[node] {
             // Each process has its own certificate. With another one, the link may lead to a process that has ended.
             let isSame = known.link.connection?.peerChain.first == accepted.peerChain.first
@@ -456,6 +446,7 @@ final class PeerEvents: LinkHandler {
         onRefusal(node, code, sentence, refusals.isNews(node, sentence, now: .now()))
         // A member may not have noticed yet that the machine at the old address is gone.
         guard proof.node == node, code != .runsElsewhere || !replica.state.now.isMoving else { return }
+        if code == .runsElsewhere { peers.witnesses.expect(node) }
         if dismissals.refused(by: node, code, of: replica.raft.id, members: members()) { onDismissal(code, sentence) }
     }
 

@@ -180,7 +180,7 @@ final class Replica: @unchecked Sendable {
         case .send(let message):
             // Keeps (6) of `Relocation`. Consensus may lose any message.
             let isVote = message.kind == .requestVote || message.kind == .requestVoteResponse
-            if isVote, peers.awaitsFirstCall(of: raft.confState.voters) { return }
+            if isVote, peers.witnesses.areAwaited(among: raft.confState.voters) { return }
             if !peers.send(message) { take(.undelivered(message.to)) }
         case .write(let operation): log.submit(operation)
         case .apply(let entries): apply(entries)

@@ -74,6 +74,7 @@ final class Recollection: @unchecked Sendable {
     func heard(_ message: MemoryMessage, from node: NodeID) {
         switch message {
         case .remembered(let remembered, let term, let holdsOrphans):
+            peers.witnesses.hear(node)
             replica.memory.note(node, holdsOrphans: holdsOrphans)
             replica.take(.recalled(remembered, by: node, in: term))
         case .acknowledged(let acknowledged): replica.take(.acknowledged(acknowledged, saidBy: node))
