@@ -1,6 +1,7 @@
 """No success rests on an object that nobody has read."""
 
 import os
+import subprocess
 import threading
 
 from conditions import condition, no_condition, seldom
@@ -103,6 +104,45 @@ def a_restart_of_a_leaving_node_does_not_end_its_check(world):
     may_end.set()
     site(*removal, 60)
     await_end(site, leaver)
+    site.holds(site.state)
+
+
+@test
+def the_disk_of_a_node_that_left_unchecked_repairs_the_bucket(world):
+    """The steps of ReplaceNode.md."""
+    site, _, leaver, other = with_two_holders(world)
+    evict(other, 40_000)
+    leaver.kill()
+    site.nodes.remove(leaver)
+    site("cluster", "remove", leaver.number, "--timeout", 60, says="bucket check --all")
+    site("bucket", "check", "--all", status="failure")
+    other.kill()
+    subprocess.run(["cp", "-an", leaver.directory / "chunks", other.directory], check=True)
+    site.start(other)
+    stored(site)
+    site.holds(site.state)
+
+
+@test
+def a_put_to_the_old_address_does_not_count_for_the_new_one(world):
+    """It ends after the move."""
+    site, home = with_version(world, uneven(), is_cold=False)
+    has_begun, may_end = threading.Event(), threading.Event()
+
+    def hook(request):
+        if request.method == "PUT" and request.name.startswith("home/chunks/"):
+            has_begun.set()
+            may_end.wait(50)
+    home.liar.hook = hook
+    site.publish("n@1", files=1)
+    eventually("a put had arrived", has_begun.is_set)
+    with home.liar.lock:
+        home.liar.change({name.replace("home/", "new/", 1): data
+                          for name, data in home.liar.objects.items() if "holds/" not in name})
+    site("bucket", "set", home.liar.url("new"))
+    may_end.set()
+    stored(site)
+    drop_cache(site, site.nodes[0])
     site.holds(site.state)
 
 

@@ -11,10 +11,12 @@ package final class LastCopies: Sendable {
 
     private let fetcher: Fetcher
     private let state = Mutex<(check: Check, others: [UInt64], asked: NIODeadline)?>(nil)
-    /// When each other member last said that it was checking.
+    /// Until when each other member may be silent before it leaves unchecked.
     private let checking = Mutex<[UInt64: NIODeadline]>([:])
     /// A member that stops during its check may only be restarting.
     private static let restartPatience = TimeAmount.seconds(60)
+    /// One that is still connected may only be stalled.
+    private static let stallPatience = TimeAmount.seconds(10)
 
     package init(_ chunks: NodeChunks) { fetcher = chunks.fetcher }
 
@@ -42,12 +44,17 @@ package final class LastCopies: Sendable {
 
     /// Another member is checking its cache. Every node hears that, because it may be the next leader.
     package func noteCheck(at member: UInt64) {
-        if fetcher.others.contains(member) { checking.withLock { $0[member] = .now() } }
+        if fetcher.others.contains(member) { checking.withLock { $0[member] = .now() + Self.restartPatience } }
     }
 
-    /// Whether another member was checking its cache a moment ago.
-    package func wasChecking(_ member: UInt64) -> Bool {
-        checking.withLock { $0[member] }.map { .now() < $0 + Self.restartPatience } ?? false
+    /// Whether to wait for another member that has not answered.
+    package func mayReturn(_ member: UInt64, isConnected: Bool) -> Bool {
+        checking.withLock { ends in
+            if isConnected, .now() > (ends[member] ?? .distantPast) + Self.restartPatience {
+                ends[member] = .now() + Self.stallPatience
+            }
+            return .now() < ends[member] ?? .distantPast
+        }
     }
 
     /// Ends the check.

@@ -15,7 +15,7 @@ final class BucketLink: BucketPlane {
         var trouble: (reason: String, delay: BucketDelay?)?
         var isSuspected = true
         var hasFailed = false
-        var failedChunk: ChunkID?
+        var failedChunks: [ChunkID] = []
         /// When a probe was last answered, and how long that took.
         var answered = (end: NIODeadline.distantPast, time: TimeAmount.zero)
     }
@@ -46,14 +46,21 @@ final class BucketLink: BucketPlane {
 
     /// Makes the node try the bucket, so that the status shows a fault that lasts.
     func noteFailure(of chunk: ChunkID? = nil) {
-        state.withLock { ($0.isSuspected, $0.hasFailed, $0.failedChunk) = (true, true, chunk ?? $0.failedChunk) }
+        state.withLock { state in
+            (state.isSuspected, state.hasFailed) = (true, true)
+            guard let chunk, !state.failedChunks.contains(chunk), state.failedChunks.count < ChunkLimits.trialsMax
+            else { return }
+            state.failedChunks.append(chunk)
+        }
     }
 
     /// Whether a read has failed since the last call, and not because of one bad object.
     func takeFailure() -> Bool { state.withLock { exchange(&$0.hasFailed, with: false) } }
 
-    /// The chunk of the last such read.
-    var failedChunk: ChunkID? { state.withLock { $0.failedChunk } }
+    /// The chunks of the first such reads, until `forgetFailure`.
+    var failedChunks: [ChunkID] { state.withLock { $0.failedChunks } }
+
+    func forgetFailure(of chunk: ChunkID) { state.withLock { $0.failedChunks.removeAll { $0 == chunk } } }
 
     /// The bucket of a record, for background work; nil while this node lacks its key.
     func opened(_ record: BucketRecord) async throws(HoldfastError) -> ChunkBucket? {

@@ -60,7 +60,11 @@ final class EvictedVersions: Sendable {
         var hasFailed = true
         defer { isRefused.withLock { $0 = hasFailed } }
         // A sample alone would miss the one object that keeps failing.
-        for case let chunk? in [link.failedChunk, sample?.absent] { _ = try await chunks.inspect(chunk) }
+        for chunk in link.failedChunks {
+            _ = try await chunks.inspect(chunk)
+            link.forgetFailure(of: chunk)
+        }
+        if let sample { _ = try await chunks.inspect(sample.absent) }
         hasFailed = false
     }
 

@@ -74,7 +74,9 @@ extension NodeServices: MemberServices {
         do throws(ReplicaCore.Refusal) {
             if try await ask(node) { return true }
         } catch {
-            guard error.code != .corrupted, looks.lastCopies.wasChecking(node) else { throw error }
+            guard error.code != .corrupted, error.code != .incompatible,
+                looks.lastCopies.mayReturn(node, isConnected: member.now.reached[node] != nil)
+            else { throw error }
             return false
         }
         looks.lastCopies.noteCheck(at: node)

@@ -158,6 +158,7 @@ struct RemoveVerb: AsyncParsableCommand {
     func run() async throws {
         let members = try await global.withStore { store in try await store.removeMember(node) }
         global.show(members, "Node \(node) was removed.")
+        await global.adviseOnDisk(of: node)
     }
 }
 
@@ -191,5 +192,21 @@ struct ReplaceVerb: AsyncParsableCommand {
             try await store.replaceMember(old, with: new.id, endpoint: address)
         }
         global.show(members, "Node \(new.id) has taken the place of node \(old).")
+        await global.adviseOnDisk(of: old)
+    }
+}
+
+extension GlobalOptions {
+    /// A node that does not answer leaves without comparing its cache with the bucket.
+    fileprivate func adviseOnDisk(of removed: UInt64) async {
+        var options = self
+        (options.json, options.timeout) = (true, 2)
+        // The change is done, so a failure here must not fail the command. The only address may be the removed node's.
+        guard !json, (try? await options.withStore { store in try await store.bucketStatus() }) != nil else { return }
+        StandardError.text(
+            """
+            If node \(removed) was down meanwhile, its disk may have the last copy of a damaged object. Before you erase it:
+              holdfast bucket check --all
+            """)
     }
 }

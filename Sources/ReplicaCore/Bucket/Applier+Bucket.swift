@@ -59,6 +59,11 @@ extension Applier {
                 try dropMarks(before: record, &group)
             }
             if url != record.url { askForListing(&record) }
+            if url != record.url, claim == nil, featureVersion >= FeatureVersion.fifth {
+                // Objects and records that are on their way to the old address must not count for the new one.
+                record.generation += 1
+                record.losses += 1
+            }
             (record.url, record.secrets, record.isLeaving) = (url, secrets, false)
             record.hurries += 1
             group.action = AuditAction(isTakeOver ? "bucket.take-over" : "bucket.set", url)
@@ -165,7 +170,9 @@ extension Applier {
         group.overlay.settle()
         // Keeps (2).
         guard try record.mark(of: row.object, in: group.overlay)?.isPending == true else { return }
-        guard try take(row, into: &record, &group) else { return try mark(row, in: record, &group) }
+        guard row.object.generation == record.generation, try take(row, into: &record, &group) else {
+            return try mark(row, in: record, &group)
+        }
         try changeMark(of: row.object, in: record, &group) { mark, _ in mark = nil }
     }
 

@@ -13,8 +13,6 @@ package struct Reconfiguration<Node: MemberServices>: Sendable {
     private var looks: [NodeID: (isComplete: Bool, until: UInt64)] = [:]
     /// When the leader first asked each member that has not answered yet. A slow look then counts for the next question.
     private var askedAt: [NodeID: UInt64] = [:]
-    /// The leaving members that have begun to check their caches. This change waits for them through a restart.
-    private var checking: Set<NodeID> = []
 
     /// How long a member may be silent before a change that needs it is refused.
     private let silencePatience = Duration.seconds(3)
@@ -97,7 +95,7 @@ package struct Reconfiguration<Node: MemberServices>: Sendable {
     }
 
     /// Why a running member cannot take its cache away yet; nil if this change removes no such member.
-    private mutating func needOfCache(before change: ConfigurationChange, among members: Members, since began: UInt64)
+    private func needOfCache(before change: ConfigurationChange, among members: Members, since began: UInt64)
         async throws(Refusal) -> String?
     {
         guard node.state.bucket != nil, let leaver = change.steps.first(where: { $0 == .init(.remove, $0.node) })?.node
@@ -105,7 +103,6 @@ package struct Reconfiguration<Node: MemberServices>: Sendable {
         var mayLeave: Bool?
         do throws(Refusal) {
             mayLeave = try await node.mayDropCache(leaver, beside: members.everyone, patience: .seconds(1))
-            checking.insert(leaver)
         } catch {
             node.log(.debug, "A leaving node has not checked its cache.", ["reason": error.message])
             // An older release cannot tell, and neither can a node with a damaged disk.
@@ -113,7 +110,7 @@ package struct Reconfiguration<Node: MemberServices>: Sendable {
         }
         // Another change may have come first, so that the plan and the answer are both out of date.
         let now = try await view(needed: 0, since: began)
-        let isDown = !now.answering.contains(leaver) && !checking.contains(leaver)
+        let isDown = !now.answering.contains(leaver)
         if mayLeave ?? isDown, now.members == members, !now.isChanging { return nil }
         return
             "Node \(leaver) may have the last copy of a model, and is comparing its cache with the bucket. Repeat the "
