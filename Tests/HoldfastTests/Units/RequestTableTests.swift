@@ -186,6 +186,7 @@ import Testing
             #"{"evicted":[2],"hasBucketKey":true,"lacking":[1],"lookedMilliseconds":5,"readsBucket":false,"through":3}"#
         return [
             try same(CopiesRequests.node, "{}", report), try same(CopiesRequests.site, "{}", report),
+            try same(CopiesRequests.leaving, #"{"members":[1,2],"node":1}"#, #"{"mayDropCache":true}"#),
             try same(
                 CopiesRequests.version, #"{"name":"m","revision":3,"version":"1"}"#,
                 #"{"isAvailable":true,"isOnDisk":true,"places":[{"kind":"node","name":"1","state":"whole","verifiedMilliseconds":5}]}"#
