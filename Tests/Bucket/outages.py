@@ -30,8 +30,9 @@ def an_outage_stops_only_reads_of_evicted_models(world):
         expect(site.pull("hot@prod") == hot and site.pull(f"new@{number}") == new, "a cached model has other bytes")
         condition(site, "bucket-unavailable", says=cause)
         same((status(site)["badObjects"], site.condition("version-lost")), (0, None), "the losses are")
-        site("cluster", "status", "--wait", "complete")
+        eventually("every node was complete", lambda: all(node["complete"] for node in site.status()["nodes"]))
         home.liar.hook = None
+        site("cluster", "status", "--wait", "complete")
         stored(site)
         within(site, limit)
     no_condition(site, "bucket-unavailable")
