@@ -40,6 +40,12 @@ def move(site, moves):
 def listed(site): return {member["id"]: member["endpoint"] for member in site.json("cluster", "members")["members"]}
 
 
+def await_listed(site, node):
+    """Waits out an election, during which the command fails."""
+    eventually(f"the list had the address of {node}", lambda: (
+        (shown := site("cluster", "members", status=None)).status == 0 and node.endpoint in shown.text))
+
+
 def settled(site):
     """All nodes answer, and the list of members has their addresses."""
     site("cluster", "status", "--wait", "ready")
@@ -230,7 +236,7 @@ def the_original_does_not_vote_while_a_member_is_connected_to_its_copy(world):
     copy = snapshot(site, original)
     try:
         start(world, copy, "--listen", copy.endpoint, "--join", witness.endpoint)
-        eventually("the copy had moved", lambda: said(copy, "has moved to"))
+        await_listed(site, copy)
         site.write("with the copy")
         copy.process.send_signal(signal.SIGSTOP)
         for node in (original, other):
@@ -252,7 +258,7 @@ def with_a_missed_copy(world):
     copy = snapshot(site, absent[-1])
     try:
         start(world, copy, "--listen", copy.endpoint, "--join", ",".join(node.endpoint for node in witnesses))
-        eventually("the copy had moved", lambda: said(copy, "has moved to"))
+        await_listed(site, copy)
         site.write("with the copy")
     finally:
         copy.kill()
@@ -267,12 +273,16 @@ def the_writes_of_a_copy_that_a_quorum_has_missed_can_be_exported(world):
     site, witnesses, absent = with_a_missed_copy(world)
     for node in absent:
         site.start(node)
-    place = ("--endpoint", absent[0].endpoint)
+    place = ("--endpoint", absent[0].endpoint, "--timeout", 5)
     eventually("the three took writes", lambda: site("key", "put", "later", "x", *place, status=None).status == 0)
     site.start(witnesses[0])
     file = world.path("orphans")
-    eventually("the export worked", lambda: (
-        site("cluster", "orphans", "export", 1, file, *place, status=None).status == 0))
+
+    def export():
+        # As the guarantee says, another node than the original must lead.
+        site("cluster", "transfer-leader", absent[0].number, *place, status=None)
+        return site("cluster", "orphans", "export", 1, file, *place, status=None).status == 0
+    eventually("the export worked", export)
     expect("with the copy" in file.read_text(), file.read_text())
 
 
@@ -287,7 +297,7 @@ def the_original_forms_no_quorum_with_members_that_missed_its_copy(world):
     for node in absent:
         site.start(node)
     eventually("the original had its vote again", lambda: said(absent[-1], "The log is repaired"))
-    eventually("the list had its address", lambda: listed(site)[5] == absent[-1].endpoint)
+    await_listed(site, absent[-1])
     settled(site)
     site.holds(site.state)
 

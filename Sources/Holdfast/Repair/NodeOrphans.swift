@@ -162,13 +162,16 @@ final class NodeOrphans: Sendable {
         let own = state.now.applied
         let last = EntryID(term: own.term, index: own.index)
         let members = state.now.members
-        await useAddressesOfLeader()
+        var dissenter: NodeID?
         var ballot = HistoryBallot(on: node, members: members)
         for other in members.everyone where other != node {
             guard let position = await position(of: other, at: own.index, own.revision) else { continue }
             let there = await onLoop { $0.raft.term(at: position.committed.index) }
-            if let holds = position.holds(last, hash: own.feedHash, there: there) { ballot.add(holds: holds, other) }
+            guard let holds = position.holds(last, hash: own.feedHash, there: there) else { continue }
+            ballot.add(holds: holds, other)
+            if !holds { dissenter = other }
         }
+        if ballot.verdict == .unknown, let dissenter { await useAddresses(of: dissenter) }
         // Keeps (1).
         guard case .parted(let lacking) = ballot.verdict, let other = lacking.first else {
             logger.notice(
@@ -186,11 +189,8 @@ final class NodeOrphans: Sendable {
     }
 
     /// The move of a member may be among the writes that the others lack. It then answers only where they know it.
-    private func useAddressesOfLeader() async {
-        let leader = state.now.leadership.leader
-        guard leader != noNode, leader != node,
-            case .success(let report) = await ask(leader, ClusterRequests.members, Nothing())
-        else { return }
+    private func useAddresses(of other: NodeID) async {
+        guard case .success(let report) = await ask(other, ClusterRequests.members, Nothing()) else { return }
         await onLoop { [peers] _ in
             for member in report.addresses {
                 if let endpoint = Endpoint(member.endpoint) { peers.follow(member.node, to: endpoint) }
