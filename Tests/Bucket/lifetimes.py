@@ -267,6 +267,9 @@ class Story:
     def arrive(self, life):
         """A cluster from the past may have losses, which are judged before it does anything."""
         self.await_holds([life])
+        if life.site.json("site", "status")["role"] == "primary":
+            # The copy of a primary would keep freed versions for a standby that never comes.
+            life.site("site", "limit", "--keep-bytes", 1, "--keep-hours", 1)
         for version in list(life.versions):
             if self.chunks[version] - self.ledger.at_hand(life):
                 self.pull(life, version)
@@ -383,9 +386,6 @@ class Story:
             other.node.kill()
         if not self.send(owner, passing):
             self.take_over(owner)
-        if not owner.partner and owner.site.json("site", "status")["role"] == "primary":
-            # The copy of a primary would keep freed versions for a standby that never comes.
-            owner.site("site", "limit", "--keep-bytes", 1, "--keep-hours", 1)
         self.free(owner, version)
         self.free(owner, passing)
         self.tell("a grace period passes")

@@ -25,9 +25,8 @@ struct KeptSeedsTests {
     @Test(
         "a cluster with a bucket that dies without a rule for deleting lives with it",
         arguments: [
-            (1, "bucket-deletes-what-has-a-row, bucket-owned-by-a-copy"),
-            (3, "bucket-forgets-what-is-named"),
-            (13, "bucket-ignores-holds"),
+            (1, "bucket-deletes-what-has-a-row, bucket-forgets-what-is-named, bucket-owned-by-a-copy"),
+            (14, "bucket-ignores-holds"),
             (215, "bucket-name-used-twice"),
         ] as [(UInt64, String)])
     func keptBucket(_ seed: UInt64, _ mutations: String) {
