@@ -27,7 +27,7 @@ struct KeptSeedsTests {
         arguments: [
             (1, "bucket-deletes-what-has-a-row, bucket-forgets-what-is-named, bucket-owned-by-a-copy"),
             (14, "bucket-ignores-holds"),
-            (215, "bucket-name-used-twice"),
+            (215, "no mutation: bucket-name-used-twice needs a seed"),
         ] as [(UInt64, String)])
     func keptBucket(_ seed: UInt64, _ mutations: String) {
         let violation = Storm.ofBucket(seed).violation

@@ -47,7 +47,7 @@ package final class LastCopies: Sendable {
         if fetcher.others.contains(member) { checking.withLock { $0[member] = .now() + Self.restartPatience } }
     }
 
-    /// Whether to wait for another member that has not answered.
+    /// Whether the removal of a silent member must wait, because that member may soon answer again.
     package func mayReturn(_ member: UInt64, isConnected: Bool) -> Bool {
         checking.withLock { ends in
             if isConnected, .now() > (ends[member] ?? .distantPast) + Self.restartPatience {

@@ -81,7 +81,7 @@ extension NodeServices: MemberServices {
         }
         looks.lastCopies.noteCheck(at: node)
         await forEach(members.filter { $0 != node && $0 != commands.node }, window: members.count) { member in
-            // A member that misses this hears it with the next question.
+            // A failure can be ignored, because the leader repeats this notice while the check runs.
             _ = try? await ask(member)
         }
         return false

@@ -108,7 +108,7 @@ package struct Reconfiguration<Node: MemberServices>: Sendable {
             // An older release cannot tell, and neither can a node with a damaged disk.
             if error.code == .incompatible || error.code == .corrupted { mayLeave = true }
         }
-        // Another change may have come first, so that the plan and the answer are both out of date.
+        // If the members have changed during the question, the leader must plan and ask again.
         let now = try await view(needed: 0, since: began)
         let isDown = !now.answering.contains(leaver)
         if mayLeave ?? isDown, now.members == members, !now.isChanging { return nil }

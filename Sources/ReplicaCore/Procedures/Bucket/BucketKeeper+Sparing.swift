@@ -103,7 +103,7 @@ extension BucketKeeper {
         for key in sweep.heldVersions { sweep.versions[key]?.isHeld = true }
     }
 
-    /// The holds of other clusters. It waits until the bucket shows this leader's hold, and no former leader's.
+    /// Returns the holds of other clusters. First it waits until this cluster's only hold is that of its leader.
     private func settledHolds(in bucket: any OpenBucket, _ record: BucketRecord) async throws(Refusal) -> (
         others: [(id: UInt64, hold: BucketHold)], ledger: BucketLedger
     ) {
