@@ -162,6 +162,14 @@ extension Applier {
         return true
     }
 
+    /// No node that relies on the bucket is complete until the leader has listed it.
+    mutating func askForListing(_ group: inout ApplyGroup) {
+        guard var record = bucket, !record.isLeaving, record.objects > 0 else { return }
+        askForListing(&record)
+        bucket = record
+        group.overlay.put(RowKey.bucket, record.encoded())
+    }
+
     private func askForListing(_ record: inout BucketRecord) {
         if featureVersion >= FeatureVersion.fifth { record.listedAt = 0 }
     }

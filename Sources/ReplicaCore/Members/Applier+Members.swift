@@ -98,6 +98,8 @@ extension Applier {
             roster.set(record)
             completeness.removeAll { $0.node == node }
             group.overlay.delete(RowKey.completeness(node))
+            // The member may have been down, and its disk may have the last copy of an object that the bucket has lost.
+            askForListing(&group)
         }
         roster.index = group.index
         members = changed
