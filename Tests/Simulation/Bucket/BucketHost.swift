@@ -87,6 +87,9 @@ struct BucketHost<Node: Services>: BucketServices, @unchecked Sendable {
         func store(_ object: BucketObject, from source: BucketObject?) async throws(Refusal) -> BucketRow? {
             if let source, try await row(of: source) == nil { return nil }
             if source == nil, try host.obtainable([object.chunk]).isEmpty { return nil }
+            if !bucket.places[url, default: SimulatedBucket.Place()].everPut.insert(object).inserted {
+                node.world.fail("the name \(name(of: object)) is used twice, so a late deletion could hit it")
+            }
             try await change("puts \(name(of: object))") { $0.objects[SimulatedBucket.name(of: object)] = object }
             guard let row = try await row(of: object) else {
                 throw Refusal(.unavailable, "the bucket did not keep an object")

@@ -6,6 +6,7 @@ final class SimulatedBucket {
     /// One prefix. A cluster that has left its bucket gets a new one.
     struct Place {
         var objects: [String: BucketObject] = [:]
+        var everPut: Set<BucketObject> = []
         var claims: [String: BucketClaim] = [:]
         var documents: [String: [UInt8]] = [:]
         /// When the cluster has renewed its hold.
