@@ -124,6 +124,19 @@ def the_disk_of_a_node_that_left_unchecked_repairs_the_bucket(world):
 
 
 @test
+def no_wait_ends_as_complete_after_a_node_was_down_and_left_with_the_last_copy(world):
+    """The operator erases the old disk when this wait ends."""
+    site, home, leaver, other = with_two_holders(world)
+    evict(other, 40_000)
+    leaver.kill()
+    site.nodes.remove(leaver)
+    home.liar.change(dict.fromkeys(home.largest(1)))
+    site("cluster", "remove", leaver.number, "--timeout", 60)
+    site("cluster", "status", "--wait", "complete", "--timeout", 3, status=69)
+    seldom("the status named the version", lambda: "m@1" in site("status", status=None).text)
+
+
+@test
 def a_put_to_the_old_address_does_not_count_for_the_new_one(world):
     """It ends after the move."""
     site, home = with_version(world, uneven(), is_cold=False)
@@ -240,9 +253,7 @@ def a_restore_refuses_an_undeleted_version_that_its_backup_could_not_read(world)
         "backup", "restore", "--data", world.path("restored"), *place.options, status=None).status == 0)
 
 
-@test
-def a_standby_finds_lost_objects_before_a_switchover(world):
-    """It fetches them again, so it needs the former primary no longer."""
+def with_cold_standby(world):
     primary, standby = world.site(), world.site(settings=QUICK)
     home = Home(standby)
     follow(standby, primary)
@@ -250,11 +261,36 @@ def a_standby_finds_lost_objects_before_a_switchover(world):
     await_standby(primary, standby)
     stored(standby)
     drop_cache(standby, standby.nodes[0])
-    home.liar.change(dict.fromkeys(home.largest(3)))
+    return primary, standby, home
+
+
+def switch_for_good(primary, standby):
     seldom("the sites switched over", lambda: primary("site", "switchover", status=None).status == 0)
     primary.nodes[0].kill()
     standby.token = primary.token
     standby.holds(primary.state)
+
+
+@test
+def a_standby_finds_lost_objects_before_a_switchover(world):
+    """It has just started. It fetches them again, so it needs the former primary no longer."""
+    primary, standby, home = with_cold_standby(world)
+    home.liar.change(dict.fromkeys(home.largest(3)))
+    switch_for_good(primary, standby)
+
+
+@test
+def a_switchover_needs_a_listing_that_has_succeeded(world):
+    """The listing is denied at first. Then it takes longer than one command waits."""
+    primary, standby, home = with_cold_standby(world)
+    home.liar.hook = lambda request: "denied" if request.prefix == "home/chunks/" else None
+
+    def is_refused():
+        return "may lack parts of m@1" in primary("site", "switchover", "--timeout", 30, status="failure").text
+    seldom("the switchover named the version", is_refused)
+    home.liar.hook = lambda request: (request.prefix == "home/chunks/" and home.liar.stopped.wait(7)) or None
+    home.liar.change(dict.fromkeys(home.largest(1)))
+    switch_for_good(primary, standby)
 
 
 @test

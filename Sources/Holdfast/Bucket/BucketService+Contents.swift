@@ -60,18 +60,36 @@ extension BucketService {
         return check
     }
 
-    /// Compares as much of the bucket with the rows as the time allows, so that lost objects are doubted.
-    func list(until deadline: NIODeadline) async {
-        guard let record = node.state.bucket, !record.isLeaving, link.works(record) else { return }
-        let listing = Task<Void, Never> {
-            do throws(ReplicaCore.Refusal) {
-                _ = try await keeper.list(record)
-            } catch {
-                node.log(.notice, "The leader has not listed the whole bucket.", ["reason": error.message])
+    /// Whether a recent listing has compared the bucket with the rows, so that lost objects are doubted. A slow listing
+    /// goes on for the next call. That of a large bucket only has to run for some seconds without a failure, because a
+    /// failover cannot wait for its end.
+    func isListed(by deadline: NIODeadline) async -> Bool {
+        guard let record = node.state.bucket else { return true }
+        let listing = state.withLock { state in
+            if let known = state.listing, .now() < known.asked + ChunkLimits.listingTime {
+                state.listing?.asked = .now()
+                return known.task
             }
+            let task = Task { await self.list(record) }
+            exchange(&state.listing, with: (task, .now()))?.task.cancel()
+            return task
         }
-        await listing.value(until: deadline)
-        listing.cancel()
+        let isLarge = record.objects >= ChunkLimits.fewObjects
+        guard let result = await listing.value(until: isLarge ? min(deadline, .now() + .seconds(5)) : deadline) else {
+            return isLarge
+        }
+        state.withLock { if $0.listing?.task == listing { $0.listing = nil } }
+        return result
+    }
+
+    private func list(_ record: BucketRecord) async -> Bool {
+        do throws(ReplicaCore.Refusal) {
+            _ = try await keeper.list(record)
+            return true
+        } catch {
+            node.log(.warning, "The leader cannot list the bucket.", ["reason": error.message])
+            return false
+        }
     }
 
     func purge(_ wish: BucketPurge.Wish) async throws(HoldfastError) -> BucketPurge {

@@ -20,6 +20,8 @@ final class BucketService: Sendable {
         var isHeldForImport: Bool?
         /// Why the leader cannot delete what is due.
         var sweepFailure: String?
+        /// The listing of `isListed`, and when somebody last asked for it.
+        var listing: (task: Task<Bool, Never>, asked: NIODeadline)?
     }
 
     let node: NodeServices
@@ -54,6 +56,9 @@ final class BucketService: Sendable {
             await keepLinked()
         }
         await jobs.stop()
+        let listing = state.withLock { $0.listing?.task }
+        listing?.cancel()
+        _ = await listing?.value
         await node.looks.lastCopies.stop()
         await link.close()
     }

@@ -15,8 +15,6 @@ final class EvictedVersions: Sendable {
         var versions: [(upload: UInt64, revision: UInt64, absent: ChunkID)] = []
     }
 
-    /// With fewer objects in the bucket, a look is expected to be quick.
-    private static let fewObjects: UInt64 = 10_000
     /// How many chunks `servedThrough` reads, and how long it waits for them.
     private static let sampleCount = 8
     private static let samplePatience = TimeAmount.seconds(8)
@@ -71,8 +69,13 @@ final class EvictedVersions: Sendable {
     /// Looks at the cache again if that is quick. Otherwise it returns the last result.
     func recent() async throws(HoldfastError) -> Look {
         let known = last.withLock { $0 }
-        let isQuick = (bucket?.objects ?? 0) < Self.fewObjects || known.map { $0.took < ChunkLimits.quickLook } == true
+        let isQuick = (bucket?.objects ?? 0) < ChunkLimits.fewObjects || known.map { $0.took < ChunkLimits.quickLook } == true
         return isQuick ? try await look(since: .now()) : known ?? Look(revision: 0)
+    }
+
+    /// Through this revision, every version is whole on this disk.
+    func onDiskThrough(since: NIODeadline) async throws(HoldfastError) -> UInt64 {
+        try await look(since: since).versions.first.map { max($0.revision, 1) - 1 } ?? .max
     }
 
     /// Through this revision, no version needs a bucket that is unverified, or that fails to deliver a sample now.

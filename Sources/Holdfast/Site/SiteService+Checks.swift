@@ -117,7 +117,7 @@ extension SiteService {
         }
         if result.failure.isEmpty {
             // The fork reads only a sample. A drill must not pass where a switchover would be refused.
-            let missing = try await missingVersions(afterLooking: .now() + NodeServices.lookPatience)
+            let missing = try await missingVersions(afterLooking: .now() + ChunkLimits.listingTime)
             if !missing.isEmpty { result.failure = "This site may lack parts of \(Self.list(missing))." }
         }
         if result.failure.isEmpty {

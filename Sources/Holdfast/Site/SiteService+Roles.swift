@@ -96,7 +96,7 @@ extension SiteService {
                 throw HoldfastError(
                     .preconditionFailed,
                     "No switchover can begin, because the standby may lack parts of \(Self.list(missing)). "
-                        + "Try again when it has fetched them, or can read its bucket. See: holdfast status")
+                        + "Try again when it has fetched them, or has checked its bucket. See: holdfast status")
             }
             await pause()
         }

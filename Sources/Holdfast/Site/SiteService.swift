@@ -146,15 +146,18 @@ final class SiteService: Sendable {
     }
 
     /// The same, but the members look at their disks first: files may have disappeared since their last reports, or
-    /// before the first.
+    /// before the first. An evicted version counts only after a listing of the bucket.
     func missingVersions(afterLooking deadline: NIODeadline) async throws(HoldfastError) -> [String] {
-        await bucket.list(until: .now() + min(Self.levelTime, .nanoseconds((deadline - .now()).nanoseconds / 3)))
+        var trusted = try await looks.evicted.onDiskThrough(since: .now())
+        let listingEnd = NIODeadline.now() + .nanoseconds((deadline - .now()).nanoseconds / 4)
+        if trusted < .max, bucket.link.trouble == nil, await bucket.isListed(by: listingEnd) { trusted = .max }
         // A member may still be applying what was published a moment ago.
         let end = min(deadline, .now() + Self.lookPatience)
         while true {
             let state = node.state
-            let confirmed = await looks.quorumThrough(
+            let seen = await looks.quorumThrough(
                 atLeast: state.publishedRevision, members: state.members, deadline: deadline)
+            let confirmed = min(seen, trusted)
             if confirmed >= state.publishedRevision { return [] }
             if .now() >= end || Task.isCancelled {
                 return try await node.answering { () throws(Refusal) in try await leader.versions(above: confirmed) }
