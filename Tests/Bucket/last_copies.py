@@ -108,6 +108,30 @@ def a_restart_of_a_leaving_node_does_not_end_its_check(world):
 
 
 @test
+def a_leaving_node_catches_up_before_it_checks_its_cache(world):
+    """It was down while the bucket was set, and has a long log to apply."""
+    site = world.site(3, settings=QUICK)
+    site.publish("m@1", content=uneven())
+    site("cluster", "status", "--wait", "complete")
+    eventually("the feature version rose", lambda: site.status()["featureVersion"] >= 5)
+    *staying, leaver = site.nodes
+    leaver.kill()
+    site("bench", "fill", "--rows", 60_000, "--clients", 64, "--value-bytes", 8)
+    home = Home(site)
+    stored(site)
+    for node in staying:
+        evict(node, 40_000)
+    flip(home, *home.largest(1))
+    before = {node: node.log.read_text().count("connected to node 3") for node in staying}
+    site.start(leaver)
+    eventually("the node was back", lambda: all(
+        node.log.read_text().count("connected to node 3") > count for node, count in before.items()))
+    site("cluster", "remove", leaver.number, "--timeout", 60)
+    await_end(site, leaver)
+    expect(site.pull("m@1") == site.state.models["m@1"], "the version has other bytes")
+
+
+@test
 def the_disk_of_a_node_that_left_unchecked_repairs_the_bucket(world):
     """The steps of ReplaceNode.md."""
     site, _, leaver, other = with_two_holders(world)

@@ -10,7 +10,7 @@ package final class LastCopies: Sendable {
     private typealias Check = Task<Result<Void, HoldfastError>, Never>
 
     private let fetcher: Fetcher
-    private let state = Mutex<(check: Check, others: [UInt64], asked: NIODeadline)?>(nil)
+    private let state = Mutex<(check: Check, others: [UInt64], url: String?, asked: NIODeadline)?>(nil)
     /// Until when each other member may be silent before it leaves unchecked.
     private let checking = Mutex<[UInt64: NIODeadline]>([:])
     /// A member that stops during its check may only be restarting.
@@ -21,10 +21,23 @@ package final class LastCopies: Sendable {
     package init(_ chunks: NodeChunks) { fetcher = chunks.fetcher }
 
     /// Whether a sound object or one of the members that stay has each chunk of this disk that has a row.
-    package func areNeedless(beside staying: [UInt64], by deadline: NIODeadline) async throws(HoldfastError) -> Bool {
+    ///
+    /// - Parameter index: what the leader has applied. Older rows would not name all chunks.
+    package func areNeedless(beside staying: [UInt64], at index: UInt64, by deadline: NIODeadline)
+        async throws(HoldfastError) -> Bool
+    {
+        let commands = fetcher.keeper.commands
+        guard !commands.isQuarantined else {
+            throw HoldfastError(.corrupted, "Node \(commands.node) is quarantined, so it cannot check its cache.")
+        }
+        // A node that is behind answers all the same, because the leader would remove a silent one.
+        guard (try? await commands.waitApplied(index, deadline: deadline)) != nil else { return false }
+        let url = commands.bucket?.url
         let (check, isNew) = state.withLock { state in
-            // The check may have relied on a member that has left since.
-            if let old = state, .now() > old.asked + ChunkLimits.soundTime || !old.others.allSatisfy(staying.contains) {
+            // The check may have relied on a member that has left since, or on the bucket's old address.
+            if let old = state,
+                .now() > old.asked + ChunkLimits.soundTime || !old.others.allSatisfy(staying.contains) || old.url != url
+            {
                 old.check.cancel()
                 state = nil
             }
@@ -32,7 +45,7 @@ package final class LastCopies: Sendable {
             let check =
                 state?.check
                 ?? Task { await Result.of { () async throws(HoldfastError) in try await self.check(beside: others) } }
-            return (check, exchange(&state, with: (check, others, .now())) == nil)
+            return (check, exchange(&state, with: (check, others, url, .now())) == nil)
         }
         // The first answer comes at once, so the leader knows of the check even if this node crashes.
         guard !isNew, let result = await check.value(until: deadline) else { return false }

@@ -34,7 +34,8 @@ enum CopiesRequests {
                     return LeavingReport(mayDropCache: false)
                 }
                 return LeavingReport(
-                    mayDropCache: try await copies.areNeedless(beside: asked.members, by: .now() + .milliseconds(250)))
+                    mayDropCache: try await copies.areNeedless(
+                        beside: asked.members, at: asked.index, by: .now() + .milliseconds(250)))
             },
             .task(site) { (_, call) async throws(HoldfastError) in
                 try await call.parts.whereabouts(asksOtherSite: false).report
@@ -47,6 +48,8 @@ struct LeavingQuestion: Codable, Sendable {
     var node: UInt64
     /// As the leader knows them.
     var members: [UInt64]
+    /// What the leader has applied.
+    var index: UInt64
 }
 
 struct LeavingReport: Codable, Sendable {

@@ -63,7 +63,7 @@ extension NodeServices: MemberServices {
     func mayDropCache(_ node: NodeID, beside members: [NodeID], patience: Duration) async throws(ReplicaCore.Refusal)
         -> Bool
     {
-        let question = LeavingQuestion(node: node, members: members)
+        let question = LeavingQuestion(node: node, members: members, index: commands.appliedIndex)
         @Sendable func ask(_ member: NodeID) async throws(ReplicaCore.Refusal) -> Bool {
             try await refusing { () throws(HoldfastError) in
                 try await replica.peers.ask(

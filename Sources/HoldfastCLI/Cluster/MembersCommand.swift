@@ -205,7 +205,7 @@ extension GlobalOptions {
         guard !json, (try? await options.withStore { store in try await store.bucketStatus() }) != nil else { return }
         StandardError.text(
             """
-            If node \(removed) was down meanwhile, its disk may have the last copy of a damaged object. Before you erase it:
+            The disk of node \(removed) may still have the last copy of a damaged object. Before you erase it:
               holdfast bucket check --all
             """)
     }
