@@ -371,7 +371,7 @@ package final class ChunkKeeper: Sendable {
 
     /// Reads a chunk and compares it with its name; a wrong one goes to the quarantine. True if it was whole; false if it is
     /// not here (any more). Blocks.
-    func verify(_ id: ChunkID) throws(HoldfastError) -> Bool {
+    package func verify(_ id: ChunkID) throws(HoldfastError) -> Bool {
         let verdict: ChunkVerdict
         do {
             verdict = try store.verify(id)

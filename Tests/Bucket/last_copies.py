@@ -361,3 +361,14 @@ def the_status_shows_one_object_that_keeps_failing(world):
         home.liar.hook = None
         no_condition(site, "bucket-unavailable")
     site.holds(site.state)
+
+
+@test
+def leaving_the_bucket_relies_on_no_damaged_file(world):
+    """The cache has a wrong bit, and the object is sound."""
+    site, _ = with_version(world, uneven(), is_cold=False)
+    file = max(site.nodes[0].directory.glob("chunks/??/*"), key=lambda each: each.stat().st_size)
+    file.chmod(0o600)
+    file.write_bytes(flipped(file.read_bytes()))
+    site("bucket", "leave")
+    site.holds(site.state)

@@ -12,6 +12,8 @@ final class BucketService: Sendable {
         var isCopy: Bool?
         /// The last `BucketRecord.leaving` for which everything was on this disk.
         var broughtBack: [UInt64]?
+        /// The last chunk whose file was verified for this leaving, so that a new attempt need not read all again.
+        var verified: (leaving: [UInt64]?, through: ChunkID?) = (nil, nil)
         /// Why some chunks have not come back.
         var obstacle: String?
         /// How the last renewal of the hold went, with the term and the secrets that it had.
@@ -164,6 +166,7 @@ final class BucketService: Sendable {
             guard node.state.bucket?.leaving == record.leaving else {
                 throw HoldfastError(ReplicaCore.Refusal.bucketChanged)
             }
+            let verified = state.withLock { $0.verified.leaving == record.leaving ? $0.verified.through : nil }
             let (named, last) = try await keeper.readers.run { () throws(HoldfastError) in
                 let page = try keeper.rows { try record.page(from: first, limit: ChunkLimits.ensureWindow, in: $0) }
                 var named: [ChunkID] = []
@@ -171,6 +174,12 @@ final class BucketService: Sendable {
                 return (named, page.last?.object.chunk)
             }
             next = last?.successor
+            // This removes a damaged file, whose object may be the only sound copy.
+            for id in named where verified.map({ id > $0 }) ?? true {
+                if Task.isCancelled { throw HoldfastError(wrapping: CancellationError()) }
+                _ = try await keeper.readers.run { () throws(HoldfastError) in try keeper.verify(id) }
+                state.withLock { $0.verified = (record.leaving, id) }
+            }
             if let error = try await fetcher.ensure(named, from: []).error {
                 guard error.code == .notFound else { throw error }
                 lost = error
