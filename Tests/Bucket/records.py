@@ -1,5 +1,6 @@
 """Holds and records that are late, unreadable, copied or out of date."""
 
+import pathlib
 import threading
 
 from conditions import condition, no_condition, seldom
@@ -233,3 +234,16 @@ def a_backup_does_not_claim_a_deleted_version_that_it_could_not_read(world):
     site("model", "undelete", "m@1")
     places = site.json("model", "show", "m@1")["copies"]["places"]
     same([each["state"] for each in places if each["kind"] == "backup"], ["lacking"], "the backup is")
+
+
+@test
+def a_backup_whose_manifest_is_unreadable_still_counts(world):
+    """The sweep and the purge ask the same question."""
+    site, _, _ = owner_of(world, "m@1", settings=QUICK)
+    root = pathlib.Path(names_only(site).url.removeprefix("file://"))
+    site.delete("m@1")
+    site.nodes[0].kill()
+    for file in root.glob("backups/*"):
+        file.chmod(0o600)
+        file.write_bytes(file.read_bytes()[:-1])
+    wake(site)("bucket", "purge", "--dry-run", says="which cannot be read")

@@ -16,7 +16,10 @@ extension BackupService {
         for (name, settings) in settings.sorted(by: { $0.key < $1.key }) {
             let keeper = try keeper(of: name)
             try await keeper.requireRepository()
+            let listed = try await keeper.repository.listed()
             let catalog = try await keeper.repository.catalog()
+            // The fault may pass, and nobody knows which versions such a backup lists.
+            let unreadable = Set(listed).subtracting(catalog.backups.map(\.id)).sorted()
             let archives = settings.schedule.keepMomentsSeconds > 0 && settings.owner == owner
             let lacking = await keeper.repository.vault.threads.compute {
                 catalog.backups(lacking: versions.map(VersionLife.init), growing: archives ? owner : nil)
@@ -27,6 +30,7 @@ extension BackupService {
                 let isInherited = version.publishedRevision <= leapt ?? 0
                 labels[place] += lacking[place].filter { isInherited || kin.contains($0.timeline.owner) }
                     .map { "\($0.id) in '\(name)'" }
+                labels[place] += unreadable.map { "perhaps \($0) in '\(name)', which cannot be read" }
             }
         }
         return labels

@@ -221,7 +221,7 @@ extension BucketService: BucketServices {
             return try await backups.backups(lacking: versions)
         } catch {
             node.log(.warning, "The leader cannot tell which backups need the bucket.", ["reason": error.message])
-            return versions.map { _ in ["(unknown: a repository cannot be read)"] }
+            return versions.map { _ in ["(unknown: this cluster cannot read a repository, or lacks its key)"] }
         }
     }
 
