@@ -248,16 +248,36 @@ def the_original_does_not_vote_while_a_member_is_connected_to_its_copy(world):
     site.holds(site.state)
 
 
+@test
+def an_original_that_listens_under_another_name_asks_for_its_place(world):
+    """So does one behind a proxy. The member that knows of the copy campaigns late."""
+    site = world.site(3)
+    witness, other, original = site.nodes
+    with_a_write_of_a_copy(site, [witness], [other, original])
+    witness.start(site.program, environment={"HOLDFAST_ELECTION_MILLISECONDS": "4000"})
+    listen = ["--listen", original.endpoint.replace("127.0.0.1", "localhost")]
+    original.start(site.program, arguments=listen)
+    ends(original, f"--advertise {original.endpoint}")
+    start(world, original, *listen, "--advertise", original.endpoint)
+    site.start(other)
+    eventually("the original had its vote again", lambda: said(original, "The log is repaired"))
+    await_listed(site, original)
+    site.holds(site.state)
+
+
 def with_a_missed_copy(world):
-    """Three of five nodes stop. A copy of the last one acknowledges a write with the other two, and all stop."""
     site = world.site(5)
-    witnesses, absent = site.nodes[:2], site.nodes[2:]
+    return with_a_write_of_a_copy(site, site.nodes[:2], site.nodes[2:])
+
+
+def with_a_write_of_a_copy(site, witnesses, absent):
+    """The absent nodes stop. A copy of the last one acknowledges a write with the witnesses, and all stop."""
     site("cluster", "status", "--wait", "complete")
     for node in absent:
         node.kill()
     copy = snapshot(site, absent[-1])
     try:
-        start(world, copy, "--listen", copy.endpoint, "--join", ",".join(node.endpoint for node in witnesses))
+        start(site.world, copy, "--listen", copy.endpoint, "--join", ",".join(node.endpoint for node in witnesses))
         await_listed(site, copy)
         site.write("with the copy")
     finally:

@@ -52,6 +52,9 @@ struct Relocation: Sendable {
         displaced?.by.endpoint ?? member.state.now.endpoint(of: node) ?? member.stores.directory.address
     }
 
+    /// The address that this node tells the others. Behind a proxy, it does not listen there itself.
+    private var announced: String { mayMove ? address : member.state.now.endpoint(of: node) ?? address }
+
     /// Runs until it is cancelled, or the node cannot go on.
     func run() async {
         var work = self
@@ -144,11 +147,12 @@ struct Relocation: Sendable {
             if !hasHeard { replica.take(.displaced) }
             return replica.raft.withholdsVotes
         }
-        guard withholdsVotes, !hasHeard || now.standing != .confirmed else {
+        let isForwarded = announced != address && successor.endpoint != address
+        guard withholdsVotes, !isForwarded, !hasHeard || now.standing != .confirmed else {
             throw HoldfastError(
                 .preconditionFailed,
                 "A copy of node \(node) at \(successor.endpoint) has taken its place. To take the place back, stop the "
-                    + "copy, and start this node again.")
+                    + "copy, and start this node again\(isForwarded ? " with --advertise \(announced)" : "").")
         }
         member.logger.warning("A copy at \(successor.endpoint) has got this node's place. This node asks for it back.")
         await member.replica.loop.run { [peers = member.peers] in peers.hold() }
@@ -196,7 +200,7 @@ struct Relocation: Sendable {
             (peers.unaware.compactMap(peers.endpoint), peers.connected.count < peers.linked.count)
         }
         let isLost = mayMove && isCutOff && member.state.now.leadership.leader == noNode
-        guard member.state.now.isMoving || logged == address else { return [] }
+        guard member.state.now.isMoving || logged == announced else { return [] }
         let asksAll = isLost || !join.isEmpty && !unaware.isEmpty
         return await announce(to: asksAll ? audience() : Set(unaware)).0
     }
@@ -217,7 +221,7 @@ struct Relocation: Sendable {
         }
         let now = member.state.now
         let announcement = Announcement(
-            place: MemberPlace(node: node, endpoint: address), mark: member.peers.probe.ownMark,
+            place: MemberPlace(node: node, endpoint: announced), mark: member.peers.probe.ownMark,
             loggedAt: now.isMoving ? nil : now.roster.index)
         let deadline = NIODeadline.now() + Self.patience
         let results = await withTaskGroup(of: Result<AddressVerdict, CallFailure>.self) { [remotes] group in

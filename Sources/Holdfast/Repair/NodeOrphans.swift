@@ -90,7 +90,7 @@ final class NodeOrphans: Sendable {
         let own = state.now.applied
         guard objection == nil else { return false }
         guard own.revision > 0 else { return true }
-        let isContinued = await LaneThread.run("hf-compare") { (try? Self.continues(own, staged)) ?? true }
+        let isContinued = await LaneThread.run("hf-compare") { (try? Self.continues(own, staged)) ?? false }
         if isContinued { return true }
         // Right after an upgrade, the same history has another chain hash at a member that has compacted it.
         if await read({ rows throws(RowError) in try EarlyRows.isUpgrading(rows) }) == true { return true }
