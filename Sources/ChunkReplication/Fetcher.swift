@@ -165,6 +165,9 @@ package final class Fetcher: Sendable {
         return nil
     }
 
+    /// Each other member reads the chunk from its disk, or else from the bucket.
+    package func askOthersToCheck(_ id: ChunkID) { for member in others { peers.tell(member, .suspect(id)) } }
+
     /// Those of the chunks that this disk or a peer's has.
     package func obtainable(_ ids: [ChunkID]) async throws(HoldfastError) -> [ChunkID] {
         let absent = try await keeper.readers.run { () throws(HoldfastError) in

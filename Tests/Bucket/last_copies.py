@@ -372,3 +372,21 @@ def leaving_the_bucket_relies_on_no_damaged_file(world):
     file.write_bytes(flipped(file.read_bytes()))
     site("bucket", "leave")
     site.holds(site.state)
+
+
+@test
+def idle_members_and_a_restart_hide_no_denied_objects(world):
+    """Only the leader meets the fault by itself."""
+    site, home = with_version(world, uneven(), 3)
+    site("cluster", "status", "--wait", "complete")
+    home.liar.hook = lambda request: "denied" if request.name.startswith("home/chunks/") else None
+    site("bucket", "check", "--all", status="failure")
+    seldom("the status named the version", lambda: "m@1" in site("status", status=None).text)
+    for node in site.nodes:
+        node.kill()
+    for node in site.nodes:
+        site.start(node)
+    site("cluster", "status", "--wait", "ready")
+    site("cluster", "status", "--wait", "complete", "--timeout", 3, status=69)
+    home.liar.hook = None
+    site("cluster", "status", "--wait", "complete", "--timeout", 60)

@@ -44,7 +44,7 @@ extension ChunkKeeper {
     }
 
     /// The chunk's row whatever it is worth, with the record of its bucket.
-    func object(of id: ChunkID) async throws(HoldfastError) -> (row: BucketRow, record: BucketRecord)? {
+    package func object(of id: ChunkID) async throws(HoldfastError) -> (row: BucketRow, record: BucketRecord)? {
         guard commands.bucket != nil else { return nil }
         return try await readers.run { () throws(HoldfastError) in
             try self.bucketRows { record, rows in try record.row(of: id, in: rows).map { ($0, record) } }

@@ -102,7 +102,7 @@ extension NodeParts {
     }
 
     fileprivate func ownCopies() async throws(HoldfastError) -> CopiesReport {
-        guard !chunks.isQuarantined else { return CopiesReport() }
+        guard !chunks.isQuarantined else { return CopiesReport(readsBucket: false, serves: false) }
         await waitForSurvey(through: state.now.publishedRevision)
         let (look, survey) = (try await services.looks.evicted.recent(), chunks.latestSurvey)
         var report = CopiesReport()
@@ -115,6 +115,8 @@ extension NodeParts {
         }
         if let record = services.state.bucket {
             report.hasBucketKey = try await bucket.link.opened(record) != nil
+            report.hasTriedBucket = await services.looks.evicted.hasTriedBucket(
+                after: look, by: .now() + ChunkLimits.quickLook * 2)
             report.readsBucket = report.hasBucketKey && services.looks.evicted.areReadable
         }
         return report

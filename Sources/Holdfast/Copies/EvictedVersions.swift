@@ -15,6 +15,7 @@ final class EvictedVersions: Sendable {
         var versions: [(upload: UInt64, revision: UInt64, absent: ChunkID)] = []
     }
 
+    private static let warningPause = TimeAmount.seconds(30)
     /// How many chunks `servedThrough` reads, and how long it waits for them.
     private static let sampleCount = 8
     private static let samplePatience = TimeAmount.seconds(8)
@@ -23,6 +24,9 @@ final class EvictedVersions: Sendable {
     private let link: BucketLink
     private let last = Mutex<Look?>(nil)
     private let isRefused = Mutex(false)
+    private let firstRead = Mutex<Task<Void, Never>?>(nil)
+    /// When this node last asked the others to try a chunk that it cannot read.
+    private let warned = Mutex(NIODeadline.distantPast)
     private let turn = ByteBudget(bytes: 1)
 
     init(chunks: NodeChunks, link: BucketLink) { (self.chunks, self.link) = (chunks, link) }
@@ -45,12 +49,45 @@ final class EvictedVersions: Sendable {
                 .milliseconds(Int64(ChunkLimits.lookMilliseconds)),
                 (last.withLock { $0?.took } ?? .zero) * Int64(ChunkLimits.lookShare))
             do throws(HoldfastError) {
-                _ = try await look(since: .now() - pause)
+                let look = try await look(since: .now() - pause)
+                _ = await hasTriedBucket(after: look, by: .now())
+                if !areReadable { warnOthers(of: link.failedChunks + look.versions.prefix(1).map(\.absent)) }
                 if link.trouble == nil, link.takeFailure() || !areReadable { try await tryReading() }
             } catch {
                 node.log(.debug, "This node could not look at its cache.", ["reason": error.message])
             }
         } while await node.sleeps(.seconds(1))
+        firstRead.withLock { $0?.cancel() }
+    }
+
+    /// A restart forgets every fault of the bucket. So `areReadable` counts only after a first short read.
+    func hasTriedBucket(after look: Look, by deadline: NIODeadline) async -> Bool {
+        guard let chunk = look.versions.first?.absent, link.trouble == nil else { return true }
+        let read = firstRead.withLock { read in
+            read = read ?? Task { await self.touch(chunk) }
+            return read
+        }
+        return await read?.value(until: deadline) != nil
+    }
+
+    private func touch(_ chunk: ChunkID) async {
+        do throws(HoldfastError) {
+            guard let (row, record) = try await chunks.keeper.object(of: chunk), !row.isDoubted,
+                try await link.opened(record) != nil
+            else { return }
+            try await link.touch(row, of: record)
+        } catch {
+            // `tryReading` then finds out whether the object is lost.
+            link.noteFailure(of: chunk)
+            isRefused.withLock { $0 = true }
+        }
+    }
+
+    /// An idle member would go on saying that it can serve these chunks.
+    private func warnOthers(of failing: [ChunkID]) {
+        guard !failing.isEmpty, warned.withLock({ .now() > $0 + Self.warningPause }) else { return }
+        warned.withLock { $0 = .now() }
+        for chunk in Set(failing) { chunks.fetcher.askOthersToCheck(chunk) }
     }
 
     private func tryReading() async throws(HoldfastError) {
@@ -69,7 +106,8 @@ final class EvictedVersions: Sendable {
     /// Looks at the cache again if that is quick. Otherwise it returns the last result.
     func recent() async throws(HoldfastError) -> Look {
         let known = last.withLock { $0 }
-        let isQuick = (bucket?.objects ?? 0) < ChunkLimits.fewObjects || known.map { $0.took < ChunkLimits.quickLook } == true
+        let isQuick =
+            (bucket?.objects ?? 0) < ChunkLimits.fewObjects || known.map { $0.took < ChunkLimits.quickLook } == true
         return isQuick ? try await look(since: .now()) : known ?? Look(revision: 0)
     }
 
@@ -85,7 +123,7 @@ final class EvictedVersions: Sendable {
         let evicted = try await look(since: since).versions
         guard let first = evicted.first else { return .max }
         let sample = evicted.shuffled().prefix(Self.sampleCount).map(\.absent)
-        if !areUnverified, await delivers(sample) { return .max }
+        if !areUnverified, areReadable, await delivers(sample) { return .max }
         return max(first.revision, 1) - 1
     }
 

@@ -10,6 +10,10 @@ struct CopiesReport: Codable, Sendable {
     var evicted: Set<UInt64> = []
     var hasBucketKey = true
     var readsBucket = true
+    /// False until the first read since the node's start has ended.
+    var hasTriedBucket = true
+    /// False for a quarantined node.
+    var serves = true
 
     func state(of version: StoredVersion) -> Whereabouts.State {
         if lacking.contains(version.record.uploadNumber) { return .lacking }
@@ -19,7 +23,7 @@ struct CopiesReport: Codable, Sendable {
 
     func mayServe(_ version: StoredVersion) -> Bool {
         let state = state(of: version)
-        return state != .lacking && (state != .evicted || readsBucket)
+        return serves && state != .lacking && (state != .evicted || readsBucket)
     }
 }
 
@@ -40,6 +44,11 @@ struct Whereabouts: Sendable {
 
     private var readsBucket: Bool { nodes.values.contains(where: \.readsBucket) }
 
+    /// Whether the bucket's last listing still counts.
+    private var isVerified: Bool {
+        bucket?.listedAt != 0 && nodes.values.allSatisfy(\.hasTriedBucket)
+    }
+
     private func isAvailable(_ version: StoredVersion) -> Bool { nodes.values.contains { $0.mayServe(version) } }
 
     private func stateInBucket(of version: StoredVersion) -> State {
@@ -48,7 +57,7 @@ struct Whereabouts: Sendable {
             let isUnasked = bucket.map { !$0.isOwn && version.publishedRevision <= $0.inheritedThrough } == true
             return isUnasked && nodes.values.contains { $0.state(of: version) == .whole } ? .unknown : .lacking
         }
-        return !readsBucket ? .unreadable : bucket?.listedAt == 0 ? .unknown : .whole
+        return !readsBucket ? .unreadable : isVerified ? .whole : .unknown
     }
 
     /// A standby, and a restored cluster, do not know what a repository holds.
@@ -89,7 +98,7 @@ struct Whereabouts: Sendable {
         let needsBucket = nodes.values.allSatisfy { !$0.evicted.isEmpty }
         let times = nodes.values.map(\.lookedMilliseconds) + (needsBucket ? [bucket?.listedAt ?? 0] : [])
         return CopiesReport(
-            through: needsBucket && bucket?.listedAt == 0 ? 0 : nodes.values.map(\.through).max() ?? 0,
+            through: needsBucket && !isVerified ? 0 : nodes.values.map(\.through).max() ?? 0,
             lookedMilliseconds: times.min() ?? 0,
             lacking: Set(versions.filter { !isAvailable($0) }.map(\.record.uploadNumber)))
     }
@@ -116,7 +125,7 @@ struct Whereabouts: Sendable {
                         return !versions.contains { node.state(of: $0) == .evicted }
                     },
                     hasKey: nodes.values.contains(where: \.hasBucketKey), isReadable: readsBucket,
-                    listedMilliseconds: bucket.listedAt == 0 ? nil : bucket.listedAt)
+                    listedMilliseconds: isVerified ? bucket.listedAt : nil)
             })
     }
 }

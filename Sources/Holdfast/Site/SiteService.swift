@@ -150,7 +150,7 @@ final class SiteService: Sendable {
     func missingVersions(afterLooking deadline: NIODeadline) async throws(HoldfastError) -> [String] {
         var trusted = try await looks.evicted.onDiskThrough(since: .now())
         let listingEnd = NIODeadline.now() + .nanoseconds((deadline - .now()).nanoseconds / 4)
-        if trusted < .max, bucket.link.trouble == nil, await bucket.isListed(by: listingEnd) { trusted = .max }
+        if trusted < .max, looks.evicted.areReadable, await bucket.isListed(by: listingEnd) { trusted = .max }
         // A member may still be applying what was published a moment ago.
         let end = min(deadline, .now() + Self.lookPatience)
         while true {

@@ -127,14 +127,22 @@ struct StatusVerb: AsyncParsableCommand {
         throw lastError ?? HoldfastError(.unavailable, "No node answered in time.")
     }
 
-    /// The sentences about versions that cannot be pulled; nil if there are none, or if the cluster does not say.
+    /// The sentences about versions that may not be available; nil if there are none, or if the cluster does not say.
     private func unavailableVersions() async throws -> String? {
         var options = global
         // A node first waits some seconds for a second site that is silent.
         (options.json, options.timeout) = (true, 10)
         do {
             let overview = try await options.withStore { store in try await store.overview() }
-            return overview.conditions.first { $0.id == "version-unavailable" }?.text
+            if let lost = overview.conditions.first(where: { $0.id == "version-unavailable" }) { return lost.text }
+            if overview.holdings == nil, try await options.withStore({ store in try await store.bucketStatus() }) != nil
+            {
+                return "The nodes have not said in time where the versions are. See: holdfast status"
+            }
+            guard let bucket = overview.holdings?.copies?.bucket, bucket.independentNodes.isEmpty else { return nil }
+            if let fault = overview.conditions.first(where: { $0.id == "bucket-unavailable" }) { return fault.text }
+            return bucket.listedMilliseconds == nil
+                ? "The bucket is not verified yet. See: holdfast bucket status" : nil
         } catch let error as HoldfastError where error.code == .incompatible || error.code == .permissionDenied {
             return nil
         }
