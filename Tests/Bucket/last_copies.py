@@ -330,6 +330,19 @@ def the_bucket_does_not_move_to_a_damaged_copy(world):
 
 
 @test
+def the_bucket_does_not_move_without_the_objects_of_a_freed_version(world):
+    """No row names them, but a backup may rely on them."""
+    site, home = with_version(world, uneven(), is_cold=False)
+    site.delete("m@1")
+    eventually("the objects were marked", lambda: stored(site)["objects"] == 0)
+    left, = home.largest(1)
+    with home.liar.lock:
+        home.liar.change({name.replace("home/", "new/", 1): data
+                          for name, data in home.liar.objects.items() if "holds/" not in name and name != left})
+    site("bucket", "set", home.liar.url("new"), status="failure", says="lacks 1 of")
+
+
+@test
 def a_check_repairs_a_record_and_says_so(world):
     """An import needs it."""
     site, home = with_version(world, uneven(), is_cold=False)

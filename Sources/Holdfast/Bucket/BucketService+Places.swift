@@ -1,3 +1,4 @@
+internal import NIOCore
 internal import ObjectStores
 internal import ReplicaCore
 
@@ -41,7 +42,13 @@ extension BucketService {
         guard highest != nil || hasObjects, !(old.isOwn && place.isForeign) || wish.isForced == true else {
             throw Self.hasAnother(old)
         }
-        let count = try await node.answering { () throws(Refusal) in try await keeper.lacking(in: opened, old) }
+        var count = try await node.answering { () throws(Refusal) in try await keeper.lacking(in: opened, old) }
+        if count == 0, !place.isForeign, let others = await objectsLeftBehind(by: opened, old) {
+            count = others
+        } else {
+            place.findings.append(
+                "WARNING: Only the versions that this cluster keeps were compared. The old place may have others.")
+        }
         guard count == 0 || wish.isForced == true else {
             throw HoldfastError(
                 .preconditionFailed,
@@ -49,6 +56,29 @@ extension BucketService {
                     + "Copy them, and try again. If they are lost, add --force.")
         }
         return place
+    }
+
+    /// How many chunks and records only the old place has; nil if it does not say. The rows know neither the freed
+    /// versions that a backup needs, nor those of a former owner.
+    private func objectsLeftBehind(by new: LeadersBucket, _ record: BucketRecord) async -> Int? {
+        do {
+            // The old server is often gone, which must not hold up the move.
+            let visit = Task {
+                await Result.of { () async throws(HoldfastError) in try await link.requireClaims(of: record) }
+            }
+            defer { visit.cancel() }
+            guard try await visit.value(until: .now() + .seconds(3))?.get() != nil else { return nil }
+            let old = try await open(record)
+            var count = Set(try await old.records().keys).subtracting(try await new.records().keys).count
+            for part in settings.parts(for: record.objects) {
+                let copied = try await new.list(part).map { new.tag(inName: $0.name) }
+                count += Set(try await old.list(part).map { old.tag(inName: $0.name) }).subtracting(copied).count
+            }
+            return count
+        } catch {
+            node.log(.notice, "The leader cannot list the bucket's old place.", ["reason": "\(error)"])
+            return nil
+        }
     }
 
     /// Returns the highest claim, and whether a key that is new to the cluster has opened an object.

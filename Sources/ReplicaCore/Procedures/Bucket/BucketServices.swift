@@ -119,5 +119,5 @@ package struct BucketSettings: Sendable {
     }
 
     /// The listings that cover so many objects; nil stands for all chunks.
-    func parts(for objects: UInt64) -> [BucketPart?] { objects > listedAtOnceMax ? BucketPart.all : [nil] }
+    package func parts(for objects: UInt64) -> [BucketPart?] { objects > listedAtOnceMax ? BucketPart.all : [nil] }
 }
