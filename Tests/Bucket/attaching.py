@@ -101,9 +101,12 @@ def an_import_brings_the_undeleted_versions_back_and_reads_no_weights(world):
     for version in ("hidden@1", "undone@1"):
         site("model", "delete", version)
     del site.written.models["hidden@1"]
-    home.store(site, "between@1")
+
+    def records_say(*states): eventually(f"the records said {states}", lambda: list(states) == sorted(
+        name.rsplit(".", 1)[1] for name in list(home.liar.objects) if "versions/" in name))
+    records_say("deleted", "deleted", "erased", "listed", "listed")
     site("model", "undelete", "undone@1")
-    home.store(site, "last@1")
+    records_say("deleted", "erased", "listed", "listed", "listed")
     site.nodes[0].kill()
     expect(not any("secret" in name or b"secret" in data for name, data in home.liar.objects.items()), "a name shows")
     empty, since = fresh(world, QUICK), len(home.liar.requests)
