@@ -5,7 +5,7 @@ import threading
 
 from conditions import condition, no_condition, seldom
 from doubles import copied, fresh, holding, names_only, owner_of, reads_all_from_the_bucket, restored, wake
-from homes import BRIEF, QUICK, Home, drop_cache, status, stored
+from homes import BRIEF, EXTENSIBLE, QUICK, Home, drop_cache, status, stored
 from sites import follow
 from weights import await_standby
 from world import eventually, expect, same, test
@@ -239,7 +239,7 @@ def a_backup_does_not_claim_a_deleted_version_that_it_could_not_read(world):
 @test
 def a_backup_whose_manifest_is_unreadable_still_counts(world):
     """The sweep and the purge ask the same question."""
-    site, _, _ = owner_of(world, "m@1", settings=QUICK)
+    site, _, _ = owner_of(world, "m@1", settings=EXTENSIBLE)
     root = pathlib.Path(names_only(site).url.removeprefix("file://"))
     site.delete("m@1")
     site.nodes[0].kill()

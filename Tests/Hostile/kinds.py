@@ -351,7 +351,7 @@ MESSAGES = [
     named("node.seal", featureVersion=1),
     named("node.needs"),
     named("node.copies"),
-    named("node.leaving", node=1, members=[1, 2, 3]),
+    named("node.leaving", node=1, members=[1, 2, 3], index=1),
     named("site.copies"),
     named("model.copies", name="hostile", version="1", revision=1),
     named("node.events", marks=[1, 1]),

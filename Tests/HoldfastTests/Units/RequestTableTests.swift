@@ -183,10 +183,10 @@ import Testing
 
     private func keptOfCopies() throws -> [String] {
         let report =
-            #"{"evicted":[2],"hasBucketKey":true,"lacking":[1],"lookedMilliseconds":5,"readsBucket":false,"through":3}"#
+            #"{"evicted":[2],"hasBucketKey":true,"hasTriedBucket":true,"lacking":[1],"lookedMilliseconds":5,"readsBucket":false,"serves":true,"through":3}"#
         return [
             try same(CopiesRequests.node, "{}", report), try same(CopiesRequests.site, "{}", report),
-            try same(CopiesRequests.leaving, #"{"members":[1,2],"node":1}"#, #"{"mayDropCache":true}"#),
+            try same(CopiesRequests.leaving, #"{"index":3,"members":[1,2],"node":1}"#, #"{"mayDropCache":true}"#),
             try same(
                 CopiesRequests.version, #"{"name":"m","revision":3,"version":"1"}"#,
                 #"{"isAvailable":true,"isOnDisk":true,"places":[{"kind":"node","name":"1","state":"whole","verifiedMilliseconds":5}]}"#
