@@ -36,6 +36,11 @@ def stored(site):
     return eventually("the bucket had everything", lambda: (now := status(site))["waitingBytes"] == 0 and now)
 
 
+def runs_out(site, *words, status, says):
+    """Every attempt must fail. One that ends before the nodes have answered cannot name the cause."""
+    eventually(f"the error had '{says}'", lambda: says in site(*words, "--timeout", 3, status=status).text)
+
+
 def within(site, limit):
     seldom("every cache was within its limit", lambda: all(cached(node) <= limit for node in site.nodes if node.runs))
 

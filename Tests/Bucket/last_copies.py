@@ -6,7 +6,7 @@ import threading
 
 from conditions import condition, no_condition, seldom
 from harness import node_door
-from homes import QUICK, Home, drop_cache, stored
+from homes import QUICK, Home, drop_cache, runs_out, stored
 from hub_uploads import address, by_hash, commit
 from newcomers import replace_only_node
 from sites import follow
@@ -358,7 +358,7 @@ def no_wait_ends_as_complete_while_a_version_cannot_be_pulled(world):
     home.liar.hook = lambda request: "denied"
     site("bucket", "check", status="failure")
     seldom("the status named the version", lambda: "m@1" in site("status", status=None).text)
-    site("cluster", "status", "--wait", "complete", "--timeout", 3, status=69, says="m@1")
+    runs_out(site, "cluster", "status", "--wait", "complete", status=69, says="m@1")
 
 
 @test

@@ -1,7 +1,7 @@
 """Where a model is: what the status, `model show`, a wait and the guards say."""
 
 from harness import new_token
-from homes import QUICK, Home, drop_cache, stored
+from homes import QUICK, Home, drop_cache, runs_out, stored
 from sites import follow
 from weights import await_standby
 from world import Site, eventually, expect, same, test
@@ -65,12 +65,12 @@ def the_status_says_where_the_versions_are_and_names_all_that_cannot_be_pulled(w
     expect(keyless["bucket"].startswith("key is missing"), keyless)
     shows(copy, "backups", "stopped")
     copy("status", status=2, says="other@4")
-    copy("cluster", "status", "--wait", "complete", "--timeout", 1, status=69, says="m@1")
+    runs_out(copy, "cluster", "status", "--wait", "complete", status=69, says="m@1")
     limited = new_token(copy, "team", "reader", "--models", "m")
     same(overview(copy, HOLDFAST_TOKEN=limited)["unavailable"], ["m@1"] + 4 * ["(hidden)"], "a limited token sees")
     same(places(copy, "m@1", status="failure")["bucket"], ("unreadable", False), "the bucket is")
     copy("bucket", "set", home.url, "--key", home.key)
-    copy("cluster", "status", "--wait", "complete", "--timeout", 5, status=69, says="m@1")
+    runs_out(copy, "cluster", "status", "--wait", "complete", status=69, says="m@1")
     shows(copy, "unavailable", ["m@1"])
 
 
@@ -121,7 +121,7 @@ def no_node_leaves_while_the_others_need_a_bucket_that_they_cannot_read(world):
             file.unlink()
     shows(site, "models", "whole on 1 of 3")
     home.liar.hook = lambda request: "denied" if request.method == "GET" and "chunks/" in request.name else None
-    site("cluster", "remove", 3, "--timeout", 3, status="failure", says="every published model")
+    runs_out(site, "cluster", "remove", 3, status="failure", says="every published model")
     same(overview(site)["unavailable"], [], "the versions that cannot be pulled are")
     home.liar.hook = None
     site("cluster", "remove", 3)

@@ -42,6 +42,8 @@ package struct Reconfiguration<Node: MemberServices>: Sendable {
         // Only a later answer shows that a member is there: one that has just gone was heard a moment ago.
         let began = try await node.inspect { $0.now + 1 }
         var silentSince: UInt64?
+        // What the last complete look has found.
+        var finding = ""
         while true {
             let needed = try await node.read { rows in try ModelReader.lastPublish(rows: rows) }
             let known = try await view(needed: needed, since: began)
@@ -64,9 +66,12 @@ package struct Reconfiguration<Node: MemberServices>: Sendable {
             case .look(let members):
                 await look(at: members, needed: needed)
                 if node.now < end, !Task.isCancelled { continue }
-                reason = "The check of the models on \(MembershipPlan.names(members)) is not over. Repeat the command."
+                reason =
+                    finding
+                    + "The check of the models on \(MembershipPlan.names(members)) is not over. Repeat the command."
             case .wait(let sentence), .waitBriefly(let sentence): reason = sentence
             }
+            if case .wait = plan, !known.looked.isEmpty { finding = reason + " " } else { finding = "" }
             let limit = silentSince.map { min(end, $0 + silencePatience.nanoseconds) } ?? end
             guard node.now < limit else { throw Refusal(.preconditionFailed, reason) }
             try await node.sleep(pause)
