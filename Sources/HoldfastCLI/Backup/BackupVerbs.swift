@@ -132,7 +132,9 @@ struct BackupVerify: AsyncParsableCommand {
             lines.append("DAMAGED: the archive. Some moments can no longer be restored.")
         }
         if let reason = verdict.unrecorded { lines.append("The repository did not take the proof. \(reason)") }
-        if !verdict.hasPassed { lines.append("The next backup sends the damaged parts again: holdfast backup run") }
+        if !verdict.hasPassed {
+            lines.append("If the repository is damaged, the next backup sends those parts again: holdfast backup run")
+        }
         return lines
     }
 }
