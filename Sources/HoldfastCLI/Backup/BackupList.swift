@@ -76,6 +76,7 @@ struct BackupList: AsyncParsableCommand {
             lines.append(
                 "For backups that lack a deleted version, the bucket keeps it for up to \(Units.age(seconds: Double(limit) / 1e3))."
             )
+            lines.append("Erasing or purging ends that sooner.")
         }
         if shown.contains(where: { $0.isGivenUp == true }) {
             lines.append("! This backup has writes that were given up in a forced promotion.")
@@ -83,9 +84,12 @@ struct BackupList: AsyncParsableCommand {
         let ranges = catalog.ranges.filter { $0.keysUntilMilliseconds / 1_000 >= ($0.fromMilliseconds + 999) / 1_000 }
         let unsaved = catalog.ranges.flatMap { $0.unsavedVersions ?? [] }
         let isWhole = unsaved.isEmpty && catalog.backups.allSatisfy { $0.lackingVersions == nil }
+        let limit = catalog.backups.allSatisfy(\.exclude.isEmpty) ? "" : ", except for the models that are left out"
         if !ranges.isEmpty {
             lines += [
-                "", isWhole ? "Every moment can be restored:" : "These moments can be restored, but some lack models:",
+                "",
+                isWhole
+                    ? "Every moment can be restored\(limit):" : "These moments can be restored, but some lack models:",
             ]
         }
         var reached: UInt64?

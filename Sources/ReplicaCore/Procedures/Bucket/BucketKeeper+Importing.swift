@@ -111,8 +111,8 @@ extension BucketKeeper {
         if let own = try await read(record, { try ModelReader.version(name, label, at: .max, rows: $1) }) {
             guard own.record.root == old.root else { throw .hasOtherContent(name, label) }
             guard own.record.isDeleted else { return false }
-            throw Refusal(
-                .alreadyExists, "This cluster has deleted it. Undelete it, or import it into another cluster.")
+            let advice = own.record.state == .freed ? "Import it into another cluster." : "Undelete it."
+            throw Refusal(.alreadyExists, "This cluster has deleted it. \(advice)")
         }
         func run(_ command: Command) async throws(Refusal) {
             if case .refused(let refusal) = try await node.propose(command, patience: .seconds(10)) { throw refusal }
