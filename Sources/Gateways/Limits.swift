@@ -4,6 +4,8 @@ enum Limits {
     static let answerTime = Duration.milliseconds(8_500)
     /// One call to the cluster ends before `answerTime`, so that the caller learns the cluster's own reason.
     static let callMilliseconds = 8_000
+    /// One step of a push. A node with a full cache makes a chunk wait for longer than another call may take.
+    static let pushMilliseconds = 30_000
     /// A read has two attempts in that time. The second one can go to a standby.
     static let readAttemptMilliseconds = callMilliseconds / 2
     /// For so long a standby answers alone, after its primary has been silent.

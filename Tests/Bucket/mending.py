@@ -1,5 +1,6 @@
 """Lost chunks come back from backups and from the upstream, and backups say what they lack."""
 
+import functools
 import os
 
 from conditions import condition, no_condition
@@ -131,3 +132,17 @@ def lost_fetched_files_come_from_the_upstream_again(world):
     site("model", "delete", f"org/m@{commit}", "--now", "--force")
     site("backup", "extract", "--model", "org/m", *place.options, says=f"{commit}.2")
     expect(site.pull("org/m") == files, "the extract has other files")
+
+
+@test
+def a_fetch_outlasts_the_wait_for_room_in_a_full_cache(world):
+    """The bucket takes no chunk meanwhile."""
+    site, hub = world.site(settings=QUICK | {"cacheBytes": MEGABYTE}), FakeHub(world)
+    home, data = Home(site), os.urandom(MEGABYTE // 2)
+    hub.commit("org/m", {"w.bin": data})
+    door = Gateway(site, "--upstream", hub.url)
+    door.socket = functools.partial(door.socket, 60)
+    home.liar.hook = lambda request: (
+        request.method == "PUT" and "chunks/" in request.name and home.liar.stopped.wait(12)) or None
+    site.publish("filler@1", files=1, size=800_000)
+    expect(door.get("/org/m/resolve/main/w.bin").body == data, "the gateway has sent other bytes")

@@ -93,7 +93,7 @@ struct Committer {
 
     /// A publish waits until a quorum has the bytes. It gets a millisecond for each 10 kB.
     private func store(for bytes: UInt64) -> Store {
-        author.store.withTimeout(milliseconds: 30_000 + Int(min(bytes / 10_000, 3_600_000)))
+        author.store.withTimeout(milliseconds: Limits.pushMilliseconds + Int(min(bytes / 10_000, 3_600_000)))
     }
 
     /// Pushes a version's own files again, which sends the chunks that the cluster has lost.

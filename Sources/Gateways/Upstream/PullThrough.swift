@@ -211,7 +211,8 @@ final class PullThrough: Sendable {
         }
         if let running { return running }
         Task {
-            let model = FetchedModel(name: source.name, store: store, catalog: catalog)
+            let model = FetchedModel(
+                name: source.name, store: store.withTimeout(milliseconds: Limits.pushMilliseconds), catalog: catalog)
             let outcome = await attempt(key) {
                 try await takeTurn(for: source.file)
                 defer { runningFetches.update { $0 -= 1 } }
