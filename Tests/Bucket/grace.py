@@ -7,7 +7,7 @@ import time
 from conditions import condition, no_condition, seldom
 from doubles import (attached, copied, fresh, holding, in_terminal, names_only, owner_of, reads_all_from_the_bucket,
                      recovered, restored, source, wake)
-from homes import BRIEF, EXTENSIBLE, GRACE_SECONDS, QUICK, status, stored
+from homes import BRIEF, EXTENSIBLE, GRACE_SECONDS, QUICK, drop_cache, status, stored
 from world import eventually, expect, same, test
 
 
@@ -104,9 +104,10 @@ def a_hold_protects_until_its_cluster_is_silent_for_the_grace_period(world):
     last = max(each.seconds for each in home.liar.requests if (each.source, each.method) == (source(reader), "PUT"))
     expect(deleted >= last + GRACE_SECONDS, "the hold has ended early")
     no_condition(site, "bucket-shared")
-    for file in reader.nodes[0].directory.glob("chunks/??/*"):
-        file.unlink()
-    wake(reader)("model", "pull", "m@1", world.path("pulled"), status="failure")
+    wake(reader)
+    eventually("the reader had found the loss by itself", lambda: status(reader)["badObjects"] == len(names))
+    drop_cache(reader, reader.nodes[0])
+    reader("model", "pull", "m@1", world.path("pulled"), status="failure")
     seldom("the status named the version", lambda: "m@1" in reader("status", status=None).text)
     same([each for each in home.changes() if each.source == source(reader)], [], "the reader's changes are")
 

@@ -127,6 +127,7 @@ extension Applier {
             for chunk in chunks { try forget(chunk, in: &record, &group) }
             group.output.hasForgotten = true
         case .doubt(let objects):
+            if objects.isEmpty { askForListing(&record) }
             for object in objects { try doubt(object, in: &record, &group) }
         case .hurry(let chunks):
             record.hurries += 1

@@ -9,7 +9,7 @@ package enum BucketCommand: Sendable, Hashable {
     case whole(UploadID, number: UInt64, losses: UInt64)
     /// Removes the rows of those chunks that nothing names. The owner marks their objects.
     case forget([ChunkID])
-    /// These objects are missing, damaged or archived.
+    /// These objects are missing, damaged or archived. Without any, it only makes a listing due.
     case doubt([BucketObject])
     /// A cache is full: store everything now. It has these chunks, whose objects are inherited.
     case hurry([ChunkID])

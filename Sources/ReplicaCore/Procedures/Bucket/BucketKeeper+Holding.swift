@@ -8,6 +8,8 @@ extension BucketKeeper {
         var url: String?
         var clock = GraceClock()
         var heldMilliseconds: UInt64 = 0
+        /// Whether the last renewal has found no hold of this cluster.
+        var wasUnheld = false
         /// The keys of the records that the bucket had, and when they were listed.
         var recorded: Set<UInt64> = []
         var listedAt: UInt64?
@@ -46,6 +48,11 @@ extension BucketKeeper {
         let step = holder.clock.step(
             uptime: milliseconds, server: bucket.serverMilliseconds, stepMax: settings.stepMillisecondsMax)
         let (own, others) = (holds.filter(old.renewal.isOwn), holds.filter { !old.renewal.isOwn(id: $0, hold: $1) })
+        // The owner deletes an expired hold, and then perhaps objects that these rows name.
+        if own.isEmpty, !holder.wasUnheld, record.objects > 0, !record.isLeaving {
+            try await propose(.doubt([]), record)
+        }
+        holder.wasUnheld = own.isEmpty
         // A clone of a running machine has this ID too.
         if others.contains(where: { $0.id == holder.id }) { holder.id = host.random() }
 
