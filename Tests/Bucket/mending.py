@@ -88,6 +88,18 @@ def the_drill_of_a_backup_without_models_reads_the_bucket(world):
 
 
 @test
+def a_drill_names_a_left_out_version_that_was_deleted_since(world):
+    """The newest moment does not need it, but the backup lists it."""
+    site, place = world.site(settings=QUICK), world.folder()
+    Home(site).store(site, "m@1")
+    site.adopt(place, "--exclude", "*", "--archive-every", "1s")
+    backup = site.back_up()["id"]
+    site.delete("m@1")
+    site.archived(place)
+    site("backup", "verify", backup, "--level", "drill", says="may lack m@1")
+
+
+@test
 def the_list_names_versions_that_were_freed_before_any_backup(world):
     """With and without the cluster. A restore of the revision that it names fails."""
     site, place = world.site(), world.folder()

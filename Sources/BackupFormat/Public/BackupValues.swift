@@ -279,6 +279,9 @@ public struct BackupVerdict: Codable, Sendable {
     public var excludedVersions: Int?
     /// How many of those the drill has found in the cluster's bucket; nil if it had no bucket to look in.
     public var versionsInBucket: Int?
+    /// Versions that the backup of a drill leaves out, and that the drill has not looked for in the bucket, as after
+    /// their deletion. Nil for none.
+    public var uncheckedVersions: [String]?
     /// How much it has read.
     public var readBytes: UInt64 = 0
     /// How long it took.

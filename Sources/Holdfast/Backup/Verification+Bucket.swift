@@ -35,6 +35,15 @@ extension Verification {
         let gone = try outcome.get()
         let lost = stored.filter { $0.chunks.contains(where: gone.contains) }.map(\.label)
         guard lost.isEmpty else {
+            // Otherwise the status would go on calling the bucket verified.
+            for id in gone.prefix(ChunkLimits.trialsMax) {
+                do throws(HoldfastError) {
+                    _ = try await cluster.node.chunks.fetcher.bucket.read(id)
+                } catch {
+                    cluster.node.log(
+                        .debug, "The leader cannot read what a drill has missed.", ["reason": error.message])
+                }
+            }
             throw HoldfastError(
                 .corrupted,
                 "It relies on the bucket, which lacks parts of \(lost.inWords). A new backup does not repair that, so run 'holdfast bucket check'."

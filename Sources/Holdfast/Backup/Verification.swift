@@ -272,6 +272,11 @@ struct Verification: Sendable {
                 throw HoldfastError(.corrupted, "It lacks parts of \(result.damagedVersions.inWords).")
             }
             if !result.excludedVersions.isEmpty { verdict.excludedVersions = result.excludedVersions.count }
+            let leftOut = try await repository.contents(of: backup).versions.filter {
+                $0.list == nil && !$0.deleted && !$0.name.isEmpty
+            }
+            let unchecked = Set(leftOut.map(\.label)).subtracting(result.excludedVersions)
+            if !unchecked.isEmpty { verdict.uncheckedVersions = unchecked.sorted() }
             (verdict.loadedModel, verdict.versionsInBucket) = try await tryOut(result)
         } catch {
             failure = error

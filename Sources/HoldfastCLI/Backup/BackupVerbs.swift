@@ -127,6 +127,11 @@ struct BackupVerify: AsyncParsableCommand {
                 "The backup leaves out \(Report.count(count, "version")). "
                     + (found ?? "The drill has no key of a bucket, so it proves nothing about them."))
         }
+        if let versions = verdict.uncheckedVersions, verdict.hasPassed {
+            lines.append(
+                "WARNING: The drill has restored the newest moment. A restore of this backup alone may lack "
+                    + versions.prefix(10).joined(separator: ", ") + (versions.count > 10 ? " and others." : "."))
+        }
         lines += verdict.failed.sorted { $0.key < $1.key }.map { "DAMAGED: backup \($0.key). \($0.value)" }
         if verdict.hasDamagedArchive {
             lines.append("DAMAGED: the archive. Some moments can no longer be restored.")
