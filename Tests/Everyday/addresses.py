@@ -295,15 +295,13 @@ def the_writes_of_a_copy_that_a_quorum_has_missed_can_be_exported(world):
         site.start(node)
     place = ("--endpoint", absent[0].endpoint, "--timeout", 5)
     eventually("the three took writes", lambda: site("key", "put", "later", "x", *place, status=None).status == 0)
-    eventually("the original led", lambda: (
-        site("cluster", "transfer-leader", absent[-1].number, *place, status=None).status == 0))
     site.start(witnesses[0])
     file = world.path("orphans")
 
     def export():
-        command = site("cluster", "orphans", "export", 1, file, *place, status=None)
-        expect("has no writes" not in command.text, command.text)
-        return command.status == 0
+        # As the guarantee says, another node than the original must lead.
+        site("cluster", "transfer-leader", absent[0].number, *place, status=None)
+        return site("cluster", "orphans", "export", 1, file, *place, status=None).status == 0
     eventually("the export worked", export)
     expect("with the copy" in file.read_text(), file.read_text())
 

@@ -308,12 +308,6 @@ final class NodeOrphans: Sendable {
     }
 
     private func list(after revision: Revision) async throws(HoldfastError) -> [Orphan] {
-        if await judge() == .unknown {
-            throw HoldfastError(
-                .unavailable,
-                "Node \(node) cannot tell whether the others have all its writes, because too few of them answer. "
-                    + "Start them, stop every copy of a node, and try again.")
-        }
         guard let mark else { return [] }
         let epoch = state.now.site.epoch
         let orphans = await read { rows throws(RowError) in

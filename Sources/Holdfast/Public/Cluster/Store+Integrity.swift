@@ -27,7 +27,7 @@ extension Store {
     /// Revisions that only this node has and a quorum of the others lacks, in order, from the one after `last` on. They
     /// were acknowledged. The others lost them while every node that knew of them was down. Most nodes have none.
     ///
-    /// Throws `unavailable` if the node does not answer, or if too few others answer it.
+    /// Throws `unavailable` if the node does not answer.
     public func nodeOrphans(
         of node: UInt64, after last: SiteOrphan? = nil
     ) async throws(HoldfastError) -> [SiteOrphan] {
