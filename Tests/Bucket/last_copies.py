@@ -190,7 +190,7 @@ def a_slow_object_is_downloaded_once_for_a_receipt(world):
     names, since = home.largest(2), len(home.liar.requests)
     home.liar.hook = lambda request: (request.name in names and home.liar.stopped.wait(9)) or None
     site("model", "copy", "m@1", "copy@1", "--timeout", 60)
-    counts = [sum(each.name == name for each in home.liar.requests[since:]) for name in names]
+    counts = [sum(each.name == name and not each.range for each in home.liar.requests[since:]) for name in names]
     same(min(counts), 1, "the downloads of the middle chunk are")
 
 
@@ -340,6 +340,30 @@ def the_bucket_does_not_move_without_the_objects_of_a_freed_version(world):
         home.liar.change({name.replace("home/", "new/", 1): data
                           for name, data in home.liar.objects.items() if "holds/" not in name and name != left})
     site("bucket", "set", home.liar.url("new"), status="failure", says="lacks 1 of")
+    home.liar.change({left.replace("home/", "new/", 1): home.liar.objects[left][:-1]})
+    site("bucket", "set", home.liar.url("new"), status="failure", says="lacks 1 of")
+
+
+@test
+def the_bucket_does_not_move_while_chunks_go_to_the_old_place(world):
+    """A version is stored after the comparison."""
+    site, home = with_version(world, uneven(), is_cold=False)
+    with home.liar.lock:
+        home.liar.change({name.replace("home/", "new/", 1): data
+                          for name, data in home.liar.objects.items() if "holds/" not in name})
+    has_compared, may_end = threading.Event(), threading.Event()
+
+    def hook(request):
+        if request.method == "PUT" and request.name.startswith("new/"):
+            has_compared.set()
+            may_end.wait(50)
+    home.liar.hook = hook
+    move = site.begin("bucket", "set", home.liar.url("new"))
+    eventually("the leader had compared both places", has_compared.is_set)
+    home.store(site, "n@1", files=1)
+    may_end.set()
+    move.end("failure")
+    same(stored(site)["url"], home.url, "the address is")
 
 
 @test

@@ -71,8 +71,9 @@ extension BucketService {
             let old = try await open(record)
             var count = Set(try await old.records().keys).subtracting(try await new.records().keys).count
             for part in settings.parts(for: record.objects) {
-                let copied = try await new.list(part).map { new.tag(inName: $0.name) }
-                count += Set(try await old.list(part).map { old.tag(inName: $0.name) }).subtracting(copied).count
+                let copied = try await new.list(part).map { [new.tag(inName: $0.name), $0.readableBytes ?? 0] }
+                let all = try await old.list(part).map { [old.tag(inName: $0.name), $0.readableBytes ?? 0] }
+                count += Set(all).subtracting(copied).count
             }
             return count
         } catch {

@@ -47,16 +47,23 @@ extension BucketService {
             keepNewSecrets()
             try await backups.secrets.change { $0[secrets.hex] = location }
             findings += await findingsOfMembers(secrets)
+            if let old, old.url != location.url, wish.isForced != true, try record().batches != old.batches {
+                throw HoldfastError(
+                    .preconditionFailed,
+                    "The bucket stays where it is, because new chunks were stored there meanwhile. Stop the pushes, copy "
+                        + "the new objects, and try again.")
+            }
             if case .set(_, _, .some) = command { _ = try await isCopied(adopting: true) }
             try await propose(command, of: old)
-            findings += try await findingsOfFirstLook(hasMoved: old != nil && old?.url != location.url)
+            findings += try await findingsOfFirstLook(
+                hasMoved: old != nil && old?.url != location.url, isForced: wish.isForced == true)
             now = try await status()
         }
         return BucketSetup(url: location.url, hasSentKey: isKeyUnknown, findings: findings, status: now)
     }
 
     /// Waits for the cluster's hold, and looks for the chunks that its versions lack.
-    private func findingsOfFirstLook(hasMoved: Bool) async throws(HoldfastError) -> [String] {
+    private func findingsOfFirstLook(hasMoved: Bool, isForced: Bool) async throws(HoldfastError) -> [String] {
         try await node.replica.barrier(deadline: .now() + .seconds(10))
         let (record, end) = (try record(), NIODeadline.now() + .seconds(10))
         while node.state.featureVersion >= FeatureVersion.fifth, renewal == nil, NIODeadline.now() < end,
@@ -73,7 +80,11 @@ extension BucketService {
         let found = try await node.answering { () throws(ReplicaCore.Refusal) in try await keeper.findLost(record) }
         if found > 0 { findings.append("The cluster has found \(found) objects that its versions lacked.") }
         if hasMoved, bad > found {
-            findings.append("WARNING: Objects are missing there. Keep the old place, and see: holdfast status")
+            let advice = "Objects are missing there. Keep the old place, copy chunks/ again, and see: holdfast status"
+            guard isForced || !record.isOwn else {
+                throw HoldfastError(.preconditionFailed, "The bucket has moved. \(advice)")
+            }
+            findings.append("WARNING: \(advice)")
         }
         if !record.isOwn {
             findings.append("This cluster only reads the bucket. If its owner is gone, type: holdfast bucket take-over")
