@@ -258,7 +258,8 @@ def an_original_that_listens_under_another_name_asks_for_its_place(world):
     listen = ["--listen", original.endpoint.replace("127.0.0.1", "localhost")]
     original.start(site.program, arguments=listen)
     ends(original, f"--advertise {original.endpoint}")
-    start(world, original, *listen, "--advertise", original.endpoint)
+    start(world, original, "--listen", original.endpoint.replace("127.0.0.1", "0.0.0.0"),
+          "--advertise", original.endpoint)
     site.start(other)
     eventually("the original had its vote again", lambda: said(original, "The log is repaired"))
     await_listed(site, original)

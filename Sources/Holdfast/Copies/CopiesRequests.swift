@@ -33,9 +33,11 @@ enum CopiesRequests {
                     copies.noteCheck(at: asked.node)
                     return LeavingReport(mayDropCache: false)
                 }
+                // A node with a full disk cannot catch up, so it checks what its rows name.
+                let (isFull, _) = call.parts.space.report
                 return LeavingReport(
                     mayDropCache: try await copies.areNeedless(
-                        beside: asked.members, at: asked.index, by: .now() + .milliseconds(250)))
+                        beside: asked.members, at: isFull ? 0 : asked.index, by: .now() + .milliseconds(250)))
             },
             .task(site) { (_, call) async throws(HoldfastError) in
                 try await call.parts.whereabouts(asksOtherSite: false).report

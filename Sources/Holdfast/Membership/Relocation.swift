@@ -148,11 +148,12 @@ struct Relocation: Sendable {
             return replica.raft.withholdsVotes
         }
         let isForwarded = announced != address && successor.endpoint != address
+        let options = isForwarded ? " with --listen 0.0.0.0:PORT --advertise \(announced)" : ""
         guard withholdsVotes, !isForwarded, !hasHeard || now.standing != .confirmed else {
             throw HoldfastError(
                 .preconditionFailed,
                 "A copy of node \(node) at \(successor.endpoint) has taken its place. To take the place back, stop the "
-                    + "copy, and start this node again\(isForwarded ? " with --advertise \(announced)" : "").")
+                    + "copy, and start this node again\(options).")
         }
         member.logger.warning("A copy at \(successor.endpoint) has got this node's place. This node asks for it back.")
         await member.replica.loop.run { [peers = member.peers] in peers.hold() }
