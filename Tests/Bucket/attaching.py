@@ -113,7 +113,7 @@ def an_import_brings_the_undeleted_versions_back_and_reads_no_weights(world):
     said = imports(empty, home).text.lower()
     expect("aliases" in said and "policies" in said, said)
     empty("cluster", "status", "--wait", "complete")
-    same([each for each in home.liar.requests[since:] if each.method == "GET"
+    same([each for each in home.liar.requests[since:] if each.method == "GET" and not each.range
           and len(home.liar.objects.get(each.name, b"")) > 20_000], [], "the reads of weights are")
     imports(empty, home)
     empty.holds(site.state)

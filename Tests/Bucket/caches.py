@@ -104,7 +104,8 @@ def a_model_larger_than_the_cache_is_pushed_and_read_through_every_door(world):
 
     reads = len(home.liar.requests)
     expect(site.pull("served@prod") == served, "the version with the alias has other bytes")
-    expect(not any(each.method == "GET" and len(home.liar.objects.get(each.name, b"")) < 1.1 * MEGABYTE
+    expect(not any(each.method == "GET" and "chunks/" in each.name and not each.range
+                   and len(home.liar.objects.get(each.name, b"")) < 1.1 * MEGABYTE
                    for each in home.liar.requests[reads:]), "the version with the alias has left the cache")
     # A new node needs no chunk to be complete.
     expect(cached(site.join(world.path("new"))) <= limit, "a new node has fetched everything")

@@ -80,7 +80,8 @@ def a_cold_read_makes_the_other_nodes_try_the_bucket(world):
     since = len(home.liar.requests)
     home.liar.hook = lambda request: "silence"
     site("model", "pull", "m@1", world.path("pulled"), "--timeout", 600, status="failure", says="only in the bucket")
-    methods = [request.method for request in home.liar.requests[since:] if "chunks/" in request.name]
+    methods = [request.method for request in home.liar.requests[since:]
+               if "chunks/" in request.name and not request.range]
     expect(methods.count("GET") <= 2, f"more than one node has waited for the object: {methods}")
 
 

@@ -51,7 +51,9 @@ final class EvictedVersions: Sendable {
             do throws(HoldfastError) {
                 let look = try await look(since: .now() - pause)
                 _ = await hasTriedBucket(after: look, by: .now())
-                if !areReadable { warnOthers(of: link.failedChunks + look.versions.prefix(1).map(\.absent)) }
+                if link.trouble == nil, !areReadable {
+                    warnOthers(of: link.failedChunks + look.versions.prefix(1).map(\.absent))
+                }
                 if link.trouble == nil, link.takeFailure() || !areReadable { try await tryReading() }
             } catch {
                 node.log(.debug, "This node could not look at its cache.", ["reason": error.message])
