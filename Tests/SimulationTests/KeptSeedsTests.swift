@@ -26,8 +26,7 @@ struct KeptSeedsTests {
         "a cluster with a bucket that dies without a rule for deleting lives with it",
         arguments: [
             (1, "bucket-deletes-what-has-a-row, bucket-forgets-what-is-named, bucket-owned-by-a-copy"),
-            (14, "bucket-ignores-holds"),
-            (215, "no mutation: bucket-name-used-twice needs a seed"),
+            (14, "bucket-ignores-holds, bucket-name-used-twice"),
         ] as [(UInt64, String)])
     func keptBucket(_ seed: UInt64, _ mutations: String) {
         let violation = Storm.ofBucket(seed).violation
