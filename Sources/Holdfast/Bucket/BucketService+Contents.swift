@@ -60,9 +60,9 @@ extension BucketService {
         return check
     }
 
-    /// Whether a recent listing has compared the bucket with the rows, so that lost objects are doubted. A slow listing
-    /// goes on for the next call. That of a large bucket only has to run for some seconds without a failure, because a
-    /// failover cannot wait for its end.
+    /// Lists the bucket to find lost objects, and returns whether that has succeeded by the deadline. A slow listing
+    /// continues, and the next call takes its result. For a large bucket, five seconds without a failure count as a
+    /// success, because a failover cannot wait longer.
     func isListed(by deadline: NIODeadline) async -> Bool {
         guard let record = node.state.bucket else { return true }
         let listing = state.withLock { state in

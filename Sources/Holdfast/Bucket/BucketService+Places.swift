@@ -58,11 +58,11 @@ extension BucketService {
         return place
     }
 
-    /// How many chunks and records only the old place has; nil if it does not say. The rows know neither the freed
-    /// versions that a backup needs, nor those of a former owner.
+    /// Counts the chunks and records that the old place has and the new one lacks. Returns nil if a listing fails.
+    /// This covers freed versions and those of a former owner, which have no rows.
     private func objectsLeftBehind(by new: LeadersBucket, _ record: BucketRecord) async -> Int? {
         do {
-            // The old server is often gone, which must not hold up the move.
+            // The old server may be gone, so the leader waits only briefly for it.
             let visit = Task {
                 await Result.of { () async throws(HoldfastError) in try await link.requireClaims(of: record) }
             }

@@ -174,7 +174,7 @@ final class BucketService: Sendable {
                 return (named, page.last?.object.chunk)
             }
             next = last?.successor
-            // This removes a damaged file, whose object may be the only sound copy.
+            // The check removes a damaged file, so the node fetches that chunk again below.
             for id in named where verified.map({ id > $0 }) ?? true {
                 if Task.isCancelled { throw HoldfastError(wrapping: CancellationError()) }
                 _ = try await keeper.readers.run { () throws(HoldfastError) in try keeper.verify(id) }

@@ -8,7 +8,7 @@ extension BucketKeeper {
         var url: String?
         var clock = GraceClock()
         var heldMilliseconds: UInt64 = 0
-        /// Whether the last renewal has found no hold of this cluster.
+        /// Whether this cluster's hold was missing at the last renewal.
         var wasUnheld = false
         /// The keys of the records that the bucket had, and when they were listed.
         var recorded: Set<UInt64> = []
