@@ -45,7 +45,8 @@ package final class ChunkKeeper: Sendable {
     let roomRefusal: @Sendable (Int) -> HoldfastError?
     package let form: @Sendable () -> ChunkForm?
     let bucket: (any BucketPlane)?
-    /// For each open upload, the random numbers of the objects that the bucket has given whole.
+    /// For each open upload, the random numbers of the objects that the bucket has given whole. A lone node adds the first
+    /// words of the chunks whose files it has checked.
     let tried = Mutex<[ChunkSurvey.Version: Set<UInt64>]>([:])
 
     init(

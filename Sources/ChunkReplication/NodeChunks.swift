@@ -159,7 +159,7 @@ package final class NodeChunks: Sendable {
                 let asked = try await keeper.readers.run { () throws(HoldfastError) in
                     try self.keeper.asked(of: upload, first: first, count: count)
                 }
-                return try await have(asked, count: count)
+                return try await have(asked, count: count, for: upload)
             case .receipt(let upload, let index):
                 try await commands.waitApplied(index, deadline: deadline)
                 return .receipt(try await keeper.receipt(of: upload))
@@ -180,11 +180,32 @@ package final class NodeChunks: Sendable {
     }
 
     /// Sets the bits of the chunks that a sender may skip.
-    package func have(_ asked: [(place: Int, id: ChunkID)], count: Int) async throws(HoldfastError) -> ChunkAnswer {
+    package func have(_ asked: [(place: Int, id: ChunkID)], count: Int, for upload: UploadID?)
+        async throws(HoldfastError) -> ChunkAnswer
+    {
+        if commands.members.everyone.count == 1, count <= ModelLimits.batchChunksMax,
+            let open = commands.openUploads.first(where: { $0.id == upload })
+        {
+            try await checkOnlyCopies(of: asked.map(\.id), for: .init(upload: open.id, number: open.number))
+        }
         let present = try await fetcher.bucket.present(asked.map(\.id))
         var bitmap = ChunkBitmap(count: count)
         for chunk in asked { bitmap[chunk.place] = present.contains(chunk.id) }
         return .bitmap(bitmap)
+    }
+
+    /// No other member can replace a file with a wrong bit. So a lone node reads each file once before an upload relies
+    /// on it. A damaged one goes to the quarantine, and the sender sends that chunk.
+    private func checkOnlyCopies(of ids: [ChunkID], for upload: ChunkSurvey.Version) async throws(HoldfastError) {
+        let damaged = try await keeper.readers.run { [keeper] () throws(HoldfastError) in
+            var damaged: [ChunkID] = []
+            for id in ids where keeper.tried.withLock({ $0[upload]?.contains(id.word0) != true }) {
+                if try keeper.holds(id), try !keeper.verify(id) { damaged.append(id) }
+                keeper.tried.withLock { _ = $0[upload, default: []].insert(id.word0) }
+            }
+            return damaged
+        }
+        for id in damaged { await watch.lost(id) }
     }
 
     private func locate(_ ids: [ChunkID]) async throws(HoldfastError) -> ChunkBitmap {

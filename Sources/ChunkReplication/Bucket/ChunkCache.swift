@@ -276,6 +276,8 @@ package final class ChunkCache: Sendable {
     /// Trims the cache once a second, until the task is cancelled.
     func run() async {
         while !Task.isCancelled {
+            let open = Set(keeper.commands.openUploads.map { ChunkSurvey.Version(upload: $0.id, number: $0.number) })
+            keeper.tried.withLock { $0 = $0.filter { open.contains($0.key) } }
             do throws(HoldfastError) {
                 if keeper.commands.bucket != nil { try await trim() }
             } catch {
@@ -287,8 +289,6 @@ package final class ChunkCache: Sendable {
     }
 
     private func trim() async throws(HoldfastError) {
-        let open = Set(keeper.commands.openUploads.map { ChunkSurvey.Version(upload: $0.id, number: $0.number) })
-        keeper.tried.withLock { $0 = $0.filter { open.contains($0.key) } }
         state.withLock { if NIODeadline.now() > $0.fetched.since + ChunkLimits.soundTime { $0.fetched = ([], .now()) } }
         try await bucket.settleBad()
         let (isExact, isShort, looked) = state.withLock {

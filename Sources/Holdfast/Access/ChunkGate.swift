@@ -116,8 +116,8 @@ struct ChunkGate: Sendable {
                 let listed = try await chunks(of: upload, from: first, limit: count).filter {
                     $0.ordinal - first < count
                 }
-                return try await bitmap(of: listed.map { (Int($0.ordinal - first), $0.id) }, count: count)
-            case .locate(let ids): return try await bitmap(of: Array(zip(0..., ids)), count: ids.count)
+                return try await bitmap(of: listed.map { (Int($0.ordinal - first), $0.id) }, count: count, for: id)
+            case .locate(let ids): return try await bitmap(of: Array(zip(0..., ids)), count: ids.count, for: nil)
             case .suspect(let id):
                 return try await known([id]).isEmpty ? .done : await parts.chunks.answer(request, deadline: deadline)
             case .receipt, .announce, .ensure:
@@ -131,9 +131,11 @@ struct ChunkGate: Sendable {
     }
 
     /// Sets the bits of the chunks that the sender may know and this node has. It looks for no other files.
-    private func bitmap(of asked: [(place: Int, id: ChunkID)], count: Int) async throws(HoldfastError) -> ChunkAnswer {
+    private func bitmap(of asked: [(place: Int, id: ChunkID)], count: Int, for upload: UploadID?)
+        async throws(HoldfastError) -> ChunkAnswer
+    {
         let known = try await known(asked.map(\.id))
-        return try await parts.chunks.have(asked.filter { known.contains($0.id) }, count: count)
+        return try await parts.chunks.have(asked.filter { known.contains($0.id) }, count: count, for: upload)
     }
 
     // MARK: Pushing
