@@ -10,6 +10,9 @@ package import ReplicaCore
 /// owners/ERA.RANDOM.PROGRESS.SEAL       empty: a BucketClaim
 /// ```
 package struct ChunkBucket: Sendable {
+    /// So many other objects are tried after one was denied.
+    private static let witnessCount = 3
+
     package let vault: Vault
 
     package init(_ vault: Vault) { self.vault = vault }
@@ -109,12 +112,41 @@ package struct ChunkBucket: Sendable {
                 return (bytes, UInt64(bytes.readableBytes))
             }
         } catch {
-            guard error.code == .preconditionFailed || error.code == .corrupted else { throw HoldfastError(error) }
+            let isBad =
+                error.code == .permissionDenied
+                ? await isDeniedAlone(name) : error.code == .preconditionFailed || error.code == .corrupted
+            guard isBad else { throw HoldfastError(error) }
             throw HoldfastError(
                 .notFound, "The object \(name) in the bucket cannot be read. \(error.message)",
                 details: server?.wasBusy == true ? [ChunkFault.bucket: "failing"] : [:])
         }
         throw HoldfastError(.notFound, "The object \(name) in the bucket is missing.")
+    }
+
+    /// Whether the server goes on denying an object after it has given another one. Wrong credentials or a disabled key
+    /// deny all objects, and then none is lost.
+    private func isDeniedAlone(_ name: String) async -> Bool {
+        guard let server = vault.store as? S3Store else { return false }
+        func peek(_ name: String) async -> Result<Bool, Refusal> {
+            do throws(Refusal) {
+                return .success(
+                    try await server.examine(name, onlyByte: 0, bytesMax: BackupLimits.chunkBytesMax) != nil)
+            } catch {
+                return .failure(error)
+            }
+        }
+        var others: [StoredObject] = []
+        // Only a small bucket has so few objects in a part. If a listing fails, the caller reports the denial.
+        for prefix in [String(name.prefix("chunks/".count + 16)), "chunks/"] where others.count < Self.witnessCount {
+            guard let listed = try? await server.list(prefix) else { return false }
+            others = listed.filter { tag(inName: $0.name) != tag(inName: name) && !$0.isArchived }
+        }
+        for other in others.shuffled().prefix(Self.witnessCount) {
+            guard case .success(true) = await peek(other.name) else { continue }
+            guard case .failure(let error) = await peek(name) else { return false }
+            return error.code == .permissionDenied
+        }
+        return false
     }
 
     /// The objects of one part, or of all.

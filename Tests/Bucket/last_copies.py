@@ -4,7 +4,7 @@ import os
 import subprocess
 import threading
 
-from conditions import condition, no_condition, seldom
+from conditions import seldom
 from harness import node_door
 from homes import QUICK, Home, drop_cache, runs_out, stored
 from hub_uploads import address, by_hash, commit
@@ -383,21 +383,6 @@ def no_wait_ends_as_complete_while_a_version_cannot_be_pulled(world):
     site("bucket", "check", status="failure")
     seldom("the status named the version", lambda: "m@1" in site("status", status=None).text)
     runs_out(site, "cluster", "status", "--wait", "complete", status=69, says="m@1")
-
-
-@test
-def the_status_shows_one_object_that_keeps_failing(world):
-    """The answer does not say that the object is bad, and all others can be read."""
-    site, home = with_version(world, uneven())
-    name, = home.largest(1)
-    for words in (("bucket", "check", "--all"), ("model", "pull", "m@1", world.path("pulled"))):
-        home.liar.hook = lambda request: "denied" if request.name == name else None
-        site(*words, status="failure")
-        condition(site, "bucket-unavailable")
-        site("status", status=2, says="m@1")
-        home.liar.hook = None
-        no_condition(site, "bucket-unavailable")
-    site.holds(site.state)
 
 
 @test
