@@ -55,8 +55,10 @@ package enum ChunkLimits {
     package static let coldWait = TimeAmount.seconds(10)
     /// A chunk that was read from the bucket so recently leaves the cache after a short read of its object.
     package static let soundTime = TimeAmount.minutes(10)
-    /// How long a listing for a switchover waits for the command to be repeated.
+    /// How long a drill waits for a listing of the bucket.
     package static let listingTime = TimeAmount.minutes(2)
+    /// How long the result of a listing for a switchover waits for the command to be repeated.
+    package static let listedTime = TimeAmount.seconds(20)
     /// With fewer objects in the bucket, a listing and a scan of the cache are expected to be quick.
     package static let fewObjects: UInt64 = 10_000
     /// A write looks through the cache by itself only if that takes less than this.

@@ -60,6 +60,17 @@ import Testing
         try site.checkGroupings(seed: 3)
     }
 
+    @Test func aListingAnswersNoLaterCall() throws {
+        var (site, rows) = try begun()
+        try site.bucket(.keep(rows))
+        try site.bucket(.doubt([]))
+        try site.bucket(.doubt([rows[0].object]))
+        #expect(try site.bucket(.answer(listingCalls: 1)).refusal == .bucketChanged)
+        #expect(try site.bucketRecord.listedAt == 0)
+        #expect(try site.bucket(.answer(listingCalls: 2)).refusal == nil)
+        try site.checkGroupings(seed: 4)
+    }
+
     @Test func onlyDeleteNowAsksForErasure() throws {
         for isNow in [true, false] {
             var (site, _) = try begun()

@@ -14,7 +14,7 @@ final class BucketLink: BucketPlane {
         var opened: Opened?
         var trouble: (reason: String, delay: BucketDelay?)?
         var isSuspected = true
-        var hasFailed = false
+        var failures = 0
         var failedChunks: [ChunkID] = []
         /// When a probe was last answered, and how long that took.
         var answered = (end: NIODeadline.distantPast, time: TimeAmount.zero)
@@ -47,15 +47,16 @@ final class BucketLink: BucketPlane {
     /// Makes the node try the bucket, so that the status shows a fault that lasts.
     func noteFailure(of chunk: ChunkID? = nil) {
         state.withLock { state in
-            (state.isSuspected, state.hasFailed) = (true, true)
+            state.isSuspected = true
+            state.failures += 1
             guard let chunk, !state.failedChunks.contains(chunk), state.failedChunks.count < ChunkLimits.trialsMax
             else { return }
             state.failedChunks.append(chunk)
         }
     }
 
-    /// Whether a read has failed since the last call, and not because of one bad object.
-    func takeFailure() -> Bool { state.withLock { exchange(&$0.hasFailed, with: false) } }
+    /// Counts the reads that have failed, and not because of one bad object.
+    var failures: Int { state.withLock { $0.failures } }
 
     /// The chunks of the first such reads, until `forgetFailure`.
     var failedChunks: [ChunkID] { state.withLock { $0.failedChunks } }
@@ -132,7 +133,7 @@ final class BucketLink: BucketPlane {
         defer { listings.give(1) }
         let claims = try await ask(record) { (bucket) throws(HoldfastError) in try await bucket.claims() }
         guard claims.isEmpty else { return }
-        state.withLock { $0.hasFailed = true }
+        state.withLock { $0.failures += 1 }
         throw ChunkFault.bucketFailed(ReplicaCore.Refusal.claimMissing.message)
     }
 

@@ -54,42 +54,20 @@ extension BucketService {
                 return "\(version.name) is erased." + (backups.isEmpty ? "" : " These backups lack it now: \(backups).")
             }
         check.findings? += swept.repaired.map { "WARNING: The record of \($0) was damaged. It is repaired." }
+        if readsAll {
+            let damaged = try await node.answering { () throws(ReplicaCore.Refusal) in
+                try await keeper.damagedVersionsWithoutRows(record)
+            }
+            check.badObjects += UInt64(damaged.count { !$0.isDeleted })
+            check.findings? += damaged.map {
+                "WARNING: \($0.name) is damaged. \($0.isDeleted ? "It is deleted" : "Only the bucket has it"), so the "
+                    + "leader cannot repair it. Bring its objects back, or purge it."
+            }
+        }
         if let trouble = node.state.bucket?.trouble, !trouble.isEmpty {
             check.findings?.append("WARNING: The leader's last attempt to store chunks has failed. \(trouble)")
         }
         return check
-    }
-
-    /// Lists the bucket to find lost objects, and returns whether that has succeeded by the deadline. A slow listing
-    /// continues, and the next call takes its result. For a large bucket, five seconds without a failure count as a
-    /// success, because a failover cannot wait longer.
-    func isListed(by deadline: NIODeadline) async -> Bool {
-        guard let record = node.state.bucket else { return true }
-        let listing = state.withLock { state in
-            if let known = state.listing, .now() < known.asked + ChunkLimits.listingTime {
-                state.listing?.asked = .now()
-                return known.task
-            }
-            let task = Task { await self.list(record) }
-            exchange(&state.listing, with: (task, .now()))?.task.cancel()
-            return task
-        }
-        let isLarge = record.objects >= ChunkLimits.fewObjects
-        guard let result = await listing.value(until: isLarge ? min(deadline, .now() + .seconds(5)) : deadline) else {
-            return isLarge
-        }
-        state.withLock { if $0.listing?.task == listing { $0.listing = nil } }
-        return result
-    }
-
-    private func list(_ record: BucketRecord) async -> Bool {
-        do throws(ReplicaCore.Refusal) {
-            _ = try await keeper.list(record)
-            return true
-        } catch {
-            node.log(.warning, "The leader cannot list the bucket.", ["reason": error.message])
-            return false
-        }
     }
 
     func purge(_ wish: BucketPurge.Wish) async throws(HoldfastError) -> BucketPurge {
@@ -167,7 +145,7 @@ extension BucketPurge {
                 }
             return Version(
                 name: version.stored.fullName, isChosen: version.isChosen, bytes: version.bytes,
-                backups: version.isHeld && version.bytes == 0 ? [] : version.backups, staysBecause: reason)
+                backups: version.losesObjects ? version.backups : [], staysBecause: reason)
         }
         self.init(
             versions: versions.sorted { $0.name < $1.name }, objects: sweep.objects, bytes: sweep.bytes,

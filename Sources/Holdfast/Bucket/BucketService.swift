@@ -22,8 +22,7 @@ final class BucketService: Sendable {
         var isHeldForImport: Bool?
         /// Why the leader cannot delete what is due.
         var sweepFailure: String?
-        /// The listing of `isListed`, and when somebody last asked for it.
-        var listing: (task: Task<Bool, Never>, asked: NIODeadline)?
+        var listing: Listing?
     }
 
     let node: NodeServices
@@ -93,6 +92,14 @@ final class BucketService: Sendable {
     var renewal: Result<BucketLedger, ReplicaCore.Refusal>? {
         guard let last = state.withLock({ $0.renewal }), node.leads else { return nil }
         return last.term == node.ledTerm && last.secrets == node.state.bucket?.secrets ? last.result : nil
+    }
+
+    /// Whether the last listing still counts. A new leader knows that only after it has looked for the cluster's hold.
+    func isCurrent(by deadline: NIODeadline) async -> Bool {
+        while settings.holds, node.leads, node.state.featureVersion >= FeatureVersion.fifth, renewal == nil {
+            guard .now() < deadline, await node.sleeps(.milliseconds(10)) else { return false }
+        }
+        return node.state.bucket?.listedAt != 0
     }
 
     /// Gives the leadership to a voter that reaches the bucket, while this node does not.

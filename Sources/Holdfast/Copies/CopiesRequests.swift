@@ -117,8 +117,9 @@ extension NodeParts {
         }
         if let record = services.state.bucket {
             report.hasBucketKey = try await bucket.link.opened(record) != nil
-            report.hasTriedBucket = await services.looks.evicted.hasTriedBucket(
-                after: look, by: .now() + ChunkLimits.quickLook * 2)
+            let end = NIODeadline.now() + ChunkLimits.quickLook * 2
+            report.hasTriedBucket = await services.looks.evicted.hasTriedBucket(after: look, by: end)
+            if report.hasTriedBucket, !look.versions.isEmpty { report.hasTriedBucket = await bucket.isCurrent(by: end) }
             report.readsBucket = report.hasBucketKey && services.looks.evicted.areReadable
         }
         return report

@@ -24,6 +24,8 @@ final class EvictedVersions: Sendable {
     private let link: BucketLink
     private let last = Mutex<Look?>(nil)
     private let isRefused = Mutex(false)
+    /// `BucketLink.failures` at the beginning of the last `tryReading` that has ended.
+    private let triedFailures = Mutex(0)
     private let firstRead = Mutex<Task<Void, Never>?>(nil)
     /// When this node last asked the others to try a chunk that it cannot read.
     private let warned = Mutex(NIODeadline.distantPast)
@@ -54,7 +56,7 @@ final class EvictedVersions: Sendable {
                 if link.trouble == nil, !areReadable {
                     warnOthers(of: link.failedChunks + look.versions.prefix(1).map(\.absent))
                 }
-                if link.trouble == nil, link.takeFailure() || !areReadable { try await tryReading() }
+                if link.trouble == nil, hasUntriedFailure || !areReadable { try await tryReading() }
             } catch {
                 node.log(.debug, "This node could not look at its cache.", ["reason": error.message])
             }
@@ -62,14 +64,17 @@ final class EvictedVersions: Sendable {
         firstRead.withLock { $0?.cancel() }
     }
 
-    /// A restart forgets every fault of the bucket. So `areReadable` counts only after a first short read.
+    private var hasUntriedFailure: Bool { link.failures != triedFailures.withLock { $0 } }
+
+    /// A restart forgets every fault of the bucket. So `areReadable` counts only after a first short read, and after a
+    /// new read whenever one has failed.
     func hasTriedBucket(after look: Look, by deadline: NIODeadline) async -> Bool {
         guard let chunk = look.versions.first?.absent, link.trouble == nil else { return true }
         let read = firstRead.withLock { read in
             read = read ?? Task { await self.touch(chunk) }
             return read
         }
-        return await read?.value(until: deadline) != nil
+        return await read?.value(until: deadline) != nil && !(hasUntriedFailure && areReadable)
     }
 
     private func touch(_ chunk: ChunkID) async {
@@ -93,9 +98,12 @@ final class EvictedVersions: Sendable {
     }
 
     private func tryReading() async throws(HoldfastError) {
-        let sample = try await recent().versions.randomElement()
+        let (failures, sample) = (link.failures, try await recent().versions.randomElement())
         var hasFailed = true
-        defer { isRefused.withLock { $0 = hasFailed } }
+        defer {
+            isRefused.withLock { $0 = hasFailed }
+            triedFailures.withLock { $0 = failures }
+        }
         // A sample alone would miss the one object that keeps failing.
         for chunk in link.failedChunks {
             _ = try await chunks.inspect(chunk)

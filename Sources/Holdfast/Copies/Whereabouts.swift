@@ -10,7 +10,7 @@ struct CopiesReport: Codable, Sendable {
     var evicted: Set<UInt64> = []
     var hasBucketKey = true
     var readsBucket = true
-    /// False until the first read since the node's start has ended.
+    /// False until the first read since the node's start has ended, and while another reason for doubt is open.
     var hasTriedBucket = true
     /// False for a quarantined node.
     var serves = true

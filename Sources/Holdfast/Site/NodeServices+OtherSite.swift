@@ -49,8 +49,12 @@ extension NodeServices {
 
     /// Published versions that may lack chunks at the other site, by its own word. Its members look at their disks
     /// first.
-    func missingVersions(at peer: SitePeer) async throws(ReplicaCore.Refusal) -> [String] {
-        let missing = try await ask(peer, LinkRequests.missingVersions, Nothing(), patience: Self.lookPatience)
+    func missingVersions(at peer: SitePeer, by deadline: NIODeadline) async throws(ReplicaCore.Refusal) -> [String] {
+        let missing = try await refusing { () throws(HoldfastError) in
+            try await connections.router(to: peer).call(
+                LinkRequests.missingVersions, Nothing(), deadline: min(deadline, .now() + Self.lookPatience),
+                attempt: Self.lookPatience)
+        }
         return Array(missing.versions.prefix(SiteStatus.namesMax))
     }
 

@@ -89,7 +89,7 @@ extension SiteService {
         let end = min(deadline, .now() + Self.levelTime)
         while true {
             let missing = try await node.answering { () throws(Refusal) in
-                try await node.missingVersions(at: peer)
+                try await node.missingVersions(at: peer, by: deadline)
             }
             if missing.isEmpty { return }
             guard NIODeadline.now() < end, !Task.isCancelled else {

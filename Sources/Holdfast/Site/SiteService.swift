@@ -149,8 +149,10 @@ final class SiteService: Sendable {
     /// before the first. An evicted version counts only after a listing of the bucket.
     func missingVersions(afterLooking deadline: NIODeadline) async throws(HoldfastError) -> [String] {
         var trusted = try await looks.evicted.onDiskThrough(since: .now())
-        let listingEnd = NIODeadline.now() + .nanoseconds((deadline - .now()).nanoseconds / 4)
-        if trusted < .max, looks.evicted.areReadable, await bucket.isListed(by: listingEnd) { trusted = .max }
+        // The members need the rest of the time for their looks.
+        let listingEnd = deadline - min(.nanoseconds((deadline - .now()).nanoseconds / 2), .seconds(10))
+        if trusted < .max, looks.evicted.areReadable, try await bucket.isListed(by: listingEnd) { trusted = .max }
+        defer { if .now() < deadline { bucket.forgetListing() } }
         // A member may still be applying what was published a moment ago.
         let end = min(deadline, .now() + Self.lookPatience)
         while true {

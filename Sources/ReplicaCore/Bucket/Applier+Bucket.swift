@@ -54,11 +54,12 @@ extension Applier {
                     // The objects so far are inherited. Some may be gone, so a listing is due.
                     if record.isOwn { record.disown(at: state.revision) }
                     record.listedAt = 0
+                    try askForListing(&record, &group)
                 }
                 (record.isOwn, record.claim, record.generation) = (true, claim.random, claim.era << 32)
                 try dropMarks(before: record, &group)
             }
-            if url != record.url { askForListing(&record) }
+            if url != record.url { try askForListing(&record, &group) }
             if url != record.url, claim == nil, featureVersion >= FeatureVersion.fifth {
                 // Objects and records that are on their way to the old address must not count for the new one.
                 record.generation += 1
@@ -70,10 +71,11 @@ extension Applier {
         case .disown(let claim):
             guard record.isOwn, claim == record.claim else { return false }
             record.disown(at: state.revision)
-            askForListing(&record)
+            try askForListing(&record, &group)
         case .attach(let url, let secrets, let era):
             record.disown(at: state.revision)
-            (record.url, record.secrets, record.isLeaving, record.listedAt) = (url, secrets, false, 0)
+            (record.url, record.secrets, record.isLeaving) = (url, secrets, false)
+            try askForListing(&record, &group)
             record.generation = max(record.generation, era << 32, 1 << 32)
             group.action = AuditAction("bucket.set", url, "for reading")
         case .intend(let objects):
@@ -127,13 +129,18 @@ extension Applier {
             for chunk in chunks { try forget(chunk, in: &record, &group) }
             group.output.hasForgotten = true
         case .doubt(let objects):
-            if objects.isEmpty { askForListing(&record) }
+            let before = record.doubted
             for object in objects { try doubt(object, in: &record, &group) }
+            if objects.isEmpty || record.doubted > before { try askForListing(&record, &group) }
         case .hurry(let chunks):
             record.hurries += 1
             for chunk in chunks { try unmarkOwners(of: chunk, in: record, &group) }
         case .trouble(let text): record.trouble = record.takesChunks ? text : ""
         case .listed: record.listedAt = group.time
+        case .answer(let calls):
+            group.overlay.settle()
+            guard try record.ledger(in: group.overlay).listingCalls == calls else { return false }
+            record.listedAt = group.time
         case .read(let chunk):
             record.readFrom = chunk
             if chunk == .zero { record.readAt = group.time }
@@ -164,15 +171,17 @@ extension Applier {
     }
 
     /// No node that relies on the bucket is complete until the leader has listed it.
-    mutating func askForListing(_ group: inout ApplyGroup) {
+    mutating func askForListing(_ group: inout ApplyGroup) throws(RowError) {
         guard var record = bucket, !record.isLeaving, record.objects > 0 else { return }
-        askForListing(&record)
+        try askForListing(&record, &group)
         bucket = record
         group.overlay.put(RowKey.bucket, record.encoded())
     }
 
-    private func askForListing(_ record: inout BucketRecord) {
-        if featureVersion >= FeatureVersion.fifth { record.listedAt = 0 }
+    private func askForListing(_ record: inout BucketRecord, _ group: inout ApplyGroup) throws(RowError) {
+        guard featureVersion >= FeatureVersion.fifth else { return }
+        record.listedAt = 0
+        try changeLedger(of: record, &group) { $0.listingCalls += 1 }
     }
 
     private func keep(_ row: BucketRow, in record: inout BucketRecord, _ group: inout ApplyGroup) throws(RowError) {
@@ -236,7 +245,6 @@ extension Applier {
             return
         }
         row.isDoubted = true
-        askForListing(&record)
         record.doubted += 1
         record.losses += 1
         record.hurries += 1

@@ -14,7 +14,6 @@ package enum BucketCommand: Sendable, Hashable {
     /// A cache is full: store everything now. It has these chunks, whose objects are inherited.
     case hurry([ChunkID])
     case trouble(String)
-    case listed
     /// The reading of all objects has come so far; zero at its end.
     case read(ChunkID)
     /// Ends storing and evicting. The nodes fetch everything.
@@ -39,8 +38,11 @@ package enum BucketCommand: Sendable, Hashable {
     case revive(Publication, time: UInt64)
     /// Tells the audit trail of a purge, with what it names.
     case purge(String)
+    /// A listing has ended that began after so many `BucketLedger.listingCalls`.
+    case answer(listingCalls: UInt64)
 
-    // The commands of feature version 4. A log may still have them, and `stored` serves until the upgrade has ended.
+    // The commands of feature version 4. A log may still have them. `listed` and `stored` serve until the upgrade ends.
+    case listed
     case raise
     case stored(batch: UInt64, [BucketRow])
     case adopt(losses: UInt64, [BucketRow])
@@ -48,7 +50,7 @@ package enum BucketCommand: Sendable, Hashable {
 
     var featureVersion: UInt32 {
         switch self {
-        case .attach, .intend, .keep, .abandon, .unmark, .found, .hold, .revive, .purge: FeatureVersion.fifth
+        case .attach, .intend, .keep, .abandon, .unmark, .found, .hold, .revive, .purge, .answer: FeatureVersion.fifth
         default: FeatureVersion.fourth
         }
     }
@@ -134,6 +136,7 @@ extension BucketCommand: Coded {
         case .purge(let names):
             write(24)
             writer.text(names)
+        case .answer(let calls): write(25, calls)
         }
     }
 
@@ -169,6 +172,7 @@ extension BucketCommand: Coded {
             let time = try reader.varint()
             return .revive(try .decode(from: &reader), time: time)
         case 24: return .purge(try reader.text())
+        case 25: return .answer(listingCalls: try reader.varint())
         case let tag: throw .unknownTag(what: codedName, tag)
         }
     }

@@ -6,6 +6,8 @@ package struct BucketLedger: Sendable, Hashable {
     /// Sums over the marks of objects that had a row.
     package var markedObjects: UInt64 = 0
     package var markedBytes: UInt64 = 0
+    /// Counts the calls for a listing. A listing answers only those that came before it began.
+    var listingCalls: UInt64 = 0
     package var renewal = HoldRenewal()
 
     package init() {}
@@ -86,14 +88,15 @@ extension BucketLedger: Coded {
     package static var codedName: String { "ledger of the bucket" }
 
     package func encode(into writer: inout ByteWriter) {
-        for number in [clock, markedObjects, markedBytes] { writer.varint(number) }
+        for number in [clock, markedObjects, markedBytes, listingCalls] { writer.varint(number) }
         renewal.encode(into: &writer)
     }
 
     package static func decode(from reader: inout ByteReader) throws(DecodeError) -> BucketLedger {
         var ledger = BucketLedger()
         (ledger.clock, ledger.markedObjects) = (try reader.varint(), try reader.varint())
-        (ledger.markedBytes, ledger.renewal) = (try reader.varint(), try .decode(from: &reader))
+        (ledger.markedBytes, ledger.listingCalls) = (try reader.varint(), try reader.varint())
+        ledger.renewal = try .decode(from: &reader)
         return ledger
     }
 }

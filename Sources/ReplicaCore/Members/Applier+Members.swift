@@ -24,7 +24,7 @@ extension Applier {
         // The voters that remain after a joint configuration were checked when it was entered, and every publish since
         // then needed a quorum of them.
         if refusal == nil, changed.voters != members.voters { refusal = try lackOfQuorum(in: changed, &group) }
-        if refusal == nil, let change { install(changed, change, &group) }
+        if refusal == nil, let change { try install(changed, change, &group) }
         group.output.configurations.append(
             ConfigurationOutcome(index: group.index, members: members, refusal: refusal))
     }
@@ -72,7 +72,9 @@ extension Applier {
                 + "which is no quorum; wait until 'holdfast cluster status' shows more of them complete")
     }
 
-    private mutating func install(_ changed: Members, _ change: MembershipChange, _ group: inout ApplyGroup) {
+    private mutating func install(
+        _ changed: Members, _ change: MembershipChange, _ group: inout ApplyGroup
+    ) throws(RowError) {
         if let stamp = change.stamp {
             noteReplacement(by: changed, at: stamp.time, &group)
             for step in change.steps {
@@ -99,7 +101,7 @@ extension Applier {
             completeness.removeAll { $0.node == node }
             group.overlay.delete(RowKey.completeness(node))
             // The member may have been down, and its disk may have the last copy of an object that the bucket has lost.
-            askForListing(&group)
+            try askForListing(&group)
         }
         roster.index = group.index
         members = changed

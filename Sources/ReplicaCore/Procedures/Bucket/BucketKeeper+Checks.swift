@@ -11,6 +11,8 @@ extension BucketKeeper {
     /// A listing that is under way.
     private struct Listing {
         var begun: BucketRecord
+        /// The `BucketLedger.listingCalls` that it answers.
+        var calls: UInt64
         /// The parts that are left; nil stands for all chunks.
         var parts: ArraySlice<BucketPart?>
         var findings = BucketFindings()
@@ -24,13 +26,16 @@ extension BucketKeeper {
             [record.listedAt == 0 ? record.losses + 1 : 0]
         } work: { record, _ throws(Refusal) in
             guard !record.isLeaving, record.listedAt == 0 || isDue(since: record.listedAt) else { return listing = nil }
-            let isCurrent =
-                listing.map { ($0.begun.number, $0.begun.era, $0.begun.url) == (record.number, record.era, record.url) }
-                == true
-            var own = if isCurrent, let listing { listing } else { beginListing(record) }
+            var own = try await beginListing(record)
+            if let old = listing.take(), old.calls == own.calls,
+                (old.begun.number, old.begun.era, old.begun.url) == (record.number, record.era, record.url)
+            {
+                own = old
+            }
             do throws(Refusal) {
-                try await finish(&own)
-                listing = nil
+                while try await !finish(&own), let now = node.state.bucket, now.listedAt == 0, !now.isLeaving {
+                    own = try await beginListing(now)
+                }
             } catch {
                 listing = own
                 throw error
@@ -54,16 +59,18 @@ extension BucketKeeper {
 
     /// Lists the bucket, and doubts the rows whose objects are not there. It deletes nothing.
     package func list(_ record: BucketRecord) async throws(Refusal) -> BucketFindings {
-        var listing = beginListing(record)
-        try await finish(&listing)
+        var listing = try await beginListing(record)
+        _ = try await finish(&listing)
         return listing.findings
     }
 
-    private func beginListing(_ record: BucketRecord) -> Listing {
-        Listing(begun: record, parts: settings.parts(for: record.objects)[...])
+    private func beginListing(_ record: BucketRecord) async throws(Refusal) -> Listing {
+        let calls = try await read(record) { try $0.ledger(in: $1).listingCalls }
+        return Listing(begun: record, calls: calls, parts: settings.parts(for: record.objects)[...])
     }
 
-    private func finish(_ listing: inout Listing) async throws(Refusal) {
+    /// Returns false if somebody has called for a listing since this one began. It may have missed that loss.
+    private func finish(_ listing: inout Listing) async throws(Refusal) -> Bool {
         // The credentials may be newer than the listing.
         let now = try await read(listing.begun) { now, _ in now }
         // A restored cluster without rows needs no key.
@@ -71,18 +78,18 @@ extension BucketKeeper {
             let bucket = try await host.open(now)
             if now.takesChunks { try await confirm(now, bucket) }
             while let part = listing.parts.first {
-                try await compare(part, of: bucket, listing.begun, &listing.findings)
+                try await compare(part, of: bucket, &listing)
                 listing.parts.removeFirst()
             }
         }
         guard node.state.bucket?.url == listing.begun.url else { throw .bucketChanged }
-        try await propose(.listed, listing.begun)
+        return try await propose(hasMarks ? .answer(listingCalls: listing.calls) : .listed, listing.begun)
     }
 
-    private func compare(
-        _ part: BucketPart?, of bucket: any OpenBucket, _ begun: BucketRecord, _ findings: inout BucketFindings
-    ) async throws(Refusal) {
+    private func compare(_ part: BucketPart?, of bucket: any OpenBucket, _ listing: inout Listing) async throws(Refusal)
+    {
         try node.requireLeader()
+        let begun = listing.begun
         var sizes: [[UInt64]: UInt64] = [:]
         for object in try await bucket.list(part) { sizes[[object.generation, object.random]] = object.readableBytes }
         func unreadable(_ rows: [BucketRow]) async throws(Refusal) -> [BucketObject] {
@@ -103,13 +110,15 @@ extension BucketKeeper {
             // A row may be newer than the listing. And a server may list what it cannot read, so samples are tried.
             var bad = try await unreadable(trusted.filter { !isListed($0) })
             let listed = trusted.filter(isListed)
-            let count = findings.objects == 0 ? settings.batch : 1
+            let count = listing.findings.objects == 0 ? settings.batch : 1
             let sample = listed.map { ($0, host.random()) }.sorted { $0.1 < $1.1 }.prefix(count).map(\.0)
             let failed = try await unreadable(sample)
             if !failed.isEmpty { bad += try await failed + unreadable(listed.filter { !sample.contains($0) }) }
-            findings.objects += UInt64(page.count)
-            findings.bad += UInt64(bad.count + page.count - trusted.count)
+            listing.findings.objects += UInt64(page.count)
+            listing.findings.bad += UInt64(bad.count + page.count - trusted.count)
             try await doubt(bad, in: bucket, begun)
+            // Its own findings need no second listing.
+            if hasMarks, !bad.isEmpty { listing.calls += 1 }
             guard hasMarks, !unnamed.isEmpty else { continue }
             do throws(Refusal) {
                 try await forgetUnnamed(begun)
@@ -203,6 +212,37 @@ extension BucketKeeper {
         }
         try await propose(.read(.zero), record)
         return count
+    }
+
+    /// Reads the objects of the recorded versions that this cluster does not keep. An import or a restore may need them.
+    /// Returns those with a chunk that has no sound object, and whether somebody has deleted each.
+    package func damagedVersionsWithoutRows(_ record: BucketRecord) async throws(Refusal)
+        -> [(name: String, isDeleted: Bool)]
+    {
+        let bucket = try await host.open(record)
+        let (versions, point) = try await versions(record)
+        let kept = Set(versions.filter { $0.isKept(at: point) }.map(bucket.key(of:)))
+        var damaged: [(name: String, isDeleted: Bool)] = []
+        for entry in try await bucket.records().values.compactMap(\.last).sorted(by: { $0.key < $1.key })
+        where !kept.contains(entry.key) && entry.state != .removing {
+            try node.requireLeader()
+            let recorded = try await bucket.soundRecord(entry)
+            let chunks = Set(recorded?.rows.filter { $0.storedBytes > 0 }.map(\.object.chunk) ?? []).sorted()
+            let (lost, failure) = await chunks.gather(window: settings.window) { chunk throws(Refusal) -> ChunkID? in
+                if try await read(record, { try $0.row(of: chunk, in: $1)?.isDoubted == false }) { return nil }
+                for listed in try await bucket.list(of: chunk) {
+                    let object = BucketObject(chunk: chunk, generation: listed.generation, random: listed.random)
+                    if try await bucket.row(of: object) != nil { return nil }
+                }
+                return chunk
+            }
+            if let failure { throw failure }
+            // Its deletion may have begun meanwhile.
+            guard recorded == nil || !lost.isEmpty, try await bucket.records(of: entry.key)[entry.key]?.last == entry
+            else { continue }
+            damaged.append((recorded?.version.fullName ?? entry.name, entry.state != .listed))
+        }
+        return damaged
     }
 
     private func doubt(_ objects: [BucketObject], in bucket: any OpenBucket, _ record: BucketRecord)

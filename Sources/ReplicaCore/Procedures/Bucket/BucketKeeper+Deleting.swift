@@ -69,15 +69,20 @@ extension BucketKeeper {
                 "The bucket has nothing of \(name) to purge. If this cluster lists it, type first: holdfast model delete "
                     + "\(name) --now")
         }
-        var found: [Candidate] = []
+        var (found, parts) = ([Candidate](), [BucketPart?]())
         let marked = try await read(record) { try $0.ledger(in: $1).markedObjects }
         let others = UInt64(sweep.chosen.count + sweep.spared.count)
         for part in settings.parts(for: record.objects + max(marked, others)) {
-            found += try await candidates(in: part, &sweep, record, bucket)
-            guard found.count >= Limits.bucketSweepMax else { continue }
-            try await delete(exchange(&found, with: []), &sweep, record, bucket)
+            let new = try await candidates(in: part, &sweep, record, bucket)
+            found += new
+            if !new.isEmpty { parts.append(part) }
+            guard found.count >= Limits.bucketSweepMax || part == nil || part == BucketPart.all.last else { continue }
+            let deleted = try await delete(exchange(&found, with: []), &sweep, record, bucket)
+            // Somebody relies on the answer that these bytes are gone.
+            for part in exchange(&parts, with: []) where !deleted.isEmpty {
+                if try await bucket.list(part).contains(where: { deleted.contains($0.name) }) { throw .deletionLost }
+            }
         }
-        try await delete(found, &sweep, record, bucket)
         try await deleteRecords(&sweep, record, bucket)
         if !sweep.isDry, !sweep.endedHolds.isEmpty { try await bucket.delete(sweep.endedHolds.map(BucketHold.name)) }
         return sweep
@@ -124,10 +129,12 @@ extension BucketKeeper {
         }
     }
 
+    /// Returns the names of the objects that it has deleted.
+    @discardableResult
     private func delete(
         _ candidates: [Candidate], _ sweep: inout BucketSweep, _ record: BucketRecord, _ bucket: any OpenBucket
-    ) async throws(Refusal) {
-        var unused: [Candidate] = []
+    ) async throws(Refusal) -> Set<String> {
+        var (unused, deleted) = ([Candidate](), Set<String>())
         for batch in candidates.batches {
             var batch = try await unneeded(batch, &sweep, record, bucket)
             if !sweep.isDry, case let objects = batch.compactMap(\.object), !objects.isEmpty {
@@ -157,8 +164,10 @@ extension BucketKeeper {
             }
             guard !sweep.isDry, !doomed.isEmpty else { continue }
             try await bucket.delete(doomed.map(\.name))
+            deleted.formUnion(doomed.map(\.name))
             for objects in doomed.compactMap(\.object).batches { try await propose(.unmark(objects), record) }
         }
+        return deleted
     }
 
     /// Records that the versions of these objects are being removed. Returns false if their records have said so before.
@@ -231,9 +240,13 @@ extension BucketKeeper {
         }
         try await look(&sweep, record, bucket)
         guard !sweep.isDry, !sweep.holdsEverything else { return }
-        let gone = sweep.versions.values.filter { $0.isChosen && !$0.isHeld && !$0.isInUse }
-        // An erased version keeps its record until its last object can go, so that the next check says so again.
-        let names = gone.filter { sweep.reach != .erased || !$0.isShared }.flatMap(\.entries).map(\.name)
+        let gone = sweep.versions.values.filter { version in
+            guard version.isChosen, !version.isHeld, !version.isInUse else { return false }
+            // An erased version keeps its record until its last object can go, so that the next check says so again.
+            // One that a purge leaves whole keeps it too.
+            return !version.isShared || sweep.reach == .due || sweep.reach == .all && version.losesObjects
+        }
+        let names = gone.flatMap(\.entries).map(\.name)
         if !names.isEmpty { try await bucket.delete(names.sorted()) }
     }
 }

@@ -49,10 +49,9 @@ extension BucketKeeper {
             uptime: milliseconds, server: bucket.serverMilliseconds, stepMax: settings.stepMillisecondsMax)
         let (own, others) = (holds.filter(old.renewal.isOwn), holds.filter { !old.renewal.isOwn(id: $0, hold: $1) })
         // The owner deletes an expired hold, and then perhaps objects that these rows name.
-        if own.isEmpty, !holder.wasUnheld, record.objects > 0, !record.isLeaving {
-            try await propose(.doubt([]), record)
-        }
-        holder.wasUnheld = own.isEmpty
+        let mayHaveLost = own.isEmpty && record.objects > 0 && !record.isLeaving
+        if mayHaveLost, !holder.wasUnheld { try await propose(.doubt([]), record) }
+        let wasUnheld = exchange(&holder.wasUnheld, with: own.isEmpty)
         // A clone of a running machine has this ID too.
         if others.contains(where: { $0.id == holder.id }) { holder.id = host.random() }
 
@@ -77,6 +76,8 @@ extension BucketKeeper {
         guard try await propose(.hold(clock: ledger.clock, ledger.renewal), record) else { throw .bucketChanged }
         try await bucket.put(hold.encoded(), at: BucketHold.name(holder.id))
         holder.url = record.url
+        // The owner could go on deleting until now.
+        if mayHaveLost, wasUnheld { try await propose(.doubt([]), record) }
         host.noteRenewal(.success(ledger), of: record, forImport: isImporting)
 
         // The last leader's hold may be that of the original, which would rewrite it soon. Until that is clear, it

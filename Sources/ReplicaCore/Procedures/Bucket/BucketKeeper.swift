@@ -44,7 +44,8 @@ package struct BucketKeeper<Host: BucketServices>: Sendable {
         var pause = settings.tickMilliseconds
         while await node.sleeps(.milliseconds(pause)) {
             let state = node.state
-            pause = settings.tickMilliseconds * 10
+            // A status waits for a new leader's first look at the holds.
+            pause = settings.tickMilliseconds * (state.bucket == nil ? 10 : 3)
             guard let term = node.ledTerm, let record = state.bucket else { continue }
             pause = settings.tickMilliseconds
             var now = [term, record.number, record.era, record.secrets.high, UInt64(state.featureVersion)]
@@ -163,6 +164,8 @@ extension Refusal {
     var isAboutBucket: Bool { code != .notLeader && self != .bucketChanged }
 
     static let writeLost = Refusal(.unavailable, "The bucket confirmed a write, but did not keep it. Check its server.")
+    static let deletionLost = Refusal(
+        .unavailable, "The bucket confirmed a deletion, but still lists the object. Check its server, and try again.")
 
     /// The bucket does not show whose it is. So nothing that it says about objects is believed.
     package static let claimMissing = Refusal(

@@ -20,6 +20,8 @@ package struct BucketSweep: Sendable {
         /// The backups that list it, and lack its bytes.
         package var backups: [String] = []
         package var bytes: UInt64 = 0
+        /// Whether the sweep deletes one of its objects. The bytes of that one may count for another version.
+        package var losesObjects = false
         /// Whether objects of it stay for another cluster, for a reader, or for a version that only the bucket has.
         package var isHeld = false
         package var isInUse = false
@@ -81,5 +83,6 @@ package struct BucketSweep: Sendable {
         objects += 1
         self.bytes += bytes
         if let key = chosen[tag]?.first { versions[key]?.bytes += bytes }
+        for key in chosen[tag] ?? [] { versions[key]?.losesObjects = true }
     }
 }

@@ -1,0 +1,165 @@
+"""No verdict is better than what the cluster has seen."""
+
+import threading
+import time
+
+from conditions import condition, no_condition, seldom
+from doubles import attached, holding, names_only, owner_of, restored, wake
+from homes import QUICK, drop_cache, status, stored
+from last_copies import flip, flipped, uneven, with_cold_standby, with_version
+from world import eventually, expect, same, test
+
+
+def is_named(site, version): return version in site("status", status=None).text
+
+
+@test
+def a_listing_that_is_under_way_answers_no_later_loss(world):
+    """Two versions lose an object behind its back. A pull meets only one of them."""
+    site, home, first, second, third = owner_of(world, "a@1", "b@1", "c@1", settings=QUICK)
+    drop_cache(site, site.nodes[0])
+    has_read, may_end, change = threading.Event(), threading.Event(), home.liar.change
+    # The listing's last step is a look at the claims, before it reports this loss.
+    lost = max(first, key=lambda name: len(home.liar.objects[name]))
+
+    def hook(request):
+        if request.name == lost and request.range:
+            has_read.set()
+        elif has_read.is_set() and request.prefix == "home/owners/" and not may_end.is_set():
+            home.liar.hook = None
+            may_end.wait(50)
+    seldom("the status was good", lambda: site("status", status=None).status == 0)
+    home.liar.hook = hook
+    change({lost: None})
+    check = site.begin("bucket", "check")
+    eventually("the listing had come to its end", lambda: home.liar.hook is None)
+    change(dict.fromkeys(second | third))
+    site("model", "pull", "b@1", world.path("pulled"), status="failure")
+    may_end.set()
+    check.end("failure")
+    seldom("the status named the third version", lambda: is_named(site, "c@1"))
+
+
+@test
+def a_cluster_that_can_write_its_hold_again_lists_the_bucket(world):
+    """An owner could delete objects until then."""
+    site, home = with_version(world, uneven())
+    holding_is_denied = threading.Event()
+
+    def hook(request):
+        if request.method == "PUT" and "holds/" in request.name:
+            holding_is_denied.set()
+            return "denied"
+    home.liar.hook = hook
+    eventually("a renewal had failed", holding_is_denied.is_set)
+    since = len(home.liar.requests)
+    home.liar.change({name: None for name in list(home.liar.objects) if "holds/" in name})
+    eventually("the leader had listed the bucket", lambda: any(
+        each.prefix == "home/chunks/" for each in home.liar.requests[since:]) and "listedMilliseconds" in status(site))
+    home.liar.change(dict.fromkeys(home.largest(1)))
+    home.liar.hook = None
+    seldom("the status named the version", lambda: is_named(site, "m@1"))
+
+
+@test
+def a_woken_cluster_trusts_no_listing_before_it_has_found_its_hold(world):
+    """Its hold has expired, and an object is gone. The list of holds is slow."""
+    site, home = with_version(world, uneven())
+    site.nodes[0].kill()
+    home.liar.change(dict.fromkeys([*home.largest(1), *(name for name in home.liar.objects if "holds/" in name)]))
+    may_end = threading.Event()
+    home.liar.hook = lambda request: (request.prefix == "home/holds/" and not may_end.wait(50)) or None
+    site.start(site.nodes[0])
+    site("cluster", "status", "--wait", "complete", "--timeout", 3, status=69)
+    expect("Everything works" not in site("status", status=None).text, "the status trusts the old listing")
+    may_end.set()
+    seldom("the status named the version", lambda: is_named(site, "m@1"))
+
+
+@test
+def one_denied_object_counts_as_bad(world):
+    """All others can be read. A restart hides nothing, and a cached chunk is stored again."""
+    site, home = with_version(world, uneven())
+    denied = set(home.largest(1))
+    home.liar.hook = lambda request: "denied" if request.name in denied else None
+    site("bucket", "check", "--all", status="failure", says="archived: 1.")
+    site.nodes[0].kill()
+    wake(site)
+    condition(site, "bucket-damaged")
+    seldom("the status named the version", lambda: is_named(site, "m@1"))
+    denied.clear()
+    site.holds(site.state)
+    no_condition(site, "bucket-damaged")
+    stored(site)
+    denied.update(home.largest(2))
+    site("bucket", "check", status="failure")
+    eventually("the chunk was stored again", lambda: status(site)["badObjects"] == 0)
+    drop_cache(site, site.nodes[0])
+    site.holds(site.state)
+
+
+@test
+def a_full_check_reads_the_versions_without_rows(world):
+    """An import needs those of a former owner."""
+    former, home, _ = owner_of(world, "kept@1", settings=QUICK)
+    heir = restored(world, names_only(former), former.state, settings=QUICK)
+    other = home.store(former, "other@1")
+    holding(former, home).nodes[0].kill()
+    attached(heir, home)("bucket", "take-over")
+    heir("bucket", "check", "--all", says="Nothing is wrong")
+    flip(home, max(other, key=lambda name: len(home.liar.objects[name])))
+    heir("bucket", "check", "--all", status="failure", says="other@1 is damaged")
+
+
+@test
+def a_purge_that_leaves_a_version_whole_leaves_its_record(world):
+    """A version that only the bucket has shares all its chunks. So the purge breaks no backup either."""
+    former, home, _ = owner_of(world, "m@1", settings=QUICK)
+    heir = restored(world, names_only(former), former.state, settings=QUICK)
+    files = former.state.models["m@1"]
+    home.store(former, "twin@1", content=files)
+    holding(former, home).nodes[0].kill()
+    attached(heir, home)("bucket", "take-over")
+    names_only(heir, "second")
+    heir.delete("m@1")
+    [hold] = seldom("the hold was silent", lambda: [each for each in status(heir)["holds"] if each["isSilent"]])
+    said = heir("bucket", "purge", "--hold", hold["id"], "--yes", says="m@1 stays").text
+    expect("breaks" not in said, said)
+    same(sum("versions/" in name for name in home.liar.objects), 2, "the number of records is")
+
+
+@test
+def a_lost_deletion_erases_nothing(world):
+    """The server confirms it. The next check tries again."""
+    site, home, names = owner_of(world, "m@1", settings=QUICK)
+    site.delete("m@1")
+    home.liar.hook = lambda request: "lose" if request.method == "DELETE" and "chunks/" in request.name else None
+    site("bucket", "check", status="failure", says="still lists")
+    home.liar.hook = None
+    site("bucket", "check", says="m@1 is erased")
+    same(names & set(home.names), set(), "the objects that are left are")
+
+
+@test
+def a_push_to_a_lone_node_replaces_a_damaged_file(world):
+    """Nobody has noticed the wrong bit, and there is no bucket."""
+    site, files = world.site(), {"w.dat": world.random.randbytes(8 * 2**20 + 300_000)}
+    site.publish("m@1", content=files)
+    for file in site.nodes[0].directory.glob("chunks/??/*"):
+        if file.stat().st_size > 200_000:
+            file.chmod(0o600)
+            file.write_bytes(flipped(file.read_bytes()))
+    site.publish("n@1", content=files)
+    site.holds(site.state)
+
+
+@test
+def a_slow_bucket_makes_a_switchover_slower(world):
+    """Each request takes longer than a client waits for one attempt, and one command is enough."""
+    primary, standby, home = with_cold_standby(world)
+    seldom("the status was good", lambda: "Everything works" in primary("status", status=None).text)
+    home.liar.hook = lambda request: time.sleep(3.2)
+    primary("site", "switchover", "--timeout", 80)
+    home.liar.hook = None
+    standby.token = primary.token
+    standby.holds(primary.state)
