@@ -181,7 +181,7 @@ extension Repository {
         guard let name = point.model else { return RestorePoint(backup: own[own.count - 1].id) }
         let reference = try ModelReference(parsing: name)
         let ancestors = own.compactMap(\.succeeds).first?.owners ?? []
-        var isPartlyFetched = false
+        var (isPartlyFetched, isOnlyListed) = (false, false)
         for backup in (ancestors.flatMap(catalog.backups(of:)) + own).reversed() {
             do throws(HoldfastError) {
                 let contents = try await contents(of: backup)
@@ -190,6 +190,9 @@ extension Repository {
                     $0.name == reference.name && $0.list != nil && $0.fetched?.isPartial == true
                 }) {
                     isPartlyFetched = true
+                }
+                if contents.versions.contains(where: { $0.name == reference.name && $0.list == nil }) {
+                    isOnlyListed = true
                 }
             } catch {
                 guard error.isDamage else { throw error }
@@ -201,9 +204,11 @@ extension Repository {
                 "The backups have only single files that were fetched for \(reference), and these are no version. "
                     + "Fetch the model again: holdfast model import hf://\(reference.name)")
         }
+        let hint = isOnlyListed ? " Some leave that model out. If a bucket has it, use 'holdfast bucket import'." : ""
         throw HoldfastError(
             .notFound,
-            "No backup has \(reference). See what a backup has with: holdfast backup show \(own[own.count - 1].id)")
+            "No backup has \(reference).\(hint) See what a backup has with: holdfast backup show \(own[own.count - 1].id)"
+        )
     }
 }
 

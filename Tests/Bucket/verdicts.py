@@ -1,5 +1,6 @@
 """No verdict is better than what the cluster has seen."""
 
+import struct
 import threading
 import time
 
@@ -126,6 +127,92 @@ def a_purge_that_leaves_a_version_whole_leaves_its_record(world):
     said = heir("bucket", "purge", "--hold", hold["id"], "--yes", says="m@1 stays").text
     expect("breaks" not in said, said)
     same(sum("versions/" in name for name in home.liar.objects), 2, "the number of records is")
+
+
+@test
+def an_unfinished_push_of_the_same_files_stops_an_erasure(world):
+    """The check says so, and erases the version after the abort."""
+    site, home = owner_of(world, settings=QUICK)
+    files, directory = {f"{number}.bin": world.random.randbytes(300_000) for number in range(6)}, world.path("model")
+    directory.mkdir()
+    for name, data in files.items():
+        (directory / name).write_bytes(data)
+    push = site.begin("model", "push", "m", directory, "--rate-limit", "20kB")
+    [upload] = eventually("the push had named its chunks", lambda: [
+        each for each in site.json("model", "uploads", "list")["uploads"] if each["chunks"] >= len(files)])
+    push.process.kill()
+    home.store(site, "m@1", content=files)
+    site.delete("m@1")
+    site("bucket", "check", says="m@1 is NOT erased")
+    site("model", "uploads", "abort", upload["upload"])
+    site("bucket", "check", says="m@1 is erased")
+    same(home.names, [], "the objects are")
+
+
+@test
+def a_version_that_a_former_owner_has_freed_can_be_erased(world):
+    """Its record says that it waits for the grace period."""
+    former, home, _ = owner_of(world, "m@1", settings=QUICK)
+    heir = restored(world, names_only(former), former.state, settings=QUICK)
+    former("model", "delete", "m@1")
+    former.nodes[0].kill()
+    (world.work / "clock").write_bytes(struct.pack("<qq", 25 * 3600 * 10**9, 0))
+    former.options["environment"] |= {"HOLDFAST_INTERPOSER": str(world.work), "HOLDFAST_SWEEP_MILLISECONDS": "200"}
+    wake(former)
+    eventually("the time for an undelete was over", lambda: not former.json("model", "list", "--deleted")["models"])
+    former.nodes[0].kill()
+    del former.options["environment"]["HOLDFAST_INTERPOSER"]
+    wake(former)
+    eventually("the record said so", lambda: any(name.endswith(".freed") for name in list(home.liar.objects)))
+    former.nodes[0].kill()
+    attached(heir, home).delete("m@1")
+    heir("bucket", "take-over")
+    # The former owner's hold may still name it.
+    expect(any("m@1" in each for each in heir.json("bucket", "check")["findings"]), "the check is silent about m@1")
+
+
+@test
+def a_check_and_an_import_name_a_lost_version_without_rows(world):
+    """The backup was made while the version was waiting for the bucket."""
+    site, home, _ = owner_of(world, "a@1", settings=QUICK)
+    home.liar.hook = lambda request: "denied" if request.method == "PUT" and "chunks/" in request.name else None
+    site.publish("m@1", size=50_000)
+    copy = restored(world, names_only(site), site.state, settings=QUICK)
+    home.liar.hook = None
+    stored(site)
+    site.nodes[0].kill()
+    home.liar.change(dict.fromkeys(home.largest(1)))
+    attached(copy, home)("bucket", "check", status="failure", says="m@1 cannot be pulled")
+    copy("bucket", "import", home.url, "--key", home.key, status="failure", says="FAILED: m@1")
+
+
+@test
+def an_import_from_a_mirror_does_not_move_the_bucket(world):
+    """New models would go only to the mirror."""
+    site, home, _ = owner_of(world, "m@1", settings=QUICK)
+    with home.liar.lock:
+        home.liar.change({name.replace("home/", "mirror/", 1): data
+                          for name, data in home.liar.objects.items() if "holds/" not in name})
+    site("bucket", "import", home.liar.url("mirror"), "--key", home.key, status="failure", says="does not move")
+    same(status(site)["url"], home.url, "the address is")
+
+
+@test
+def an_erasure_says_which_bytes_stay(world):
+    """Another version has one of the files, and the bucket keeps old versions of its objects."""
+    site, home, _ = owner_of(world, "kept@1", settings=QUICK)
+    home.liar.keeps_versions = True
+    home.store(site, "m@1", content=site.state.models["kept@1"] | {"own.bin": world.random.randbytes(20_000)})
+    site.delete("m@1")
+    said = site("bucket", "check", says="m@1 is erased, except for the chunks that other versions have too").text
+    expect("keeps old versions" in said, said)
+
+
+@test
+def no_repository_begins_at_the_prefix_of_the_models_under_another_address(world):
+    """The server has two names."""
+    site, home = owner_of(world, settings=QUICK)
+    site("backup", "init", home.url.replace("127.0.0.1", "localhost"), status="failure", says="keeps its models")
 
 
 @test

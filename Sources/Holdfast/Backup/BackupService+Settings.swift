@@ -22,7 +22,14 @@ extension BackupService {
         }
         let isKeyUnknown = wish.isKeyNew && location.key == wish.location.key
         let opened = try await location.withVaults { (vault, other, _) throws(HoldfastError) in
-            try await open(vault, beside: other, at: address, replacing: old, as: name, isKeyUnknown: isKeyUnknown)
+            // A proxy or a second name gives the bucket of the models another address.
+            if case .s3 = address, node.state.bucket != nil, old?.url != location.url,
+                try await !vault.list("owners/").isEmpty, try await !ChunkBucket(vault).holdsBackups
+            {
+                throw Self.sharesPrefix(with: location.url)
+            }
+            return try await open(
+                vault, beside: other, at: address, replacing: old, as: name, isKeyUnknown: isKeyUnknown)
         }
 
         guard let owner = timeline?.owner else {
@@ -57,13 +64,15 @@ extension BackupService {
         let models: S3Address
         do throws(Refusal) { models = try ChunkBucket.address(url) } catch { throw HoldfastError(error) }
         guard place.sharesBucket(with: models) else { return [] }
-        guard isKnown || !place.overlaps(models) else {
-            throw HoldfastError(
-                .invalidArgument,
-                "The cluster keeps its models at \(url). Whoever empties one of the two prefixes would delete both "
-                    + "models and backups. Choose another bucket, or at least a separate prefix.")
-        }
+        guard isKnown || !place.overlaps(models) else { throw Self.sharesPrefix(with: url) }
         return ["WARNING: It is in the same bucket as the cluster's models, and would be lost with them."]
+    }
+
+    private static func sharesPrefix(with models: String) -> HoldfastError {
+        HoldfastError(
+            .invalidArgument,
+            "A cluster keeps its models at \(models). Whoever empties that prefix would delete both models and backups. "
+                + "Choose another bucket, or at least a separate prefix.")
     }
 
     private func choose(_ asked: String, for url: String) throws(HoldfastError) -> String {

@@ -81,7 +81,8 @@ struct Restoration: Sendable {
             let first = found.published.filter { lacking.contains($0.label) }.map(\.revision).min() ?? 0
             let older =
                 first > plan.base.revision
-                ? " Or go back to the moment before the first lacking version came: --revision \(first - 1)"
+                ? " Or go back before the first of them came, with --revision \(first - 1), unless 'holdfast backup list' "
+                    + "says that this revision lacks a model too."
                 : plan.base.lacking.isEmpty
                     ? " Or name backup \(plan.base.id), which is older."
                     : " Or name a backup that is not incomplete, from: holdfast backup list"

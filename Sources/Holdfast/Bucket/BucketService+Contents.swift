@@ -1,5 +1,6 @@
 internal import ChunkReplication
 internal import NIOCore
+internal import ObjectStores
 internal import ReplicaCore
 internal import Synchronization
 
@@ -30,12 +31,20 @@ extension BucketService {
             }
         }
         var check = BucketCheck(objects: findings.objects, deletedObjects: 0, badObjects: findings.bad, heldObjects: 0)
+        // A chunk without a row can be lost too, as after a restore.
+        let hasKey = try await link.opened(record) != nil
+        let lost = try await node.answering { () throws(ReplicaCore.Refusal) in
+            if hasKey { try await keeper.findLost(record) }
+            return try await keeper.lostVersions(record)
+        }
+        check.badObjects = max(check.badObjects, UInt64(lost.count))
+        check.findings = lost.map { "WARNING: \($0) cannot be pulled now. The nodes and the bucket lack parts of it." }
+        if !hasKey {
+            check.findings?.append("WARNING: This cluster lacks the key, so it has not looked at the bucket.")
+        }
         guard record.isOwn, node.state.featureVersion >= FeatureVersion.fifth else {
             let why = record.isOwn ? "not every node is upgraded yet" : "this cluster only reads the bucket"
-            check.findings = ["Nothing is erased, because \(why)."]
-            if try await link.opened(record) == nil {
-                check.findings?.append("WARNING: This cluster lacks the key, so it has not looked at the bucket.")
-            }
+            check.findings?.append("Nothing is erased, because \(why).")
             return check
         }
         let waiting = try await node.answering { () throws(ReplicaCore.Refusal) in
@@ -43,16 +52,24 @@ extension BucketService {
         }
         let swept = try await sweep(BucketSweep(.erased), record)
         let erased = BucketPurge(swept)
+        let sharing = Set(swept.versions.values.filter(\.hasKeptChunks).map(\.stored.fullName))
         (check.deletedObjects, check.heldObjects) = (erased.objects, erased.heldObjects)
-        check.findings =
+        check.findings? +=
             waiting.map { "WARNING: \($0) is NOT erased. The second site does not have its deletion yet." }
             + erased.versions.filter(\.isChosen).map { version in
                 if let reason = version.staysBecause {
                     return "WARNING: \(version.name) is NOT erased\(version.bytes > 0 ? " wholly" : ""). \(reason)"
                 }
                 let backups = version.backups.joined(separator: ", ")
-                return "\(version.name) is erased." + (backups.isEmpty ? "" : " These backups lack it now: \(backups).")
+                let rest = sharing.contains(version.name) ? ", except for the chunks that other versions have too" : ""
+                return "\(version.name) is erased\(rest)."
+                    + (backups.isEmpty ? "" : " These backups lack it now: \(backups).")
             }
+        if erased.objects > 0, (try await link.open(record).vault.store as? S3Store)?.keepsVersions == true {
+            check.findings?.append(
+                "WARNING: The bucket keeps old versions of deleted objects. Their bytes are NOT erased until you or a "
+                    + "lifecycle rule remove these.")
+        }
         check.findings? += swept.repaired.map { "WARNING: The record of \($0) was damaged. It is repaired." }
         if readsAll {
             let damaged = try await node.answering { () throws(ReplicaCore.Refusal) in
@@ -136,12 +153,15 @@ extension BucketPurge {
             let reason: String? =
                 if !version.isChosen {
                     version.stored.record.isDeleted ? "It was deleted after the question." : "Nobody has deleted it."
-                } else if version.isHeld {
+                } else if version.obstacles.contains(.held) {
                     "Another cluster holds it: \(holds.joined(separator: ", "))."
-                } else if version.isInUse {
+                } else if version.obstacles.contains(.inUse) {
                     "A pull or a backup still reads it."
+                } else if version.obstacles.contains(.unpublished) {
+                    "An unfinished push, or an orphan of a failover, has its chunks too. Abort or drop that first."
                 } else {
-                    version.isShared ? "It shares chunks with a version that only the bucket has." : nil
+                    version.obstacles.contains(.shared)
+                        ? "It shares chunks with a version that only the bucket has." : nil
                 }
             return Version(
                 name: version.stored.fullName, isChosen: version.isChosen, bytes: version.bytes,

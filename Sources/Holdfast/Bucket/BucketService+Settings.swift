@@ -18,6 +18,12 @@ extension BucketService {
         // An import must not end a leaving, as setting the bucket does.
         if wish.needsRecords == true, old != nil { _ = try await currentRecord(for: "An import") }
         let location = try await complete(wish, for: old)
+        if wish.needsRecords == true, let old, old.isOwn, old.url != location.url {
+            throw HoldfastError(
+                .alreadyExists,
+                "The cluster stores its models in \(old.url), and an import does not move them. Import into another "
+                    + "cluster, or leave that bucket first: holdfast bucket leave")
+        }
         let isKeyUnknown = wish.isKeyNew && location.key == wish.location.key
         let secrets = Identifier(random() | 1, random())
         var (command, findings) = try await location.withVaults { (vault, other, address) throws(HoldfastError) in

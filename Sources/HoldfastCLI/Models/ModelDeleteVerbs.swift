@@ -125,7 +125,7 @@ extension ModelDeletion {
                 ? "This frees no space: other versions have the same bytes."
                 : "Each node frees \(bytes.map(Units.bytes) ?? "the bytes") \(when).")
         if hasSecondSite { StandardOutput.line("The second site deletes its copy too, once it has caught up.") }
-        StandardOutput.line("Copies remain in backups, saved snapshots and pulled directories.")
+        StandardOutput.line("Copies remain in backups that have the bytes, saved snapshots and pulled directories.")
         if hasBucket {
             let step = (["holdfast bucket check"] + GlobalOptions.placeWords(in: CommandLine.arguments).map(Shell.word))
             let advice = freedAfterMilliseconds == nil ? " Erase them now with: \(step.joined(separator: " "))" : ""

@@ -206,15 +206,27 @@ extension BucketKeeper {
     private func unneeded(
         _ batch: [Candidate], _ sweep: inout BucketSweep, _ record: BucketRecord, _ bucket: any OpenBucket
     ) async throws(Refusal) -> [Candidate] {
+        let asked = Set(batch.map(\.tag).filter { sweep.reach != .due && sweep.chosen[$0] != nil })
         let facts = try await read(record) { now, rows in
             let point = ReadPoint(try AppliedState(loading: rows))
-            return try batch.map { each -> (row: BucketRow?, isNamed: Bool) in
-                guard let chunk = each.object?.chunk else { return (nil, false) }
-                return (try now.row(of: chunk, in: rows), try Pins.isPinned(chunk, at: point, rows: rows))
+            return try batch.map { each -> (row: BucketRow?, isNamed: Bool, isUnpublished: Bool) in
+                guard let chunk = each.object?.chunk else { return (nil, false, false) }
+                let isNamed = try Pins.isPinned(chunk, at: point, rows: rows)
+                var isUnpublished = isNamed && asked.contains(each.tag)
+                for (id, number) in isUnpublished ? try Pins.owners(of: chunk, rows: rows) : [] where isUnpublished {
+                    let version = try ModelReader.version(broughtBy: id, number: number, rows: rows)
+                    isUnpublished = version?.isKept(at: point) != true
+                }
+                return (try now.row(of: chunk, in: rows), isNamed, isUnpublished)
             }
         }
         var (found, twins) = ([Candidate](), [(Candidate, BucketObject)]())
-        for (each, (row, isNamed)) in zip(batch, facts) {
+        for (each, (row, isNamed, isUnpublished)) in zip(batch, facts) {
+            if isUnpublished {
+                sweep.note(.unpublished, tag: each.tag)
+            } else if isNamed {
+                for key in sweep.chosen[each.tag] ?? [] { sweep.versions[key]?.hasKeptChunks = true }
+            }
             if let row, row.object == each.object {
                 if !isNamed { sweep.note(.inUse, tag: each.tag) }
             } else if let obstacle = sweep.obstacle(tag: each.tag, generation: each.generation) {
@@ -241,10 +253,10 @@ extension BucketKeeper {
         try await look(&sweep, record, bucket)
         guard !sweep.isDry, !sweep.holdsEverything else { return }
         let gone = sweep.versions.values.filter { version in
-            guard version.isChosen, !version.isHeld, !version.isInUse else { return false }
+            guard version.isChosen, version.obstacles.isSubset(of: [.shared]) else { return false }
             // An erased version keeps its record until its last object can go, so that the next check says so again.
             // One that a purge leaves whole keeps it too.
-            return !version.isShared || sweep.reach == .due || sweep.reach == .all && version.losesObjects
+            return version.obstacles.isEmpty || sweep.reach == .due || sweep.reach == .all && version.losesObjects
         }
         let names = gone.flatMap(\.entries).map(\.name)
         if !names.isEmpty { try await bucket.delete(names.sorted()) }

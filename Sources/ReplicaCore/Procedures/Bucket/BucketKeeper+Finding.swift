@@ -50,7 +50,10 @@ extension BucketKeeper {
             next = page.next
             guard !page.chunks.isEmpty else { continue }
             let onDisks = Set(try await host.obtainable(page.chunks))
-            lost += page.chunks.filter { !onDisks.contains($0) }
+            guard !page.chunks.allSatisfy(onDisks.contains) else { continue }
+            // A chunk may have been stored and evicted since the first look.
+            let absent = Set(page.chunks).subtracting(onDisks)
+            lost += try await lacking(in: upload, from: first, since: 0, record).chunks.filter(absent.contains)
         }
         return lost
     }

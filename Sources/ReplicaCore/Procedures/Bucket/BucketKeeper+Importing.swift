@@ -73,6 +73,12 @@ extension BucketKeeper {
                 }
             }
         }
+        guard !outcome.present.isEmpty else { return outcome }
+        try await findLost(record)
+        for name in try await lostVersions(record) where outcome.present.contains(name) {
+            outcome.present.removeAll { $0 == name }
+            outcome.failed.append((name, "This cluster lists it, but some of its objects are missing or damaged."))
+        }
         return outcome
     }
 

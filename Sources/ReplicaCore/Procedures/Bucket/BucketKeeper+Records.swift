@@ -52,8 +52,12 @@ extension BucketKeeper {
                     // It may only have been replaced since the listing.
                     isDamaged = try await bucket.records(of: newest.key)[newest.key]?.last ?? newest == newest
                 }
-                let state: RecordedVersion.Entry.State =
+                var state: RecordedVersion.Entry.State =
                     !isKept ? .freed : version.record.isDeleted ? .deleted : .listed
+                // A former owner may have freed what this one is told to erase.
+                if !isKept, newest.state == .freed, newest.era < record.era {
+                    state = try await read(record) { try version.recordedState(in: $1) }
+                }
                 // The name is the same after a deletion and an undelete, and `hasMissedUndelete` reads the content.
                 if version.record.state == .undeleted, !version.record.isRetired, newest.state == .listed,
                     let recorded = try await bucket.soundRecord(newest)
@@ -94,11 +98,12 @@ extension BucketKeeper {
         }
     }
 
-    /// What a former owner has freed stays that owner's, so only a purge removes it.
+    /// What a former owner has freed stays that owner's, so only a purge or an erasure removes it.
     private func says(_ entry: RecordedVersion.Entry, _ state: RecordedVersion.Entry.State, _ record: BucketRecord)
         -> Bool
     {
-        state.isFreed ? entry.state.isFreed : entry.state == state && entry.era >= record.era
+        if state.isFreed { return state.isErased ? entry.state.isErased : entry.state.isFreed }
+        return entry.state == state && entry.era >= record.era
     }
 
     /// Brings the record of one version up to date, and deletes its older ones.

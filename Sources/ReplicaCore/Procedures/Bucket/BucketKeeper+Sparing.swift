@@ -100,7 +100,7 @@ extension BucketKeeper {
                 sweep.heldVersions.insert(key)
             }
         }
-        for key in sweep.heldVersions { sweep.versions[key]?.isHeld = true }
+        for key in sweep.heldVersions { sweep.versions[key]?.obstacles.insert(.held) }
     }
 
     /// Returns the holds of other clusters. First it waits until this cluster's only hold is that of its leader.

@@ -22,13 +22,22 @@ package struct BucketSweep: Sendable {
         package var bytes: UInt64 = 0
         /// Whether the sweep deletes one of its objects. The bytes of that one may count for another version.
         package var losesObjects = false
-        /// Whether objects of it stay for another cluster, for a reader, or for a version that only the bucket has.
-        package var isHeld = false
-        package var isInUse = false
-        package var isShared = false
+        /// Whether a version that the cluster keeps has some of its chunks too.
+        package var hasKeptChunks = false
+        /// Why other objects of it stay.
+        package var obstacles: Set<Obstacle> = []
     }
 
-    enum Obstacle { case held, inUse, shared }
+    package enum Obstacle: Sendable {
+        /// Another cluster holds the object.
+        case held
+        /// A reader still has its chunk.
+        case inUse
+        /// No version has its chunk, but an open upload or an orphan does.
+        case unpublished
+        /// A version that only the bucket has needs it.
+        case shared
+    }
 
     let reach: Reach
     /// Versions that go although nobody has deleted them, and holds that do not count.
@@ -69,13 +78,7 @@ package struct BucketSweep: Sendable {
 
     mutating func note(_ obstacle: Obstacle, tag: UInt64) {
         if obstacle == .held { heldObjects += 1 }
-        for key in chosen[tag] ?? [] {
-            switch obstacle {
-            case .held: versions[key]?.isHeld = true
-            case .inUse: versions[key]?.isInUse = true
-            case .shared: versions[key]?.isShared = true
-            }
-        }
+        for key in chosen[tag] ?? [] { versions[key]?.obstacles.insert(obstacle) }
     }
 
     /// An object that several versions share counts for the first one.
