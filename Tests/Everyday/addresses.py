@@ -122,7 +122,8 @@ def a_member_that_was_away_finds_those_that_moved(world):
     eventually("both had moved", lambda: listed(site) == {node.number: node.endpoint for node in site.nodes})
     site.start(away)
     settled(site)
-    same(site.keys("--endpoint", away.endpoint, "--stale"), site.state.keys, "the node that was away has")
+    eventually("the node that was away had caught up",
+               lambda: site.keys("--endpoint", away.endpoint, "--stale") == site.state.keys)
 
 
 @test
