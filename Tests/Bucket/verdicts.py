@@ -155,6 +155,9 @@ def a_version_that_a_former_owner_has_freed_can_be_erased(world):
     former, home, _ = owner_of(world, "m@1", settings=QUICK)
     heir = restored(world, names_only(former), former.state, settings=QUICK)
     former("model", "delete", "m@1")
+    # Only a revision that the node has at its start can be old by the time of day.
+    former.nodes[0].process.terminate()
+    former.nodes[0].process.wait()
     former.nodes[0].kill()
     (world.work / "clock").write_bytes(struct.pack("<qq", 25 * 3600 * 10**9, 0))
     former.options["environment"] |= {"HOLDFAST_INTERPOSER": str(world.work), "HOLDFAST_SWEEP_MILLISECONDS": "200"}
@@ -213,6 +216,35 @@ def no_repository_begins_at_the_prefix_of_the_models_under_another_address(world
     """The server has two names."""
     site, home = owner_of(world, settings=QUICK)
     site("backup", "init", home.url.replace("127.0.0.1", "localhost"), status="failure", says="keeps its models")
+
+
+@test
+def two_writers_of_one_record_lose_none_of_its_chunks(world):
+    """The check has listed the old record. Meanwhile the leader replaces that, and forgets the version's chunks."""
+    site, home, names = owner_of(world, "m@1", settings=QUICK)
+    writers, has_listed, is_stalled, may_end = [], threading.Event(), threading.Event(), threading.Event()
+
+    def hook(request):
+        if request.method == "PUT" and request.name.endswith(".erased"):
+            writers.append(request)
+            is_stalled.wait(50)
+        elif len(writers) == 2 and request.prefix.removeprefix("home/versions/") not in ("", request.prefix):
+            has_listed.set()
+        elif has_listed.is_set() and request.prefix == "home/owners/" and not is_stalled.is_set():
+            is_stalled.set()
+            may_end.wait(50)
+    home.liar.hook = hook
+    site.delete("m@1")
+    eventually("the tasks that record and that forget were both writing", lambda: len(writers) == 2)
+    check = site.begin("bucket", "check")
+    eventually("the objects were marked", lambda: status(site)["markedObjects"] == len(names))
+    # After this lost deletion, only the record tells which objects are the version's.
+    home.liar.hook = lambda request: "lose" if request.method == "DELETE" and "chunks/" in request.name else None
+    may_end.set()
+    check.end("failure")
+    home.liar.hook = None
+    site("bucket", "check", says="m@1 is erased")
+    same(home.names, [], "the objects are")
 
 
 @test

@@ -137,6 +137,10 @@ extension BucketKeeper {
                 }
                 new.histories = old.histories.filter { $0 != record.claim } + [record.claim]
                 if old.hasAllChunks { new.rows = old.rows }
+            } else if !entries.isEmpty || !new.hasAllChunks, try await bucket.records(of: key)[key] ?? [] != entries {
+                // Another task has written the record, and may have forgotten the chunks. This one would replace that
+                // record by one without them.
+                return try await writeRecord(of: known, record, bucket, isForced: isForced)
             }
             let entry = RecordedVersion.Entry(
                 key: key, era: max(record.era, entries.last?.era ?? 0), sequence: (entries.last?.sequence ?? 0) + 1,
