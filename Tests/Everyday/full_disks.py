@@ -88,4 +88,4 @@ def a_full_standby_is_stuck_at_both_sites(world):
          {"model": "model@1", "bytes": 40_000, "fetchedBytes": 0}, "it copies")
     ballast(standby.nodes[0]).unlink()
     no_condition(primary, "standby-stuck")
-    expect("model@1" in standby.versions("--stale"), "the standby lacks the model")
+    eventually("the standby had the model", lambda: "model@1" in standby.versions("--stale"))
