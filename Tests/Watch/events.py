@@ -82,6 +82,25 @@ def events_and_alerts_outlast_leaders_and_the_quorum(world):
 
 
 @test
+def a_condition_ends_although_its_first_witness_has_lost_the_event(world):
+    """The leader crashes before it has saved the beginning, and leads again."""
+    alerts = Alerts(world)
+    site = world.site(3, settings={"alertCommand": alerts.command})
+    leader = site.leader()
+    absent, other = (node for node in site.nodes if node is not leader)
+    absent.kill()
+    alerts.wait("began", "node-silent", absent.number)
+    events(site, HOLDFAST_ENDPOINT=other.endpoint)
+    leader.kill()
+    (leader.directory / "events/list").unlink(missing_ok=True)
+    site.start(leader)
+    eventually("it led again", lambda: site("cluster", "transfer-leader", leader.number, status=None).status == 0)
+    site.start(absent)
+    alerts.wait("ended", "node-silent", absent.number)
+    same(alerts.states("node-silent", absent.number), ["began", "ended"], "the alerts are")
+
+
+@test
 def one_node_keeps_its_events_and_tells_of_a_failed_alert(world):
     """The events outlast a stop and a damaged line. They need the right to see the status. A local store makes none."""
     site = world.site(serve=["--alert-command", "exit 3"])

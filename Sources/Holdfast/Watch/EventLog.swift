@@ -9,6 +9,7 @@ internal import Synchronization
 /// Invariants:
 /// 1. Only `record` waits for the disk. So a full or hanging disk holds back no alert and no copy.
 /// 2. A node takes the events of each member in the order of their numbers. So one number says which it has.
+///    The exception is the beginning of a lasting condition: its author may have crashed before it saved that event.
 /// 3. The texts name no key and no model, except in a condition: everybody who may see the status reads them.
 final class EventLog: Sendable {
     private struct State {
@@ -91,9 +92,10 @@ final class EventLog: Sendable {
     private func add(_ events: [ClusterEvent], to state: inout State, alerting isDue: (ClusterEvent) -> Bool) {
         guard !events.isEmpty else { return }
         // A damaged number must not make the next one overflow.
-        for event in events.sorted(by: { $0.number < $1.number })
-        where event.number > state.marks[event.node] ?? 0 && event.number < 1 << 62 {
-            state.marks[event.node] = event.number
+        for event in events.sorted(by: { $0.number < $1.number }) where event.number < 1 << 62 {
+            let mark = state.marks[event.node] ?? 0
+            guard event.number > mark || state.events.misses(beginning: event) else { continue }
+            state.marks[event.node] = max(mark, event.number)
             state.events.append(event)
             state.isSaved = false
             guard alert != nil, isDue(event) else { continue }
@@ -195,6 +197,12 @@ extension [ClusterEvent] {
         guard count > number else { return self }
         let open = Set(beginnings.values)
         return Array(dropLast(number).filter(open.contains).suffix(number)) + suffix(number)
+    }
+
+    /// Whether this event begins a condition, and all events of that condition here are older.
+    fileprivate func misses(beginning event: ClusterEvent) -> Bool {
+        guard event.kind == ClusterEvent.conditionBegan, let new = event.condition else { return false }
+        return !contains { $0.condition?.id == new.id && $0.condition?.node == new.node && $0.number >= event.number }
     }
 
     /// The events of the conditions that have begun and not ended.

@@ -6,7 +6,7 @@ internal import ReplicaCore
 enum EventRequests {
     /// Lists the events of all members. Before it answers, the node fetches those that it does not have yet.
     static let list = Request("cluster.events", EventQuestion.self, answers: EventList.self, for: .cluster(.status))
-    /// The events that you have and I lack.
+    /// The events that you have and I lack, and the beginnings of the conditions that last.
     static let copy = Request("node.events", EventMarks.self, answers: EventList.self, for: .members)
 
     static var handlers: [Handler] {
@@ -25,8 +25,10 @@ enum EventRequests {
                 return EventList(events: recent.suffix(asked.limit ?? .max).map { seesNames ? $0 : $0.withoutNames })
             },
             .task(copy) { (asked, call) async throws(HoldfastError) in
-                EventList(
-                    events: call.parts.events.all.filter { $0.number > asked.marks[$0.node] ?? 0 },
+                let all = call.parts.events.all
+                let lasting = Set(all.beginnings.values.map(\.number))
+                return EventList(
+                    events: all.filter { $0.number > asked.marks[$0.node] ?? 0 || lasting.contains($0.number) },
                     leader: call.parts.state.now.leadership.leader)
             },
         ]
