@@ -1,4 +1,5 @@
 internal import ChunkReplication
+internal import NIOCore
 internal import ReplicaCore
 internal import Synchronization
 
@@ -36,6 +37,10 @@ struct Provisions: Sendable {
 
     /// Throws unless the node has all of it now. The leader asks before it changes the members.
     func require() async throws(HoldfastError) {
+        // A new node may have the whole log, but not have applied the entries that name the secrets.
+        if !parts.state.now.members.voters.contains(parts.identity.node) {
+            try await parts.replica.barrier(deadline: .now() + .seconds(1))
+        }
         try await gatherSecrets()
         guard fillsCache, !parts.hasProvisions.load(ordering: .relaxed) else { return }
         throw HoldfastError(.unavailable, "This node is still fetching the versions that have an alias.")
