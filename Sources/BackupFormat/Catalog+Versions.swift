@@ -109,6 +109,21 @@ extension Catalog {
         }
     }
 
+    /// The backups of other clusters that may list a version without its bytes. An import gives a version a new revision,
+    /// but keeps its time. So only the times tell, and they may name too many backups.
+    package func backups(ofOthersThan owner: Lineage, mayLack version: StoredVersion) -> [BackupManifest] {
+        let (life, first) = (VersionLife(version), version.record.time)
+        let last = life.freed == nil ? .max : version.modTime
+        let timelines = Dictionary(grouping: backups.filter { $0.timeline.owner != owner }, by: \.timeline).values
+        return timelines.flatMap { own -> [BackupManifest] in
+            let meanwhile = own.filter { $0.time >= first && $0.time <= last }
+            guard meanwhile.isEmpty else { return meanwhile.filter { life.isLeftOut(by: $0.leftOut) } }
+            // The archive may lead to the version.
+            return own.last { $0.time < first }.flatMap { range(from: $0).keysUntilMilliseconds >= first ? [$0] : nil }
+                ?? []
+        }
+    }
+
     /// The freed versions that moments of a range list, that no backup has, and that nobody has asked to leave out.
     func unsaved(in range: MomentRange, freed: [VersionLife]) -> [MomentRange.UnsavedVersion] {
         let own = backups.filter { $0.timeline.owner.hex == range.clusterID }

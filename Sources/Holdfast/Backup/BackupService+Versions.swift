@@ -21,15 +21,23 @@ extension BackupService {
             // The fault may pass, and nobody knows which versions such a backup lists.
             let unreadable = Set(listed).subtracting(catalog.backups.map(\.id)).sorted()
             let archives = settings.schedule.keepMomentsSeconds > 0 && settings.owner == owner
-            let lacking = await keeper.repository.vault.threads.compute {
-                catalog.backups(lacking: versions.map(VersionLife.init), growing: archives ? owner : nil)
+            let (lacking, foreign) = await keeper.repository.vault.threads.compute {
+                (
+                    catalog.backups(lacking: versions.map(VersionLife.init), growing: archives ? owner : nil),
+                    versions.map { catalog.backups(ofOthersThan: owner, mayLack: $0).map(\.id) }
+                )
             }
             let kin = [owner, settings.owner] + (settings.succeeds?.owners ?? [])
             for (place, version) in versions.enumerated() {
                 // Clusters that no settings name may share the history before a restore.
                 let isInherited = version.publishedRevision <= leapt ?? 0
-                labels[place] += lacking[place].filter { isInherited || kin.contains($0.timeline.owner) }
-                    .map { "\($0.id) in '\(name)'" }
+                let known = lacking[place].filter { isInherited || kin.contains($0.timeline.owner) }.map(\.id)
+                labels[place] += known.map { "\($0) in '\(name)'" }
+                if !isInherited {
+                    labels[place] += Set(foreign[place]).subtracting(known).sorted().map {
+                        "perhaps \($0) in '\(name)'"
+                    }
+                }
                 labels[place] += unreadable.map { "perhaps \($0) in '\(name)', which cannot be read" }
             }
         }
