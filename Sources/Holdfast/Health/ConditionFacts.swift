@@ -229,7 +229,12 @@ struct ConditionFacts: Sendable {
         if let (name, version) = cluster.lostVersions.first, cluster.site?.link != .connected {
             let faults = [Kind.bucketDamaged, .bucketUnavailable].map(\.rawValue)
             let mayBeInBucket = bucket.contains { faults.contains($0.id) }
-            let first = mayBeInBucket ? "Mend the bucket first: it may have them. If that fails: " : ""
+            // A restored cluster may only lack the key.
+            let isReader = bucket.contains { $0.id == Kind.bucketReadOnly.rawValue }
+            let first =
+                mayBeInBucket
+                ? "Mend the bucket first: it may have them. If that fails: "
+                : isReader ? "The bucket may have them. If it does not, although the cluster has its key: " : ""
             add(
                 .versionLost, node: nil,
                 "No node has all parts of \(SiteService.list(cluster.lostVersions.map { "\($0.name)@\($0.version)" })). "
