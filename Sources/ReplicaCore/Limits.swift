@@ -46,6 +46,8 @@ package enum Limits {
     package static let bucketBatchMax = 256
     /// Objects that the leader deletes after one look at the holds.
     static let bucketSweepMax = 4_096
+    /// So long after a put has begun, an erasure expects that its object may still arrive: ten minutes.
+    static let bucketPutMillisecondsMax: UInt64 = 600_000
     /// Other clusters' holds whose age the log keeps. Further ones begin to expire when these have gone.
     static let holdsMax = 64
     /// The log knows so many of its last holds, even if the bucket does not show them: a put may be late.

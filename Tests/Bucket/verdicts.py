@@ -1,12 +1,13 @@
 """No verdict is better than what the cluster has seen."""
 
+import itertools
 import struct
 import threading
 import time
 
 from conditions import condition, no_condition, seldom
 from doubles import attached, holding, names_only, owner_of, restored, wake
-from homes import QUICK, drop_cache, status, stored
+from homes import EXTENSIBLE, QUICK, drop_cache, status, stored
 from last_copies import flip, flipped, uneven, with_cold_standby, with_version
 from world import eventually, expect, same, test
 
@@ -149,24 +150,105 @@ def an_unfinished_push_of_the_same_files_stops_an_erasure(world):
     same(home.names, [], "the objects are")
 
 
+def let_expire(site, home, version):
+    """Deletes a version, and lets the day for an undelete pass."""
+    node, environment = site.nodes[0], site.options["environment"]
+    site("model", "delete", version)
+    # Only a revision that the node has at its start can be old by the time of day.
+    node.process.terminate()
+    node.process.wait()
+    node.kill()
+    (site.world.work / "clock").write_bytes(struct.pack("<qq", 25 * 3600 * 10**9, 0))
+    environment |= {"HOLDFAST_INTERPOSER": str(site.world.work), "HOLDFAST_SWEEP_MILLISECONDS": "200"}
+    wake(site)
+    eventually("the time for an undelete was over", lambda: not site.json("model", "list", "--deleted")["models"])
+    node.kill()
+    del environment["HOLDFAST_INTERPOSER"]
+    wake(site)
+    eventually("the record said so", lambda: any(name.endswith(".freed") for name in list(home.liar.objects)))
+
+
+@test
+def an_erasure_of_a_model_names_the_versions_that_it_leaves(world):
+    """One was freed before."""
+    site, home, *_ = owner_of(world, "m@1", "m@2", settings=QUICK)
+    let_expire(site, home, "m@1")
+    site("model", "delete", "m", "--now", "--force")
+    site("bucket", "check", says="WARNING: NOT erased: m@1.")
+    site("bucket", "purge", "--yes")
+    same(home.names, [], "the objects are")
+
+
+@test
+def no_version_is_erased_while_its_puts_are_under_way(world):
+    """The bucket is slow in the second batch."""
+    site, home = owner_of(world, settings=QUICK)
+    puts, is_stalled, may_end = itertools.count(1), threading.Event(), threading.Event()
+
+    def hook(request):
+        if request.method == "PUT" and "chunks/" in request.name and next(puts) > 32:
+            is_stalled.set()
+            may_end.wait(50)
+    home.liar.hook = hook
+    site.publish("m@1", files=50)
+    eventually("a put had stalled", is_stalled.is_set)
+    site.delete("m@1")
+    site("bucket", "check", says="NOT erased")
+    may_end.set()
+    seldom("a check had erased it", lambda: "NOT erased" not in site("bucket", "check").text)
+    same(home.names, [], "the objects are")
+
+
+@test
+def a_record_follows_an_undelete_during_its_first_put(world):
+    """Otherwise an import would skip the version, and a purge would remove it."""
+    site, home = owner_of(world, settings=QUICK)
+    is_deleted, is_stalled, may_end = threading.Event(), threading.Event(), threading.Event()
+
+    def hook(request):
+        if request.method == "PUT" and "chunks/" in request.name:
+            is_deleted.wait(50)
+        elif request.method == "PUT" and "versions/" in request.name:
+            is_stalled.set()
+            may_end.wait(50)
+    home.liar.hook = hook
+    site.publish("m@1")
+    site("model", "delete", "m@1")
+    is_deleted.set()
+    eventually("the first record was on its way", is_stalled.is_set)
+    since = len(home.liar.requests)
+    site("model", "undelete", "m@1")
+    eventually("the leader had looked for the record", lambda: any(
+        each.prefix == "home/versions/" for each in home.liar.requests[since:]))
+    may_end.set()
+    eventually("the record said listed", lambda: any(name.endswith(".listed") for name in list(home.liar.objects)))
+
+
+@test
+def a_backup_extends_the_grace_period_of_an_imported_version(world):
+    """The former owner's second backup lists it at a revision that the heir has never had."""
+    former, home, _ = owner_of(world, "a@1", settings=EXTENSIBLE)
+    place = names_only(former)
+    heir = restored(world, place, former.state, settings=EXTENSIBLE)
+    names = home.store(former, "m@1")
+    former.back_up("--repository", "main", "--exclude", "*")
+    former.nodes[0].kill()
+    attached(heir, home)("bucket", "import", home.url, "--key", home.key)
+    heir("bucket", "take-over")
+    heir("backup", "init", place.url, "--name", "main", "--key", place.key, "--paused")
+    stored(heir)
+    heir("model", "delete", "m@1", "--now")
+    seldom("the former owner's hold had ended", lambda: not status(heir)["holds"])
+    home.outlast_grace(heir)
+    home.has_not_deleted(names)
+
+
 @test
 def a_version_that_a_former_owner_has_freed_can_be_erased(world):
     """Its record says that it waits for the grace period."""
     former, home, _ = owner_of(world, "m@1", settings=QUICK)
     heir = restored(world, names_only(former), former.state, settings=QUICK)
-    former("model", "delete", "m@1")
-    # Only a revision that the node has at its start can be old by the time of day.
-    former.nodes[0].process.terminate()
-    former.nodes[0].process.wait()
-    former.nodes[0].kill()
-    (world.work / "clock").write_bytes(struct.pack("<qq", 25 * 3600 * 10**9, 0))
-    former.options["environment"] |= {"HOLDFAST_INTERPOSER": str(world.work), "HOLDFAST_SWEEP_MILLISECONDS": "200"}
-    wake(former)
-    eventually("the time for an undelete was over", lambda: not former.json("model", "list", "--deleted")["models"])
-    former.nodes[0].kill()
-    del former.options["environment"]["HOLDFAST_INTERPOSER"]
-    wake(former)
-    eventually("the record said so", lambda: any(name.endswith(".freed") for name in list(home.liar.objects)))
+    let_expire(former, home, "m@1")
     former.nodes[0].kill()
     attached(heir, home).delete("m@1")
     heir("bucket", "take-over")

@@ -65,6 +65,21 @@ extension BucketService {
                 return "\(version.name) is erased\(rest)."
                     + (backups.isEmpty ? "" : " These backups lack it now: \(backups).")
             }
+        if swept.arrivingObjects > 0, !swept.versions.values.contains(where: { $0.obstacles.contains(.arriving) }) {
+            check.findings?.append(
+                "WARNING: The leader may still be storing parts of a deleted version, which are NOT erased. Try again in "
+                    + "ten minutes.")
+        }
+        let left = swept.versions.values.filter { $0.isFreed && !$0.isChosen }.map(\.stored)
+        if !left.isEmpty {
+            // Whoever has erased a model also means its older versions.
+            let meant = Set(swept.versions.values.filter(\.isChosen).map(\.stored.name))
+            let near = left.filter { meant.contains($0.name) }
+            check.findings?.append(
+                "\(near.isEmpty ? "" : "WARNING: ")NOT erased: \(SiteService.list((near.isEmpty ? left : near).map(\.fullName).sorted())). "
+                    + "Such versions were freed without --now, or by a former owner. Remove them with: holdfast bucket purge"
+            )
+        }
         if erased.objects > 0, (try await link.open(record).vault.store as? S3Store)?.keepsVersions == true {
             check.findings?.append(
                 "WARNING: The bucket keeps old versions of deleted objects. Their bytes are NOT erased until you or a "
@@ -157,6 +172,8 @@ extension BucketPurge {
                     "Another cluster holds it: \(holds.joined(separator: ", "))."
                 } else if version.obstacles.contains(.inUse) {
                     "A pull or a backup still reads it."
+                } else if version.obstacles.contains(.arriving) {
+                    "The leader may still be storing parts of it. Try again in ten minutes."
                 } else if version.obstacles.contains(.unpublished) {
                     "An unfinished push, or an orphan of a failover, has its chunks too. Abort or drop that first."
                 } else {

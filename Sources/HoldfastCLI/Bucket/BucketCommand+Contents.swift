@@ -89,7 +89,7 @@ extension BucketCommand {
                 lines += found.failed.map { "FAILED: \($0.name): \($0.reason)" }
                 lines += [
                     "\(Report.count(found.imported.count, "version")) came back, and the cluster had \(found.present.count) already.",
-                    "The bucket has no aliases, policies, quotas, keys, tokens or audit trail, and no version that was "
+                    "The bucket has no aliases, retirements, policies, quotas, keys, tokens or audit trail, and no version that was "
                         + "still waiting for it.",
                 ]
                 if status?.isOwn == false {

@@ -82,6 +82,11 @@ extension Applier {
             guard record.takesChunks, !objects.contains(where: { record.hasInherited($0.generation) }) else {
                 return false
             }
+            // An erasure of a version that was freed meanwhile would not know of these puts.
+            group.overlay.settle()
+            for object in objects where try !Pins.isPinned(object.chunk, at: readPoint, rows: group.overlay) {
+                return false
+            }
             for object in objects {
                 try changeMark(of: object, in: record, &group) {
                     $0 = BucketMark(object: object, bytes: 0, since: $1, isPending: true)

@@ -121,6 +121,15 @@ extension BucketKeeper {
                 generation: $0.object.generation,
                 bytes: 0, object: $0.object)
         }
+        let pending = marks.filter { $0.isPending && !seen.contains($0.object) }
+        let arriving = try await read(record) { now, rows in
+            let (clock, point) = (try now.ledger(in: rows).clock, ReadPoint(try AppliedState(loading: rows)))
+            return try pending.filter {
+                try clock < $0.since.plus(Limits.bucketPutMillisecondsMax)
+                    && !Pins.isPinned($0.object.chunk, at: point, rows: rows)
+            }
+        }
+        for mark in arriving { sweep.note(.arriving, tag: bucket.tag(of: mark.object.chunk)) }
         // A version that was freed during its first puts has marks, and no record.
         let marked = Set<BucketObject?>(marks.map(\.object))
         return found.filter {

@@ -154,6 +154,13 @@ extension BucketKeeper {
             entries.append(entry)
         }
         if entries.count > 1 { try await bucket.delete(entries.dropLast().map(\.name)) }
+        // `keepRecording` may have looked for the record before it had arrived.
+        let written = new.version.modRevision
+        if let now = try await version(of: known.record.upload, number: known.record.uploadNumber, record),
+            now.modRevision != written
+        {
+            try await writeRecord(of: now, record, bucket)
+        }
     }
 
     /// Whether a record shows an undelete that these rows lack. Their deletion is then out of date, as after a restore.

@@ -79,6 +79,10 @@ extension BucketKeeper {
             try await propose(.trouble(""), now)
         }
         if let failure { throw failure }
+        // An erasure would wait for the puts that have not begun, because no disk had their chunks any more.
+        if hasMarks, rows.count < objects.count {
+            try await propose(.abandon(objects.filter { object in !rows.contains { $0.object == object } }), now)
+        }
         return !rows.isEmpty
     }
 

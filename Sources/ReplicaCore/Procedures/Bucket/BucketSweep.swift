@@ -26,6 +26,8 @@ package struct BucketSweep: Sendable {
         package var hasKeptChunks = false
         /// Why other objects of it stay.
         package var obstacles: Set<Obstacle> = []
+
+        package var isFreed: Bool { entries.last?.state.isFreed == true }
     }
 
     package enum Obstacle: Sendable {
@@ -35,6 +37,8 @@ package struct BucketSweep: Sendable {
         case inUse
         /// No version has its chunk, but an open upload or an orphan does.
         case unpublished
+        /// Its put may still be under way.
+        case arriving
         /// A version that only the bucket has needs it.
         case shared
     }
@@ -54,6 +58,8 @@ package struct BucketSweep: Sendable {
     package internal(set) var objects: UInt64 = 0
     package internal(set) var bytes: UInt64 = 0
     package internal(set) var heldObjects: UInt64 = 0
+    /// Puts of chunks that nothing names, whose objects may still arrive.
+    package internal(set) var arrivingObjects: UInt64 = 0
 
     /// A full bucket takes no record, and only deleting makes room again.
     var isBucketFull = false
@@ -78,6 +84,7 @@ package struct BucketSweep: Sendable {
 
     mutating func note(_ obstacle: Obstacle, tag: UInt64) {
         if obstacle == .held { heldObjects += 1 }
+        if obstacle == .arriving { arrivingObjects += 1 }
         for key in chosen[tag] ?? [] { versions[key]?.obstacles.insert(obstacle) }
     }
 
