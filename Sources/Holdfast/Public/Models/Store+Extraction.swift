@@ -97,9 +97,10 @@ extension Store {
         return try await uploading(chunks.map(\.hash), to: unnumbered, bytes: version.bytes, notes: version.notes) {
             (plane, upload) throws(HoldfastError) in
             var lacking: [(reference: ObjectReference, place: Int)] = []
-            for first in stride(from: 0, to: chunks.count, by: ModelLimits.haveChunksMax) {
+            // A node checks its copies only for a batch.
+            for first in stride(from: 0, to: chunks.count, by: ModelLimits.batchChunksMax) {
                 let have = try await plane.have(
-                    upload, firstOrdinal: first, count: min(chunks.count - first, ModelLimits.haveChunksMax))
+                    upload, firstOrdinal: first, count: min(chunks.count - first, ModelLimits.batchChunksMax))
                 lacking += have.enumerated().filter { !$1 }.map { (chunks[first + $0.offset], first + $0.offset) }
             }
             try await restoration.copy(lacking) { (chunk, bytes) throws(HoldfastError) in
