@@ -109,19 +109,30 @@ extension Catalog {
         }
     }
 
-    /// The backups of other clusters that may list a version without its bytes. An import gives a version a new revision,
-    /// but keeps its time. So only the times tell, and they may name too many backups.
-    package func backups(ofOthersThan owner: Lineage, mayLack version: StoredVersion) -> [BackupManifest] {
+    /// The backups of other histories that may list a version without its bytes, at a revision that tells nothing here.
+    /// An import keeps a version's time, and the replay of an orphan keeps only its name. So this may name too many.
+    ///
+    /// - Parameter leaps: the revisions that the owner has left out. A forced promotion has given up its backups of these.
+    package func backups(mayLack version: StoredVersion, besideHistoryOf owner: Lineage, leaps: [Leaps.Gap])
+        -> [BackupManifest]
+    {
         let (life, first) = (VersionLife(version), version.record.time)
         let last = life.freed == nil ? .max : version.modTime
-        let timelines = Dictionary(grouping: backups.filter { $0.timeline.owner != owner }, by: \.timeline).values
-        return timelines.flatMap { own -> [BackupManifest] in
-            let meanwhile = own.filter { $0.time >= first && $0.time <= last }
-            guard meanwhile.isEmpty else { return meanwhile.filter { life.isLeftOut(by: $0.leftOut) } }
-            // The archive may lead to the version.
-            return own.last { $0.time < first }.flatMap { range(from: $0).keysUntilMilliseconds >= first ? [$0] : nil }
-                ?? []
+        let givenUp = backups.filter { backup in
+            backup.timeline.owner == owner && life.isLeftOut(by: backup.leftOut)
+                && leaps.contains { $0.after < backup.revision && backup.revision < $0.first }
         }
+        let timelines = Dictionary(grouping: backups.filter { $0.timeline.owner != owner }, by: \.timeline).values
+        return givenUp
+            + timelines.flatMap { own -> [BackupManifest] in
+                let meanwhile = own.filter { $0.time >= first && $0.time <= last }
+                guard meanwhile.isEmpty else { return meanwhile.filter { life.isLeftOut(by: $0.leftOut) } }
+                // The archive may lead to the version.
+                return own.last { $0.time < first }.flatMap {
+                    range(from: $0).keysUntilMilliseconds >= first ? [$0] : nil
+                }
+                    ?? []
+            }
     }
 
     /// The freed versions that moments of a range list, that no backup has, and that nobody has asked to leave out.

@@ -6,9 +6,11 @@ import threading
 import time
 
 from conditions import condition, no_condition, seldom
-from doubles import attached, holding, names_only, owner_of, restored, wake
-from homes import EXTENSIBLE, QUICK, drop_cache, status, stored
+from doubles import attached, holding, names_only, owner_of, recovered, restored, wake
+from homes import EXTENSIBLE, QUICK, Home, drop_cache, status, stored
 from last_copies import flip, flipped, uneven, with_cold_standby, with_version
+from sites import follow
+from weights import await_standby
 from world import eventually, expect, same, test
 
 
@@ -226,7 +228,7 @@ def a_record_follows_an_undelete_during_its_first_put(world):
 
 @test
 def a_backup_extends_the_grace_period_of_an_imported_version(world):
-    """The former owner's second backup lists it at a revision that the heir has never had."""
+    """The former owner's second backup lists it at a revision that the heir has never had. A recovery follows."""
     former, home, _ = owner_of(world, "a@1", settings=EXTENSIBLE)
     place = names_only(former)
     heir = restored(world, place, former.state, settings=EXTENSIBLE)
@@ -234,13 +236,66 @@ def a_backup_extends_the_grace_period_of_an_imported_version(world):
     former.back_up("--repository", "main", "--exclude", "*")
     former.nodes[0].kill()
     attached(heir, home)("bucket", "import", home.url, "--key", home.key)
-    heir("bucket", "take-over")
+    heir.nodes[0].kill()
+    wake(recovered(heir))("bucket", "take-over")
     heir("backup", "init", place.url, "--name", "main", "--key", place.key, "--paused")
     stored(heir)
     heir("model", "delete", "m@1", "--now")
     seldom("the former owner's hold had ended", lambda: not status(heir)["holds"])
     home.outlast_grace(heir)
     home.has_not_deleted(names)
+
+
+@test
+def a_command_warns_that_an_unknown_repository_extends_nothing(world):
+    """It is named by its URL, or the cluster has forgotten it."""
+    site, *_ = owner_of(world, "m@1", settings=QUICK)
+    site("backup", "run", *world.folder().options, "--exclude", "*", says="does not know this repository")
+    names_only(site)
+    site("backup", "schedule", "remove", "--repository", "main", says="does not know this repository")
+
+
+@test
+def orphans_keep_their_backups_whole_and_are_not_erased_silently(world):
+    """A forced promotion undoes two versions. One is replayed and deleted, and a given-up backup lists it."""
+    old, new = world.site(settings=QUICK), world.site(settings=QUICK)
+    home = Home(old)
+    follow(new, old)
+    names_only(old)
+    old("backup", "schedule", "set", "--keep-moments", 0)
+    await_standby(old, new)
+    new.token = old.token
+    new.nodes[0].kill()
+    home.store(old, "replayed@1")
+    given_up = old.back_up("--exclude", "*")["id"]
+    home.store(old, "erased@1")
+    old.delete("erased@1")
+    old.nodes[0].kill()
+    wake(new)("site", "promote", "--force", "--accept-loss", "unknown")
+    condition(wake(old), "site-fenced")
+    old("site", "rejoin", "--timeout", 60)
+    old("site", "orphans", "replay", "--if-unchanged", status=None)
+    await_standby(new, old)
+    stored(old)
+    old("site", "orphans", "drop", "--through", 10**15)
+    new("model", "delete", "replayed@1", "--now")
+    await_standby(new, old)
+    seldom("a purge named the backup", lambda: given_up in old("bucket", "purge", "--dry-run").text)
+    old("bucket", "check", says="erased@1")
+
+
+@test
+def an_extraction_at_a_lone_node_replaces_a_damaged_file(world):
+    """The version has more chunks than one batch."""
+    site, place, large = world.site(), world.folder(), world.random.randbytes(12 * 2**20)
+    files = site.publish("m@1", content={f"{number}.dat": b"%d" % number for number in range(300)} | {"w.dat": large})
+    site("backup", "run", *place.options)
+    site("model", "delete", "m@1")
+    [file] = [each for each in site.nodes[0].directory.glob("chunks/??/*") if large[5 << 20:][:64] in each.read_bytes()]
+    file.chmod(0o600)
+    file.write_bytes(flipped(file.read_bytes()))
+    site("backup", "extract", "--model", "m@1", *place.options)
+    expect(site.pull("m") == files, "the version has other bytes")
 
 
 @test

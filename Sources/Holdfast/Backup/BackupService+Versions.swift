@@ -9,8 +9,8 @@ extension BackupService {
         guard let owner = timeline?.owner, !node.member.now.isStopped else {
             throw HoldfastError(.unavailable, "This node is starting or stopping. Try again.")
         }
-        let leapt = try await node.answering { () throws(Refusal) in
-            try await node.read { try Leaps.newest(at: ReadPoint(AppliedState(loading: $0)), rows: $0).first?.after }
+        let leaps = try await node.answering { () throws(Refusal) in
+            try await node.read { try Leaps.newest(at: ReadPoint(AppliedState(loading: $0)), rows: $0) }
         }
         var labels = versions.map { _ in [String]() }
         for (name, settings) in settings.sorted(by: { $0.key < $1.key }) {
@@ -24,20 +24,16 @@ extension BackupService {
             let (lacking, foreign) = await keeper.repository.vault.threads.compute {
                 (
                     catalog.backups(lacking: versions.map(VersionLife.init), growing: archives ? owner : nil),
-                    versions.map { catalog.backups(ofOthersThan: owner, mayLack: $0).map(\.id) }
+                    versions.map { catalog.backups(mayLack: $0, besideHistoryOf: owner, leaps: leaps).map(\.id) }
                 )
             }
             let kin = [owner, settings.owner] + (settings.succeeds?.owners ?? [])
             for (place, version) in versions.enumerated() {
                 // Clusters that no settings name may share the history before a restore.
-                let isInherited = version.publishedRevision <= leapt ?? 0
+                let isInherited = version.publishedRevision <= leaps.first?.after ?? 0
                 let known = lacking[place].filter { isInherited || kin.contains($0.timeline.owner) }.map(\.id)
                 labels[place] += known.map { "\($0) in '\(name)'" }
-                if !isInherited {
-                    labels[place] += Set(foreign[place]).subtracting(known).sorted().map {
-                        "perhaps \($0) in '\(name)'"
-                    }
-                }
+                labels[place] += Set(foreign[place]).subtracting(known).sorted().map { "perhaps \($0) in '\(name)'" }
                 labels[place] += unreadable.map { "perhaps \($0) in '\(name)', which cannot be read" }
             }
         }

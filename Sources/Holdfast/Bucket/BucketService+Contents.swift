@@ -70,14 +70,15 @@ extension BucketService {
                 "WARNING: The leader may still be storing parts of a deleted version, which are NOT erased. Try again in "
                     + "ten minutes.")
         }
-        let left = swept.versions.values.filter { $0.isFreed && !$0.isChosen }.map(\.stored)
+        let left = swept.versions.values.filter { $0.isDeleted && !$0.isChosen }.map(\.stored)
         if !left.isEmpty {
             // Whoever has erased a model also means its older versions.
             let meant = Set(swept.versions.values.filter(\.isChosen).map(\.stored.name))
             let near = left.filter { meant.contains($0.name) }
             check.findings?.append(
                 "\(near.isEmpty ? "" : "WARNING: ")NOT erased: \(SiteService.list((near.isEmpty ? left : near).map(\.fullName).sorted())). "
-                    + "Such versions were freed without --now, or by a former owner. Remove them with: holdfast bucket purge"
+                    + "They were deleted without --now or by a former owner, or a rejoin has undone them. "
+                    + "Remove them with: holdfast bucket purge"
             )
         }
         if erased.objects > 0, (try await link.open(record).vault.store as? S3Store)?.keepsVersions == true {

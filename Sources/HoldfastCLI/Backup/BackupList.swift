@@ -76,7 +76,7 @@ struct BackupList: AsyncParsableCommand {
             lines.append(
                 "For backups that lack a deleted version, the bucket keeps it for up to \(Units.age(seconds: Double(limit) / 1e3))."
             )
-            lines.append("Erasing or purging ends that sooner.")
+            lines.append("Erasing, purging, or removing the repository from the cluster ends that sooner.")
         }
         if shown.contains(where: { $0.isGivenUp == true }) {
             lines.append("! This backup has writes that were given up in a forced promotion.")

@@ -242,6 +242,7 @@ struct BackupScheduleCommand: ParsableCommand {
             try await global.withStore { store in
                 let name = try await place.only(at: store).name
                 try await store.removeBackupRepository(name)
+                await store.warnOfUnknownRepository()
                 if global.json { return StandardOutput.json(["removed": name]) }
                 Report.print([
                     "The cluster has forgotten '\(name)'. Its backups stay, and only your copy of the key opens them."

@@ -50,6 +50,7 @@ struct BackupRun: AsyncParsableCommand {
                 }
                 guard made.lackingVersions == nil else { throw ExitCode(ExitStatus.failed) }
             }
+            if place.isDirect, !exclude.isEmpty { await store.warnOfUnknownRepository() }
         }
     }
 
@@ -62,6 +63,17 @@ struct BackupRun: AsyncParsableCommand {
         if !made.exclude.isEmpty { lines.append("It leaves out the bytes of \(made.exclude.joined(separator: ", ")).") }
         if let warning = made.incompleteWarning { lines.append(warning + " Push that again, or delete it.") }
         return lines
+    }
+}
+
+extension Store {
+    /// The grace period of a bucket is extended only for the cluster's own repositories.
+    func warnOfUnknownRepository() async {
+        // The command's work is done, so a token that may not see the bucket only misses this warning.
+        guard (try? await withTimeout(milliseconds: 2_000).bucketStatus()) != nil else { return }
+        StandardError.text(
+            "WARNING: The cluster does not know this repository. So the bucket keeps no deleted version for the backups "
+                + "there that leave models out. To change that, add the repository with 'holdfast backup init'.")
     }
 }
 

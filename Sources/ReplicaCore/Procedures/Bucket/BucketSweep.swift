@@ -27,7 +27,8 @@ package struct BucketSweep: Sendable {
         /// Why other objects of it stay.
         package var obstacles: Set<Obstacle> = []
 
-        package var isFreed: Bool { entries.last?.state.isFreed == true }
+        /// Whether its record says that somebody has deleted it, or that a rejoin has undone it.
+        package var isDeleted: Bool { entries.last?.state != .listed }
     }
 
     package enum Obstacle: Sendable {
