@@ -6,7 +6,7 @@ import threading
 import time
 
 from conditions import condition, no_condition, seldom
-from doubles import attached, holding, names_only, owner_of, recovered, restored, wake
+from doubles import attached, fresh, holding, names_only, owner_of, recovered, restored, wake
 from homes import EXTENSIBLE, QUICK, Home, drop_cache, status, stored
 from last_copies import flip, flipped, uneven, with_cold_standby, with_version
 from sites import follow
@@ -382,6 +382,22 @@ def two_writers_of_one_record_lose_none_of_its_chunks(world):
     home.liar.hook = None
     site("bucket", "check", says="m@1 is erased")
     same(home.names, [], "the objects are")
+
+
+@test
+def a_bad_object_makes_the_leader_repair_the_records(world):
+    """Nobody runs a check. An import needs them."""
+    site, home, _ = owner_of(world, "m@1", settings=QUICK)
+    lost = home.store(site, "lost@1")
+    drop_cache(site, site.nodes[0])
+    seldom("the status was good", lambda: site("status", status=None).status == 0)
+    records = [name for name in list(home.liar.objects) if "versions/" in name]
+    home.liar.change(dict.fromkeys(records, b"") | dict.fromkeys(lost))
+    site("model", "pull", "lost@1", world.path("pulled"), status="failure")
+    eventually("the records were replaced", lambda: not set(records) & set(home.liar.objects))
+    heir = fresh(world)
+    heir("bucket", "import", home.url, "m@1", "--key", home.key)
+    expect(heir.pull("m@1") == site.state.models["m@1"], "the version has other bytes")
 
 
 @test

@@ -143,6 +143,7 @@ struct BackupVerify: AsyncParsableCommand {
             lines.append(
                 "WARNING: The drill has restored the newest moment. A restore of this backup alone may lack "
                     + versions.prefix(10).joined(separator: ", ") + (versions.count > 10 ? " and others." : "."))
+            lines.append("If 'holdfast backup list' calls the backup incomplete, its restore needs --allow-missing.")
         }
         lines += verdict.failed.sorted { $0.key < $1.key }.map { "DAMAGED: backup \($0.key). \($0.value)" }
         if verdict.hasDamagedArchive {

@@ -1,21 +1,27 @@
 // The owner keeps a record of each stored version in the bucket.
 extension BucketKeeper {
-    /// Follows deletions, and gives records to the versions of an earlier release or owner.
+    /// Follows deletions, and gives records to the versions of an earlier release or owner. After each call for a listing,
+    /// it also reads all records, because what has damaged an object may have damaged these too.
     func keepRecording() async {
         var done: (versions: [UInt64], at: UInt64) = ([], 0)
+        var verifiedCalls: UInt64?
         await whileLeading("record versions in the bucket", every: settings.lookMilliseconds, rests: true) {
             state, record in
             [state.applied.revision, state.applied.freedFloor, record.listedAt]
         } work: { record, _ throws(Refusal) in
             guard hasMarks, record.takesChunks else { return }
             // Most revisions change no version, and a listing has its price.
+            let calls = try await read(record) { try $0.ledger(in: $1).listingCalls }
+            if verifiedCalls == nil, record.listedAt != 0, record.doubted == 0 { verifiedCalls = calls }
             var versions = [
-                node.ledTerm ?? 0, record.number, record.era, record.listedAt, node.state.applied.freedFloor,
+                node.ledTerm ?? 0, record.number, record.era, record.listedAt, node.state.applied.freedFloor, calls,
             ]
             versions += try await self.versions(record).all.map(\.modRevision)
             guard versions != done.versions || milliseconds >= done.at + settings.sweepMilliseconds else { return }
-            try await updateRecords(record, try await host.open(record))
-            done = (versions, milliseconds)
+            for name in try await updateRecords(record, try await host.open(record), verifies: calls != verifiedCalls) {
+                node.log(.warning, "The leader has repaired a damaged record in the bucket.", ["version": name])
+            }
+            (done, verifiedCalls) = ((versions, milliseconds), calls)
         }
     }
 
