@@ -1,0 +1,246 @@
+"""What leaves the bucket after a deletion, what stays, and what the commands say about that."""
+
+import itertools
+import struct
+import threading
+
+from conditions import condition, seldom
+from doubles import attached, holding, names_only, owner_of, recovered, restored, wake
+from homes import EXTENSIBLE, QUICK, Home, status, stored
+from sites import follow
+from weights import await_standby
+from world import eventually, expect, same, test
+
+
+@test
+def a_purge_that_leaves_a_version_whole_leaves_its_record(world):
+    """A version that only the bucket has shares all its chunks. So the purge breaks no backup either."""
+    former, home, _ = owner_of(world, "m@1", settings=QUICK)
+    heir = restored(world, names_only(former), former.state, settings=QUICK)
+    files = former.state.models["m@1"]
+    home.store(former, "twin@1", content=files)
+    holding(former, home).nodes[0].kill()
+    attached(heir, home)("bucket", "take-over")
+    names_only(heir, "second")
+    heir.delete("m@1")
+    [hold] = seldom("the hold was silent", lambda: [each for each in status(heir)["holds"] if each["isSilent"]])
+    said = heir("bucket", "purge", "--hold", hold["id"], "--yes", says="m@1 stays").text
+    expect("breaks" not in said, said)
+    same(sum("versions/" in name for name in home.liar.objects), 2, "the number of records is")
+
+
+@test
+def an_unfinished_push_of_the_same_files_stops_an_erasure(world):
+    """The check says so, and erases the version after the abort."""
+    site, home = owner_of(world, settings=QUICK)
+    files, directory = {f"{number}.bin": world.random.randbytes(300_000) for number in range(6)}, world.path("model")
+    directory.mkdir()
+    for name, data in files.items():
+        (directory / name).write_bytes(data)
+    push = site.begin("model", "push", "m", directory, "--rate-limit", "20kB")
+    [upload] = eventually("the push had named its chunks", lambda: [
+        each for each in site.json("model", "uploads", "list")["uploads"] if each["chunks"] >= len(files)])
+    push.process.kill()
+    home.store(site, "m@1", content=files)
+    site.delete("m@1")
+    site("bucket", "check", says="m@1 is NOT erased")
+    site("model", "uploads", "abort", upload["upload"])
+    site("bucket", "check", says="m@1 is erased")
+    same(home.names, [], "the objects are")
+
+
+def let_expire(site, home, version):
+    """Deletes a version, and lets the day for an undelete pass."""
+    node, environment = site.nodes[0], site.options["environment"]
+    site("model", "delete", version)
+    # Only a revision that the node has at its start can be old by the time of day.
+    node.process.terminate()
+    node.process.wait()
+    node.kill()
+    (site.world.work / "clock").write_bytes(struct.pack("<qq", 25 * 3600 * 10**9, 0))
+    environment |= {"HOLDFAST_INTERPOSER": str(site.world.work), "HOLDFAST_SWEEP_MILLISECONDS": "200"}
+    wake(site)
+    eventually("the time for an undelete was over", lambda: not site.json("model", "list", "--deleted")["models"])
+    node.kill()
+    del environment["HOLDFAST_INTERPOSER"]
+    wake(site)
+    eventually("the record said so", lambda: any(name.endswith(".freed") for name in list(home.liar.objects)))
+
+
+@test
+def an_erasure_of_a_model_names_the_versions_that_it_leaves(world):
+    """One was freed before."""
+    site, home, *_ = owner_of(world, "m@1", "m@2", settings=QUICK)
+    let_expire(site, home, "m@1")
+    site("model", "delete", "m", "--now", "--force")
+    site("bucket", "check", says="WARNING: NOT erased: m@1.")
+    site("bucket", "purge", "--yes")
+    same(home.names, [], "the objects are")
+
+
+@test
+def no_version_is_erased_while_its_puts_are_under_way(world):
+    """The bucket is slow in the second batch."""
+    site, home = owner_of(world, settings=QUICK)
+    puts, is_stalled, may_end = itertools.count(1), threading.Event(), threading.Event()
+
+    def hook(request):
+        if request.method == "PUT" and "chunks/" in request.name and next(puts) > 32:
+            is_stalled.set()
+            may_end.wait(50)
+    home.liar.hook = hook
+    site.publish("m@1", files=50)
+    eventually("a put had stalled", is_stalled.is_set)
+    site.delete("m@1")
+    site("bucket", "check", says="NOT erased")
+    may_end.set()
+    seldom("a check had erased it", lambda: "NOT erased" not in site("bucket", "check").text)
+    same(home.names, [], "the objects are")
+
+
+@test
+def a_record_follows_an_undelete_during_its_first_put(world):
+    """Otherwise an import would skip the version, and a purge would remove it."""
+    site, home = owner_of(world, settings=QUICK)
+    is_deleted, is_stalled, may_end = threading.Event(), threading.Event(), threading.Event()
+
+    def hook(request):
+        if request.method == "PUT" and "chunks/" in request.name:
+            is_deleted.wait(50)
+        elif request.method == "PUT" and "versions/" in request.name:
+            is_stalled.set()
+            may_end.wait(50)
+    home.liar.hook = hook
+    site.publish("m@1")
+    site("model", "delete", "m@1")
+    is_deleted.set()
+    eventually("the first record was on its way", is_stalled.is_set)
+    since = len(home.liar.requests)
+    site("model", "undelete", "m@1")
+    eventually("the leader had looked for the record", lambda: any(
+        each.prefix == "home/versions/" for each in home.liar.requests[since:]))
+    may_end.set()
+    eventually("the record said listed", lambda: any(name.endswith(".listed") for name in list(home.liar.objects)))
+
+
+@test
+def a_backup_extends_the_grace_period_of_an_imported_version(world):
+    """The former owner's second backup lists it at a revision that the heir has never had. A recovery follows."""
+    former, home, _ = owner_of(world, "a@1", settings=EXTENSIBLE)
+    place = names_only(former)
+    heir = restored(world, place, former.state, settings=EXTENSIBLE)
+    names = home.store(former, "m@1")
+    former.back_up("--repository", "main", "--exclude", "*")
+    former.nodes[0].kill()
+    attached(heir, home)("bucket", "import", home.url, "--key", home.key)
+    heir.nodes[0].kill()
+    wake(recovered(heir))("bucket", "take-over")
+    heir("backup", "init", place.url, "--name", "main", "--key", place.key, "--paused")
+    stored(heir)
+    heir("model", "delete", "m@1", "--now")
+    seldom("the former owner's hold had ended", lambda: not status(heir)["holds"])
+    home.outlast_grace(heir)
+    home.has_not_deleted(names)
+
+
+@test
+def a_command_warns_that_an_unknown_repository_extends_nothing(world):
+    """It is named by its URL, or the cluster has forgotten it."""
+    site, *_ = owner_of(world, "m@1", settings=QUICK)
+    site("backup", "run", *world.folder().options, "--exclude", "*", says="does not know this repository")
+    names_only(site)
+    site("backup", "schedule", "remove", "--repository", "main", says="does not know this repository")
+
+
+@test
+def orphans_keep_their_backups_whole_and_are_not_erased_silently(world):
+    """A forced promotion undoes two versions. One is replayed and deleted, and a given-up backup lists it."""
+    old, new = world.site(settings=QUICK), world.site(settings=QUICK)
+    home = Home(old)
+    follow(new, old)
+    names_only(old)
+    old("backup", "schedule", "set", "--keep-moments", 0)
+    await_standby(old, new)
+    new.token = old.token
+    new.nodes[0].kill()
+    home.store(old, "replayed@1")
+    given_up = old.back_up("--exclude", "*")["id"]
+    home.store(old, "erased@1")
+    old.delete("erased@1")
+    old.nodes[0].kill()
+    wake(new)("site", "promote", "--force", "--accept-loss", "unknown")
+    condition(wake(old), "site-fenced")
+    old("site", "rejoin", "--timeout", 60)
+    old("site", "orphans", "replay", "--if-unchanged", status=None)
+    await_standby(new, old)
+    stored(old)
+    old("site", "orphans", "drop", "--through", 10**15)
+    new("model", "delete", "replayed@1", "--now")
+    await_standby(new, old)
+    seldom("a purge named the backup", lambda: given_up in old("bucket", "purge", "--dry-run").text)
+    old("bucket", "check", says="erased@1")
+
+
+@test
+def a_version_that_a_former_owner_has_freed_can_be_erased(world):
+    """Its record says that it waits for the grace period."""
+    former, home, _ = owner_of(world, "m@1", settings=QUICK)
+    heir = restored(world, names_only(former), former.state, settings=QUICK)
+    let_expire(former, home, "m@1")
+    former.nodes[0].kill()
+    attached(heir, home).delete("m@1")
+    heir("bucket", "take-over")
+    # The former owner's hold may still name it.
+    expect(any("m@1" in each for each in heir.json("bucket", "check")["findings"]), "the check is silent about m@1")
+
+
+@test
+def an_erasure_says_which_bytes_stay(world):
+    """Another version has one of the files, and the bucket keeps old versions of its objects."""
+    site, home, _ = owner_of(world, "kept@1", settings=QUICK)
+    home.liar.keeps_versions = True
+    home.store(site, "m@1", content=site.state.models["kept@1"] | {"own.bin": world.random.randbytes(20_000)})
+    site.delete("m@1")
+    said = site("bucket", "check", says="m@1 is erased, except for the chunks that other versions have too").text
+    expect("keeps old versions" in said, said)
+
+
+@test
+def two_writers_of_one_record_lose_none_of_its_chunks(world):
+    """The check has listed the old record. Meanwhile the leader replaces that, and forgets the version's chunks."""
+    site, home, names = owner_of(world, "m@1", settings=QUICK)
+    writers, has_listed, is_stalled, may_end = [], threading.Event(), threading.Event(), threading.Event()
+
+    def hook(request):
+        if request.method == "PUT" and request.name.endswith(".erased"):
+            writers.append(request)
+            is_stalled.wait(50)
+        elif len(writers) == 2 and request.prefix.removeprefix("home/versions/") not in ("", request.prefix):
+            has_listed.set()
+        elif has_listed.is_set() and request.prefix == "home/owners/" and not is_stalled.is_set():
+            is_stalled.set()
+            may_end.wait(50)
+    home.liar.hook = hook
+    site.delete("m@1")
+    eventually("the tasks that record and that forget were both writing", lambda: len(writers) == 2)
+    check = site.begin("bucket", "check")
+    eventually("the objects were marked", lambda: status(site)["markedObjects"] == len(names))
+    # After this lost deletion, only the record tells which objects are the version's.
+    home.liar.hook = lambda request: "lose" if request.method == "DELETE" and "chunks/" in request.name else None
+    may_end.set()
+    check.end("failure")
+    home.liar.hook = None
+    site("bucket", "check", says="m@1 is erased")
+    same(home.names, [], "the objects are")
+
+
+@test
+def a_lost_deletion_erases_nothing(world):
+    """The server confirms it. The next check tries again."""
+    site, home, names = owner_of(world, "m@1", settings=QUICK)
+    site.delete("m@1")
+    home.liar.hook = lambda request: "lose" if request.method == "DELETE" and "chunks/" in request.name else None
+    site("bucket", "check", status="failure", says="still lists")
+    home.liar.hook = None
+    site("bucket", "check", says="m@1 is erased")
+    same(names & set(home.names), set(), "the objects that are left are")
