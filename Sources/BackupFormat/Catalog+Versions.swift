@@ -110,7 +110,7 @@ extension Catalog {
     }
 
     /// The backups of other histories that may list a version without its bytes, at a revision that tells nothing here.
-    /// An import keeps a version's time, and the replay of an orphan keeps only its name. So this may name too many.
+    /// It matches them by time or by name, so the list may include backups that never had the version.
     ///
     /// - Parameter leaps: the revisions that the owner has left out. A forced promotion has given up its backups of these.
     package func backups(mayLack version: StoredVersion, besideHistoryOf owner: Lineage, leaps: [Leaps.Gap])

@@ -10,7 +10,7 @@ package import ReplicaCore
 /// owners/ERA.RANDOM.PROGRESS.SEAL       empty: a BucketClaim
 /// ```
 package struct ChunkBucket: Sendable {
-    /// So many other objects are tried after one was denied.
+    /// How many other objects a reader tries after the server has denied one.
     private static let witnessCount = 3
 
     package let vault: Vault
@@ -136,7 +136,8 @@ package struct ChunkBucket: Sendable {
             }
         }
         var others: [StoredObject] = []
-        // Only a small bucket has so few objects in a part. If a listing fails, the caller reports the denial.
+        // If the part has too few objects, the bucket is small enough to list whole.
+        // If a listing fails, the caller reports the denial.
         for prefix in [String(name.prefix("chunks/".count + 16)), "chunks/"] where others.count < Self.witnessCount {
             guard let listed = try? await server.list(prefix) else { return false }
             others = listed.filter { tag(inName: $0.name) != tag(inName: name) && !$0.isArchived }

@@ -59,7 +59,7 @@ package struct BucketSweep: Sendable {
     package internal(set) var objects: UInt64 = 0
     package internal(set) var bytes: UInt64 = 0
     package internal(set) var heldObjects: UInt64 = 0
-    /// Puts of chunks that nothing names, whose objects may still arrive.
+    /// Counts the puts that may still arrive although their versions are freed.
     package internal(set) var arrivingObjects: UInt64 = 0
 
     /// A full bucket takes no record, and only deleting makes room again.
