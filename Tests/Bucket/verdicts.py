@@ -36,7 +36,7 @@ def a_listing_that_is_under_way_answers_no_later_loss(world):
     change(dict.fromkeys(second | third))
     site("model", "pull", "b@1", world.path("pulled"), status="failure")
     may_end.set()
-    check.end("failure")
+    check.end("failure", says="a@1 cannot be pulled")
     seldom("the status named the third version", lambda: is_named(site, "c@1"))
 
 

@@ -72,8 +72,15 @@ struct NodeServices: SiteServices {
 
     func propose(_ command: Command, patience: Duration) async throws(ReplicaCore.Refusal) -> Outcome {
         let role = state.site.role
-        let outcome = try await refusing { () throws(HoldfastError) in
-            try await commands.propose(command, deadline: .now() + TimeAmount(patience))
+        let outcome: Outcome
+        do throws(ReplicaCore.Refusal) {
+            outcome = try await refusing { () throws(HoldfastError) in
+                try await commands.propose(command, deadline: .now() + TimeAmount(patience))
+            }
+        } catch {
+            // A node answers a refused command with an error, but the procedures expect an outcome.
+            guard [.preconditionFailed, .notFound, .alreadyExists].contains(error.code) else { throw error }
+            return .refused(error)
         }
         if case .refused = outcome { return outcome }
         if case .site(let command) = command, let news = command.news(at: role) {

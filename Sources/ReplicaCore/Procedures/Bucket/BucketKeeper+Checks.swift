@@ -59,9 +59,11 @@ extension BucketKeeper {
 
     /// Lists the bucket, and doubts the rows whose objects are not there. It deletes nothing.
     package func list(_ record: BucketRecord) async throws(Refusal) -> BucketFindings {
-        var listing = try await beginListing(record)
-        _ = try await finish(&listing)
-        return listing.findings
+        for _ in 0..<5 {
+            var listing = try await beginListing(record)
+            if try await finish(&listing) { return listing.findings }
+        }
+        throw .bucketChanged
     }
 
     private func beginListing(_ record: BucketRecord) async throws(Refusal) -> Listing {
