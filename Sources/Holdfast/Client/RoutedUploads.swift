@@ -107,6 +107,17 @@ struct RoutedUploads: UploadPlane {
         return error
     }
 
+    /// The ordinals of the chunks that the node lacks. It asks in batches, because a node checks its copies only for those.
+    func lacking(in upload: UploadID, count: Int) async throws(HoldfastError) -> [Int] {
+        var ordinals: [Int] = []
+        for first in stride(from: 0, to: count, by: ModelLimits.batchChunksMax) {
+            let present = try await have(
+                upload, firstOrdinal: first, count: min(count - first, ModelLimits.batchChunksMax))
+            ordinals += present.indices.filter { !present[$0] }.map { first + $0 }
+        }
+        return ordinals
+    }
+
     func have(_ upload: UploadID, firstOrdinal: Int, count: Int) async throws(HoldfastError) -> [Bool] {
         let request = ChunkRequest.have(upload, first: UInt64(firstOrdinal), count: count, appliedAtLeast: 0)
         let payload = try await router.send(

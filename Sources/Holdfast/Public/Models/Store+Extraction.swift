@@ -96,13 +96,7 @@ extension Store {
         let unnumbered = ModelReference(name: target.name)
         return try await uploading(chunks.map(\.hash), to: unnumbered, bytes: version.bytes, notes: version.notes) {
             (plane, upload) throws(HoldfastError) in
-            var lacking: [(reference: ObjectReference, place: Int)] = []
-            // A node checks its copies only for a batch.
-            for first in stride(from: 0, to: chunks.count, by: ModelLimits.batchChunksMax) {
-                let have = try await plane.have(
-                    upload, firstOrdinal: first, count: min(chunks.count - first, ModelLimits.batchChunksMax))
-                lacking += have.enumerated().filter { !$1 }.map { (chunks[first + $0.offset], first + $0.offset) }
-            }
+            let lacking = try await plane.lacking(in: upload, count: chunks.count).map { (chunks[$0], $0) }
             try await restoration.copy(lacking) { (chunk, bytes) throws(HoldfastError) in
                 try await plane.send(upload, ordinal: chunk.place, id: chunk.reference.hash, bytes: bytes)
             }
