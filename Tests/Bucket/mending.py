@@ -54,11 +54,13 @@ def a_lost_object_makes_backups_incomplete_until_it_is_pushed_again(world):
     site.adopt(place, "--archive-every", "1s")
     condition(site, "backup-failed")
     expect("broken@1" in site("backup", "list", says="INCOMPLETE").text, "the list does not name the version")
+    site("backup", "verify", "--level", "drill", status=1, says="The drill could not restore broken@1")
     world.refuses(place, says="broken@1")
     world.restores(place, site.state, "--allow-missing", lacking=["broken@1"])
     same([each["lackingVersions"] for each in world.catalog(place)["backups"]], [["broken@1"]], "the backups lack")
     site.publish("broken@1", content=files)
     no_condition(site, "backup-failed")
+    site("backup", "verify", "--level", "drill")
     world.restores(place, site.state)
 
 

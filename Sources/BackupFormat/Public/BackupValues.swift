@@ -282,6 +282,8 @@ public struct BackupVerdict: Codable, Sendable {
     /// Versions that the backup of a drill leaves out, and that the drill has not looked for in the bucket, as after
     /// their deletion. Nil for none.
     public var uncheckedVersions: [String]?
+    /// Versions that a drill could not restore, because its backup is incomplete. Nil for none.
+    public var lackingVersions: [String]?
     /// How much it has read.
     public var readBytes: UInt64 = 0
     /// How long it took.
@@ -294,7 +296,9 @@ public struct BackupVerdict: Codable, Sendable {
     }
 
     /// Whether nothing is wrong.
-    public var hasPassed: Bool { failed.isEmpty && !hasDamagedArchive }
+    public var hasPassed: Bool { !hasFoundDamage && lackingVersions == nil }
+
+    package var hasFoundDamage: Bool { !failed.isEmpty || hasDamagedArchive }
 }
 
 /// Which state to get out of a repository. With nothing set, it is the newest one.

@@ -352,14 +352,14 @@ final class BackupKeeper: Sendable {
             try await requireRepository()
             let verdict = try await verification.run(level, of: id)
             // Without its proof, the same verification would be due again at once.
-            if let reason = verdict.unrecorded, verdict.hasPassed {
+            if let reason = verdict.unrecorded, !verdict.hasFoundDamage {
                 throw HoldfastError(.unavailable, "The proof could not be stored. \(reason)")
             }
             return verdict
         }
+        let fault = verdict.hasFoundDamage ? "A check has found damaged backups." : "A drill has lacked some models."
         node.log(
-            verdict.hasPassed ? .notice : .error,
-            verdict.hasPassed ? "The backups have passed a check." : "A check has found damaged backups.",
+            verdict.hasPassed ? .notice : .error, verdict.hasPassed ? "The backups have passed a check." : fault,
             ["repository": name, "level": verdict.level.rawValue, "damaged": verdict.failed.keys.sorted().inWords])
         if level == .drill {
             state.withLock {

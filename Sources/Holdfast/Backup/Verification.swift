@@ -275,7 +275,9 @@ struct Verification: Sendable {
             let leftOut = try await repository.contents(of: backup).versions.filter {
                 $0.list == nil && !$0.deleted && !$0.name.isEmpty
             }
-            let unchecked = Set(leftOut.map(\.label)).subtracting(result.excludedVersions)
+            let lacking = Set(leftOut.map(\.label)).intersection(result.unsavedVersions)
+            if !lacking.isEmpty { verdict.lackingVersions = lacking.sorted() }
+            let unchecked = Set(leftOut.map(\.label)).subtracting(result.excludedVersions).subtracting(lacking)
             if !unchecked.isEmpty { verdict.uncheckedVersions = unchecked.sorted() }
             (verdict.loadedModel, verdict.versionsInBucket) = try await tryOut(result)
         } catch {

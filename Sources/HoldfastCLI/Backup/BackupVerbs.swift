@@ -89,7 +89,7 @@ struct BackupVerify: AsyncParsableCommand {
             all        reads every byte.
             drill      restores the newest backup, loads a model and writes a key.
 
-            The exit status is 1 if something is damaged.
+            The exit status is 1 if something is damaged, or if the backup of a drill is incomplete.
 
             Example:
               holdfast backup verify --level drill
@@ -124,8 +124,10 @@ struct BackupVerify: AsyncParsableCommand {
     private func lines(of verdict: BackupVerdict, in own: BackupRepository?) -> [String] {
         let subject =
             verdict.passed.count == 1 ? "Backup \(verdict.passed[0])" : Report.count(verdict.passed.count, "backup")
+        let isIncomplete = verdict.lackingVersions != nil && !verdict.passed.isEmpty
+        let outcome = isIncomplete ? "is incomplete" : "passed the level \(verdict.level.rawValue)"
         var lines = [
-            "\(subject)\(own.map { " in '\($0.name)'" } ?? "") passed the level \(verdict.level.rawValue). "
+            "\(subject)\(own.map { " in '\($0.name)'" } ?? "") \(outcome). "
                 + "The check \(verdict.readBytes > 0 ? "read \(Units.bytes(verdict.readBytes)) in" : "took") \(Units.seconds(Double(verdict.milliseconds) / 1e3))."
         ]
         if verdict.level == .drill, verdict.hasPassed {
@@ -142,18 +144,26 @@ struct BackupVerify: AsyncParsableCommand {
         if let versions = verdict.uncheckedVersions, verdict.hasPassed {
             lines.append(
                 "WARNING: The drill has restored the newest moment. A restore of this backup alone may lack "
-                    + versions.prefix(10).joined(separator: ", ") + (versions.count > 10 ? " and others." : "."))
+                    + Self.some(versions))
             lines.append("If 'holdfast backup list' calls the backup incomplete, its restore needs --allow-missing.")
+        }
+        if let versions = verdict.lackingVersions {
+            lines.append("INCOMPLETE: The drill could not restore " + Self.some(versions))
+            lines.append("The cluster lacked parts of that when it made the backup. Push it again, or delete it.")
         }
         lines += verdict.failed.sorted { $0.key < $1.key }.map { "DAMAGED: backup \($0.key). \($0.value)" }
         if verdict.hasDamagedArchive {
             lines.append("DAMAGED: the archive. Some moments can no longer be restored.")
         }
         if let reason = verdict.unrecorded { lines.append("The repository did not take the proof. \(reason)") }
-        if !verdict.hasPassed {
+        if verdict.hasFoundDamage {
             lines.append("If the repository is damaged, the next backup sends those parts again: holdfast backup run")
         }
         return lines
+    }
+
+    private static func some(_ versions: [String]) -> String {
+        versions.prefix(10).joined(separator: ", ") + (versions.count > 10 ? " and others." : ".")
     }
 }
 
