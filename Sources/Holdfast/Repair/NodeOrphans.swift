@@ -104,25 +104,28 @@ final class NodeOrphans: Sendable {
 
     /// Why the rows may not be fetched anew; nil if nothing would be lost with them. Keeps (3).
     func objectionToRebuild() async -> HoldfastError? {
-        let deadline = NIODeadline.now() + Self.patience
-        var pause = RetryPause()
-        while !Task.isCancelled {
-            if let objection {
-                return HoldfastError(
-                    .preconditionFailed,
-                    "Node \(node) cannot be rebuilt while it runs: \(objection.detail). Type: "
-                        + objection.cause.command(on: node))
-            }
-            let verdict = await judge()
-            if verdict == .shared { return nil }
-            guard verdict == .unknown else { continue }
-            guard .now() < deadline else { break }
-            await pause.wait(until: deadline)
+        if await judgePatiently() == .shared { return nil }
+        if let objection {
+            return HoldfastError(
+                .preconditionFailed,
+                "Node \(node) cannot be rebuilt while it runs: \(objection.detail). Type: "
+                    + objection.cause.command(on: node))
         }
         return HoldfastError(
             .unavailable,
             "Node \(node) cannot be rebuilt now: too few of the other members confirm that they have all "
                 + "its writes. Start them, and try again.")
+    }
+
+    /// Asks again while too few members can tell, as after a start.
+    private func judgePatiently() async -> HistoryBallot.Verdict {
+        let deadline = NIODeadline.now() + Self.patience
+        var pause = RetryPause()
+        while true {
+            let verdict = await judge()
+            guard verdict == .unknown, .now() < deadline, !Task.isCancelled else { return verdict }
+            await pause.wait(until: deadline)
+        }
     }
 
     /// Notes whether a member that is to leave has committed writes that this leader lacks. It may have returned a moment ago, and not know
@@ -240,7 +243,7 @@ final class NodeOrphans: Sendable {
     /// The next revisions that only one node has, this one or another.
     func list(_ asked: OrphanQuestion) async throws(HoldfastError) -> [Orphan] {
         if asked.node == node { return try await list(after: asked.after) }
-        switch await ask(asked.node, NodeRequests.orphans, asked) {
+        switch await ask(asked.node, NodeRequests.orphans, asked, patience: Self.patience * 4) {
         case .success(let answer): return try answer.decoded
         case .failure(let failure) where failure.isAnswer: throw failure.error
         case .failure:
@@ -308,6 +311,13 @@ final class NodeOrphans: Sendable {
     }
 
     private func list(after revision: Revision) async throws(HoldfastError) -> [Orphan] {
+        // A node that has just started does not know yet that the others lack its writes.
+        if objection == nil, await judgePatiently() != .shared, objection == nil {
+            throw HoldfastError(
+                .unavailable,
+                "Too few of the other members confirm that they have all writes of node \(node). Start them, and try again."
+            )
+        }
         guard let mark else { return [] }
         let epoch = state.now.site.epoch
         let orphans = await read { rows throws(RowError) in
@@ -362,10 +372,10 @@ final class NodeOrphans: Sendable {
     // MARK: Threads
 
     private func ask<Input, Answer>(
-        _ other: NodeID, _ request: Request<Input, Answer>, _ input: Input
+        _ other: NodeID, _ request: Request<Input, Answer>, _ input: Input, patience: TimeAmount = NodeOrphans.patience
     ) async -> Result<Answer, CallFailure> {
         do throws(CallFailure) {
-            return .success(try await peers.call(other, request, input, deadline: .now() + Self.patience))
+            return .success(try await peers.call(other, request, input, deadline: .now() + patience))
         } catch {
             logger.debug(
                 "A node did not say whether it has orphans.",

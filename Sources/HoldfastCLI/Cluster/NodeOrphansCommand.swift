@@ -73,10 +73,7 @@ struct NodeOrphansCommand: ParsableCommand {
             let count = try await global.exportOrphans(of: node, to: file)
             guard count > 0 else {
                 unlink(file)
-                throw HoldfastError(
-                    .notFound,
-                    "Node \(node) has no writes that the others lack. If it has only just started, try "
-                        + "again in a moment.")
+                throw HoldfastError(.notFound, "Node \(node) has no writes that the others lack.")
             }
             try await global.withStore { store in try await store.settleNodeOrphans(of: node) }
             if global.json { return StandardOutput.json(Document(file: file, node: node, orphans: count)) }
