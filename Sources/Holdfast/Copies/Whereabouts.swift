@@ -88,9 +88,8 @@ struct Whereabouts: Sendable {
                 "backup", repository.name, state(of: version, in: repository),
                 repository.copy(of: version)?.verifiedMilliseconds)
         }
-        let known = nodes.values.map { $0.state(of: version) }.filter { $0 != .unknown }
-        return VersionCopies(
-            isAvailable: isAvailable(version), isOnDisk: known.isEmpty || known.contains(.whole), places: places)
+        let isOnDisk = nodes.values.contains { $0.state(of: version) == .whole }
+        return VersionCopies(isAvailable: isAvailable(version), isOnDisk: isOnDisk, places: places)
     }
 
     /// What this site tells the other one.

@@ -18,7 +18,7 @@ public struct VersionCopies: Codable, Sendable, Hashable {
 
     /// False if no node that answers has the version, or can read it from the bucket.
     public var isAvailable: Bool
-    /// False if the nodes that answer lack a part of it, or need the bucket for it.
+    /// Whether a node has seen all of it on its own disk. False while no node has looked yet.
     public var isOnDisk: Bool
     /// The nodes, the bucket, the other site and the repositories. Empty for a token without the verb `status`.
     public var places: [Place]
