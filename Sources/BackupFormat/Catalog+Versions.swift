@@ -36,6 +36,9 @@ extension BackupManifest {
     /// The versions of which the cluster could not give all chunks.
     package var lacking: [String] { exclude.filter { $0.contains("@") } }
 
+    /// Whether it goes without the bytes of this version, if it lists the version.
+    package func leavesOut(_ version: StoredVersion) -> Bool { VersionLife(version).isLeftOut(by: leftOut) }
+
     /// What it leaves out on request.
     var patterns: [String] { exclude.filter { !$0.contains("@") } }
 

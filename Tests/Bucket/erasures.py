@@ -5,7 +5,7 @@ import struct
 import threading
 
 from conditions import condition, seldom
-from doubles import attached, holding, names_only, owner_of, recovered, restored, wake
+from doubles import attached, fresh, holding, names_only, new_repository, owner_of, recovered, restored, wake
 from homes import EXTENSIBLE, QUICK, Home, status, stored
 from sites import follow
 from weights import await_standby
@@ -141,6 +141,25 @@ def a_backup_extends_the_grace_period_of_an_imported_version(world):
     seldom("the former owner's hold had ended", lambda: not status(heir)["holds"])
     home.outlast_grace(heir)
     home.has_not_deleted(names)
+
+
+@test
+def a_backup_after_the_deletion_extends_the_grace_period_if_it_lists_the_version(world):
+    """The former owner does not know of the deletion. Its backups keep nothing that they do not list."""
+    former, home, names = owner_of(world, "m@1", settings=EXTENSIBLE)
+    place = new_repository(former, "main")
+    heir = fresh(world, EXTENSIBLE)
+    heir("bucket", "import", home.url, "--key", home.key)
+    heir("bucket", "take-over")
+    heir("backup", "init", place.url, "--name", "main", "--key", place.key, "--paused")
+    stored(heir)
+    heir("model", "delete", "m@1", "--now")
+    backup = former.back_up("--repository", "main", "--exclude", "*")["id"]
+    former.nodes[0].kill()
+    seldom("the former owner's hold had ended", lambda: not status(heir)["holds"])
+    home.outlast_grace(heir)
+    home.has_not_deleted(names)
+    heir("bucket", "purge", "--yes", says=backup)
 
 
 @test

@@ -27,17 +27,43 @@ extension BackupService {
                     versions.map { catalog.backups(mayLack: $0, besideHistoryOf: owner, leaps: leaps).map(\.id) }
                 )
             }
+            let listing = try await foreignBackups(listing: versions, besides: foreign, in: catalog, owner, keeper)
             let kin = [owner, settings.owner] + (settings.succeeds?.owners ?? [])
             for (place, version) in versions.enumerated() {
                 // Clusters that no settings name may share the history before a restore.
                 let isInherited = version.publishedRevision <= leaps.first?.after ?? 0
-                let known = lacking[place].filter { isInherited || kin.contains($0.timeline.owner) }.map(\.id)
+                var known = lacking[place].filter { isInherited || kin.contains($0.timeline.owner) }.map(\.id)
+                known += listing[place].filter { !known.contains($0) }
                 labels[place] += known.map { "\($0) in '\(name)'" }
                 labels[place] += Set(foreign[place]).subtracting(known).sorted().map { "perhaps \($0) in '\(name)'" }
                 labels[place] += unreadable.map { "perhaps \($0) in '\(name)', which cannot be read" }
             }
         }
         return labels
+    }
+
+    /// For each version, the backups of other clusters whose tables of contents list it without its bytes. Times cannot
+    /// rule them out: such a cluster has its own clock, and may list a version that this one has deleted.
+    ///
+    /// - Parameter known: for each version, the backups that count already.
+    private func foreignBackups(
+        listing versions: [StoredVersion], besides known: [[String]], in catalog: Catalog, _ owner: Lineage,
+        _ keeper: BackupKeeper
+    ) async throws(HoldfastError) -> [[String]] {
+        var found = versions.map { _ in [String]() }
+        for backup in catalog.backups where backup.timeline.owner != owner {
+            var places = versions.indices.filter { backup.leavesOut(versions[$0]) && !known[$0].contains(backup.id) }
+            guard !places.isEmpty else { continue }
+            do throws(HoldfastError) {
+                let listed = Set(try await keeper.repository.contents(of: backup).versions.map(\.root))
+                places.removeAll { !listed.contains(versions[$0].record.root) }
+            } catch {
+                // The fault may pass, so such a backup counts for all.
+                guard error.isDamage else { throw error }
+            }
+            for place in places { found[place].append(backup.id) }
+        }
+        return found
     }
 
     /// Answers `backup.list`.
