@@ -68,8 +68,9 @@ def check_views(tab, site):
     tab.shows("Files of 1", "Copies of 1", MARKUP + ".txt", "label\\u{202e}", "follower " + MARKUP)
     look(tab, "model")
     backup = site.back_up()["id"]
+    site.back_up("--exclude", "team/*")
     tab.choose("Backups")
-    tab.shows("file://", backup)
+    tab.shows("file://", backup, "without the models team/*")
     look(tab, "backups")
     site("automation", "pause", "--reason", MARKUP)
     tab.choose("Events")

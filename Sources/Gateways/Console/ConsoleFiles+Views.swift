@@ -139,7 +139,11 @@ extension ConsoleFiles {
             table(`Backups in ${name}`, [...catalog.backups].reverse(), "There is no backup yet.", {
               Time: each => time(each.timeMilliseconds), ID: each => each.id, Kind: each => each.kind,
               Versions: each => each.versions, Size: each => size(each.bytes),
-              Proven: each => each.damage ? word("critical", "damaged: " + each.damage) : each.proven ?? "not yet"}),
+              Proven: each => [each.damage ? word("critical", "damaged: " + each.damage)
+                : each.lackingVersions ? word("warning", "incomplete: it lacks " + each.lackingVersions.join(", "))
+                : each.proven ?? "not yet",
+                each.exclude.length ? "\nwithout the models " + each.exclude.join(", ") : "",
+                each.isGivenUp ? "\nhas writes that a forced promotion gave up" : ""]}),
             catalog.unreadable.map(id => note("critical", `The backup ${id} cannot be read.`))]);
           return ["Backups", section("repositories", 10, all => {
             for (const {name} of all.filter(each => !listed.has(each.name))) listed.add(name), lists.append(list(name));
