@@ -28,6 +28,8 @@ package enum BackupLimits {
     static let joinedBytesMax: UInt64 = 16 << 20
     /// Pieces are joined by the hour.
     package static let joinedMilliseconds: UInt64 = 3_600_000
+    /// A write may be dated this much later than one that follows it, without a clock being wrong.
+    package static let disorderMillisecondsMax: UInt64 = 10_000
     /// A quiet cluster writes a mark in one of so many rounds of the archive: by default, every five minutes.
     package static let quietRoundsMax: UInt64 = 30
     /// A search for lost chunks spends about one of so many seconds on listing a repository.

@@ -106,6 +106,15 @@ extension Catalog {
                 + "too, add --at. See all backups with: holdfast backup list")
     }
 
+    /// Moves a succession back to just after the predecessors' last sign. Their later signs then count as later, even if
+    /// the successor's clock was ahead of theirs.
+    ///
+    /// - Parameter earlier: what the successor's last backup says.
+    func dated(_ succession: Succession, after earlier: Succession?) -> Succession {
+        let last = lastSign { succession.owners.contains($0.owner) }
+        return Succession(owners: succession.owners, since: min(succession.since, last + 1, earlier?.since ?? .max))
+    }
+
     /// The latest time at which one of these timelines has written to the repository.
     private func lastSign(where isMeant: (Timeline) -> Bool) -> UInt64 {
         let times = backups.filter { isMeant($0.timeline) }.map(\.time)

@@ -16,6 +16,8 @@ package struct Catalog: Sendable {
     package var pieces: [ArchivePiece] = []
     /// Timelines as a recovered cluster has stored them, with the owner that they have in this catalog.
     package var separated: [Timeline: Lineage] = [:]
+    /// A time from this one on is in the reader's future, so it comes from a wrong clock.
+    var horizon = UInt64.max
 
     package func backups(of owner: Lineage) -> [BackupManifest] { backups.filter { $0.timeline.owner == owner } }
 
@@ -107,7 +109,7 @@ package struct Catalog: Sendable {
     package var ranges: [MomentRange] {
         var ranges: [(range: MomentRange, last: BackupManifest)] = []
         var open: [Timeline: (place: Int, reach: UInt64)] = [:]
-        let verdicts = verdicts
+        let (verdicts, misdated) = (verdicts, misdated)
         for backup in backups.filter({ verdicts[$0.id]?.damage == nil }).sorted(by: {
             $0.revision < $1.revision || ($0.revision == $1.revision && $0.precedes($1))
         }) {
@@ -129,7 +131,7 @@ package struct Catalog: Sendable {
             }
             guard let (place, reach) = open[timeline], ranges[place].last.timeline == timeline else { continue }
             let marked = lastMarks(in: timeline, through: reach).filter { $0.published <= backup.revision }
-            let until = marked.map(\.time).reduce(backup.time, max)
+            let until = marked.map(\.time).reduce(misdated[backup.id] ?? backup.time, max)
             var range = ranges[place].range
             range.keysUntilMilliseconds = max(range.keysUntilMilliseconds, until)
             if backup.lacking.isEmpty { range.modelsUntilMilliseconds = max(range.modelsUntilMilliseconds, until) }
@@ -149,11 +151,26 @@ package struct Catalog: Sendable {
     package func range(from backup: BackupManifest) -> MomentRange {
         let end = chain(in: backup.timeline, from: backup.revision).last
         let revision = end?.through ?? backup.revision
-        let marked = lastMarks(in: backup.timeline, through: revision)
+        let time = misdated[backup.id] ?? backup.time
+        let later = lastMarks(in: backup.timeline, through: revision).map(\.time) + [end?.time ?? 0]
         return MomentRange(
-            clusterID: backup.timeline.owner.hex, timeline: backup.timeline.name, fromMilliseconds: backup.time,
-            keysUntilMilliseconds: marked.map(\.time).reduce(max(backup.time, end?.time ?? 0), max),
-            modelsUntilMilliseconds: backup.time, fromRevision: backup.revision, throughRevision: revision)
+            clusterID: backup.timeline.owner.hex, timeline: backup.timeline.name,
+            fromMilliseconds: max(time, min(backup.time, backup.lastWrite)),
+            keysUntilMilliseconds: later.filter { $0 < horizon }.reduce(time, max),
+            modelsUntilMilliseconds: time, fromRevision: backup.revision, throughRevision: revision)
+    }
+
+    /// The backups whose clock was ahead, as the reader's clock or a later backup shows. Each has the time of its last
+    /// write instead, because it does not prove that nothing was written after that.
+    var misdated: [String: UInt64] {
+        var (found, limits) = ([String: UInt64](), [Timeline: UInt64]())
+        for backup in backups.reversed() {
+            let limit = limits[backup.timeline] ?? horizon
+            if backup.time > limit { found[backup.id] = min(backup.lastWrite, limit) }
+            // Backups that ran at once may end in any order.
+            limits[backup.timeline] = min(limit, backup.time + min(backup.milliseconds, 1 << 62))
+        }
+        return found
     }
 
     /// The marks with the highest revision up to this one. An earlier leader's mark may have a later time, by a wrong clock.

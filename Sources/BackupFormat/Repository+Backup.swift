@@ -17,6 +17,7 @@ extension Repository {
         var manifest = draft.manifest
         let own = catalog.backups(of: manifest.timeline.owner)
         manifest.number = (own.map(\.number).max() ?? 0) + 1
+        manifest.succeeds = manifest.succeeds.map { catalog.dated($0, after: own.last?.succeeds) }
         let freed = (manifest.freed ?? []).filter { $0.freed ?? 0 > own.last?.revision ?? .max }
         manifest.freed = freed.isEmpty ? nil : Array(freed.prefix(BackupLimits.freedMax))
         let lastFull = own.last { $0.kind == .full }

@@ -127,9 +127,13 @@ package final class Repository: Sendable {
             marks: marks, markNames: Set(markNames),
             pieces: try await inventory(of: "feed/").all.filter { vault.isSealed(name: $0.name) }.compactMap(
                 ArchivePiece.init))
+        catalog.horizon = Self.horizon
         catalog.separateRecovered()
         return catalog
     }
+
+    /// See `Catalog.horizon`.
+    private static var horizon: UInt64 { WallClock.milliseconds + 60_000 }
 
     /// The names of all marks, without their folder.
     package func markNames() async throws(HoldfastError) -> [String] { try await vault.names(in: "marks/") }
@@ -138,8 +142,7 @@ package final class Repository: Sendable {
     private func marks() async throws(HoldfastError) -> (names: [String], marks: [String: ArchiveMark]) {
         var tries = 0
         while true {
-            // A mark from the future was written with a wrong clock.
-            let (names, soon) = (try await markNames(), WallClock.milliseconds + 60_000)
+            let (names, soon) = (try await markNames(), Self.horizon)
             let newest = ArchiveMark.newest(of: names, before: soon)
             let (found, damaged) = try await documents(newest, in: "marks/", known: [String: ArchiveMark]())
             tries += 1

@@ -76,11 +76,11 @@ package struct RestorePlan: Codable, Sendable {
     }
 
     private mutating func followArchive(in catalog: Catalog) throws(HoldfastError) {
-        let range = catalog.range(from: base)
+        let (range, misdated) = (catalog.range(from: base), catalog.misdated)
         // A later backup with the same revision shows that nothing was written until then.
         let until = catalog.backups(of: base.timeline.owner)
             .filter { (base.revision...range.throughRevision).contains($0.revision) }
-            .map(\.time).reduce(range.keysUntilMilliseconds, max)
+            .map { misdated[$0.id] ?? $0.time }.reduce(range.keysUntilMilliseconds, max)
         let reach = "revision \(range.throughRevision), as of \(WallClock.text(until))"
         guard untilMilliseconds ?? 0 <= until, untilRevision ?? 0 <= range.throughRevision else {
             throw HoldfastError(
@@ -88,11 +88,17 @@ package struct RestorePlan: Codable, Sendable {
                 "The repository does not have that moment. The nearest one before it is \(reach). Restore it with "
                     + "--revision \(range.throughRevision), or see all ranges with: holdfast backup list")
         }
-        var (time, revision) = (base.time, base.revision)
-        for piece in catalog.chain(in: base.timeline, from: base.revision) {
+        let chain = catalog.chain(in: base.timeline, from: base.revision)
+        // A time that a later piece undercuts comes from a clock that was ahead, and proves nothing.
+        var (times, limit) = ([base.time] + chain.map(\.time), catalog.horizon)
+        for place in times.indices.reversed() {
+            if times[place] > limit { times[place] = 0 } else { limit = times[place] }
+        }
+        var revision = base.revision
+        for (piece, time) in zip(chain, times) {
             guard time < untilMilliseconds ?? .max, revision < untilRevision ?? .max else { break }
             pieces.append(piece.copy.name)
-            (time, revision) = (piece.time, piece.through)
+            revision = piece.through
         }
         guard untilMilliseconds == nil, untilRevision == nil else { return }
         let successors = catalog.marks.values.map(\.timeline).filter {

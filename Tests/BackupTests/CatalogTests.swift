@@ -99,6 +99,33 @@ import Testing
         #expect(refusal(RestorePoint(revision: 45)) == .notFound)
     }
 
+    @Test mutating func `a time from a clock that was ahead ends no replay`() throws {
+        catalog.backups[0].time = 9_000
+        #expect(try spans(plan(RestorePoint(milliseconds: 1_500)).pieces) == ["10-20"])
+        catalog.archive(30, 40, at: 8_000)
+        catalog.archive(40, 50, at: 5_000)
+        #expect(try spans(plan(RestorePoint(milliseconds: 4_500)).pieces).last == "40-50")
+    }
+
+    @Test(arguments: [false, true])
+    mutating func `a backup from a clock that was ahead makes no later moment look saved`(isFollowed: Bool) throws {
+        catalog.add("ahead", at: 3_000, revision: 30)
+        catalog.backups[1].time = 9_000
+        if isFollowed { catalog.add("right", at: 3_000, revision: 30) } else { catalog.horizon = 6_000 }
+        #expect(catalog.ranges.map { [$0.keysUntilMilliseconds, $0.modelsUntilMilliseconds] } == [[3_000, 3_000]])
+        #expect(refusal(RestorePoint(milliseconds: 4_000)) == .notFound)
+    }
+
+    @Test mutating func `a successor whose clock is ahead does not hide the later writes of its predecessor`() throws {
+        let succession = catalog.dated(Succession(owners: [Timeline.own.owner], since: 8_000), after: nil)
+        catalog.add("successor", at: 9_000, in: .other)
+        catalog.backups[1].succeeds = succession
+        #expect(try plan().base.id == "successor")
+        catalog.mark(30, at: 4_000)
+        #expect(refusal() == .invalidArgument)
+        #expect(catalog.dated(Succession(owners: [Timeline.own.owner], since: 8_000), after: succession) == succession)
+    }
+
     @Test mutating func `an older backup stands in for a damaged one only if it reaches as far`() throws {
         catalog.add("second", at: 2_500, revision: 25)
         catalog.prove(.all, failed: ["second"])

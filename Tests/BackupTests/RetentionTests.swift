@@ -1,3 +1,4 @@
+import ReplicaCore
 import TestSupport
 import Testing
 
@@ -105,5 +106,20 @@ import Testing
             cleaned.proofs.removeAll { obsolete.contains("proofs/" + $0.id) }
             #expect(cleaned.verdicts.mapValues(\.level) == catalog.verdicts.mapValues(\.level), "seed \(seed)")
         }
+    }
+}
+
+@Suite struct RetentionClockTests {
+    private func clocks(uptime: UInt64, time: UInt64) -> ClockReading {
+        ClockReading(uptime: uptime * 1_000_000, timeOfDay: time * 1_000_000)
+    }
+
+    @Test func `a jump ahead counts only once it has lasted for a day, and a jump back at once`() {
+        var clock = RetentionClock(clocks(uptime: 0, time: 100 * day))
+        #expect(clock.advance(to: clocks(uptime: 1_000, time: 120 * day)) == 100 * day + 1_000)
+        #expect(clock.advance(to: clocks(uptime: 2_000, time: 100 * day + 2_000)) == 100 * day + 2_000)
+        #expect(clock.advance(to: clocks(uptime: day, time: 121 * day)) == 101 * day)
+        #expect(clock.advance(to: clocks(uptime: day + 2_000, time: 121 * day + 2_000)) == 121 * day + 2_000)
+        #expect(clock.advance(to: clocks(uptime: day + 3_000, time: 50 * day)) == 50 * day)
     }
 }

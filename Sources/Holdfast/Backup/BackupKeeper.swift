@@ -1,4 +1,5 @@
 internal import NIOCore
+internal import ObjectStores
 internal import ReplicaCore
 internal import Storage
 internal import Synchronization
@@ -299,7 +300,10 @@ final class BackupKeeper: Sendable {
         let joins = now / BackupLimits.joinedMilliseconds != joinedAt / BackupLimits.joinedMilliseconds
         guard settings.deletes, !settings.schedule.isPaused else { return state.withLock { $0.joinedAt = now } }
         try await recording("cleanup") { () throws(HoldfastError) in
-            var retention = Retention(settings.schedule, catalog, current: timeline, now: now)
+            // A node may have started with a wrong clock, so that of an S3 server must agree.
+            let served = (repository.vault.store as? S3Store)?.serverSeconds.map { UInt64(clamping: $0 + 1) * 1_000 }
+            let time = min(service.retentionClock.withLock { $0.advance(to: .now) }, served ?? .max)
+            var retention = Retention(settings.schedule, catalog, current: timeline, now: time)
             try await repository.forget(retention.forgotten.map(\.id))
             var reached: UInt64 = 0
             for base in retention.bases where joins && base.timeline == timeline && base.revision >= reached {
@@ -308,11 +312,11 @@ final class BackupKeeper: Sendable {
                 catalog.pieces += try await FeedArchive(repository: repository, timeline: timeline).join(
                     chain, now: now)
             }
-            retention = Retention(settings.schedule, catalog, current: timeline, now: now)
+            retention = Retention(settings.schedule, catalog, current: timeline, now: time)
             let withObjects = !retention.forgotten.isEmpty || now - min(now, sweptAt) >= 86_400_000
             if withObjects || joins {
                 try await repository.sweep(
-                    pieces: retention.obsoletePieces, withObjects: withObjects, isDead: catalog.isDead(at: now))
+                    pieces: retention.obsoletePieces, withObjects: withObjects, isDead: catalog.isDead(at: time))
                 try await repository.vault.delete(retention.obsoleteDocuments)
                 try await self.catalog()
             }

@@ -60,6 +60,7 @@ final class BackupService: Sendable {
     private let formerNames = Mutex<Set<String>>([])
     /// When to look for secrets that no settings name.
     let pruneAt = Mutex<NIODeadline?>(.now() + .seconds(10))
+    let retentionClock = Mutex(RetentionClock(.now))
 
     init(node: NodeServices, rows: RowStore, peers: Peers, accessLog: AccessLog, configuration: NodeConfiguration) {
         self.accessLog = accessLog
@@ -88,6 +89,7 @@ final class BackupService: Sendable {
         }
         while await node.sleeps(.seconds(1)) {
             jobs.review(leads: isInCharge)
+            retentionClock.withLock { _ = $0.advance(to: .now) }
             await reporting { () throws(HoldfastError) in
                 try await refresh()
                 for keeper in keepers { try await keeper.publish() }

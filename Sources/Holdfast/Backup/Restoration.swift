@@ -191,21 +191,25 @@ struct Restoration: Sendable {
             try rows.write(try applier.beginRestore(replays: !plan.pieces.isEmpty, rows: rows, SHA256.digest))
             return applier
         }
-        var isThere = false
-        for name in plan.pieces where !isThere {
+        var (isThere, stopTime) = (false, UInt64?.none)
+        for name in plan.pieces {
             do throws(HoldfastError) {
                 let segments = try FeedArchive.segments(
                     in: try await reader.read(name, bytesMax: BackupLimits.largeBytesMax))
-                (applier, isThere) = try await threads.run { [applier] in
-                    var (applier, isThere) = (applier, false)
+                (applier, isThere, stopTime) = try await threads.run { [applier, isThere, stopTime] in
+                    var (applier, isThere, stopTime) = (applier, isThere, stopTime)
                     for segment in segments where !isThere {
                         let batch = try applier.replay(segment, rows: rows, SHA256.digest) {
                             isThere = $0 > revision || $1 > time
+                            if $1 > time { stopTime = $1 }
                             return !isThere
                         }
                         try rows.write(batch)
                     }
-                    return (applier, isThere)
+                    if let stopTime {
+                        try Self.requireOrder(in: segments, after: applier.state.revision, at: time, next: stopTime)
+                    }
+                    return (applier, isThere, stopTime)
                 }
             } catch {
                 guard error.isDamage else { throw error }
@@ -220,6 +224,22 @@ struct Restoration: Sendable {
             throw HoldfastError(
                 .notFound, "This history has no revision \(revision). The one before it is \(applier.state.revision).")
         }
+    }
+
+    /// Throws if a clock was so wrong that writes from before a moment follow one from after it.
+    ///
+    /// - Parameter next: the time of the write that follows `revision`.
+    private static func requireOrder(
+        in segments: [FeedSegment], after revision: UInt64, at moment: UInt64, next: UInt64
+    ) throws {
+        let limit = min(moment, next - min(next, BackupLimits.disorderMillisecondsMax))
+        let later = segments.lazy.flatMap(\.entries).compactMap { try? $0.decoded() }.filter { $0.revision > revision }
+        guard let last = later.filter({ $0.time <= limit }).map(\.revision).max() else { return }
+        throw HoldfastError(
+            .invalidArgument,
+            "That moment is ambiguous, because the leader's clock was wrong. The write after revision \(revision) is "
+                + "dated \(WallClock.text(next)), but the later revision \(last) is dated before your moment. Choose "
+                + "--revision \(revision) or --revision \(last).")
     }
 
     /// Makes the restored chunks independent of the bucket. Those that the backup lacks keep their objects. Blocks.

@@ -1,0 +1,63 @@
+"""What a leap of the leader's clock does to backups, which may have the last copy of a deleted model."""
+
+import struct
+
+from doubles import fresh, wake
+from homes import QUICK
+from world import eventually, expect, moment, now, same, test
+
+
+def with_clock(world):
+    """A cluster with a repository, and a function that sets its clock ahead by some seconds."""
+    site, place, clock = fresh(world, QUICK), world.folder(), world.work / "clock"
+    clock.write_bytes(bytes(16))
+    site.options["environment"]["HOLDFAST_INTERPOSER"] = str(world.work)
+    site.nodes[0].kill()
+    wake(site).adopt(place, "--archive-every", "1s")
+    site.archived(place)
+
+    def leap(seconds):
+        with clock.open("r+b") as file:
+            file.write(struct.pack("<q", seconds * 10**9))
+    return site, place, leap
+
+
+def archived(world, place, revision):
+    return eventually("the archive had the write", lambda: any(
+        each["throughRevision"] >= revision for each in world.catalog(place)["ranges"]))
+
+
+@test
+def a_leap_of_the_clock_removes_no_backup(world):
+    """Two backups of that day follow, so only the kept moments keep the first ones."""
+    site, place, leap = with_clock(world)
+    site.publish("m@1")
+    site.back_up()
+    site.delete("m@1")
+    site.back_up()
+    before = set(world.listed(place))
+    leap(20 * 86_400)
+    site.back_up()
+    site.back_up()
+    leap(0)
+    expect(before <= set(world.listed(place)), "backups of the last minute are gone")
+
+
+@test
+def a_restore_asks_for_a_revision_if_a_wrong_clock_makes_its_moment_ambiguous(world):
+    """One write is dated an hour ahead, and the next one is right."""
+    site, place, leap = with_clock(world)
+    site.write("before")
+    leap(3_600)
+    site.write("ahead")
+    leap(0)
+    revision = site.write("after")
+    archived(world, place, revision)
+    wanted = now()
+    eventually("the archive had the moment", lambda: site.write("later") and any(
+        each["keysUntilMilliseconds"] > wanted for each in world.catalog(place)["ranges"]))
+    directory = world.path("restored")
+    words = ("backup", "restore", "--data", directory, *place.options)
+    world(*words, "--at", moment(wanted), status="failure", says=f"--revision {revision - 2} or --revision")
+    world(*words, "--revision", revision)
+    same(sorted(world.keys("--local", directory)), ["after", "ahead", "before"], "the keys are")
