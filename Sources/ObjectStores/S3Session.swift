@@ -69,7 +69,7 @@ final class S3Session: Sendable {
         let route = try await self.route()
         let begun = ContinuousClock.now
         var (mayHaveChanged, hasRenewed) = (false, false)
-        var (attempts, strikes) = (0, 0)
+        var (attempts, strikes, firstStrike) = (0, 0, begun)
         let client = request.isTransfer ? clients.transfers : clients.small
         news.withLock { $0.unansweredSince = $0.unansweredSince ?? begun }
         while true {
@@ -109,7 +109,11 @@ final class S3Session: Sendable {
             }
             if !Task.isCancelled { news.withLock { [trouble] in $0.isBusy = trouble.isBusy } }
             if request.judgesObject, trouble.mayBlameObject, await answers(beside: request, credentials, route) {
-                guard strikes < StoreLimits.strikesMax else { throw Refusal(.corrupted, trouble.refusal.message) }
+                if strikes == 0 { firstStrike = .now }
+                let isLong = trouble.isBusy && .now > firstStrike + StoreLimits.strikesTimeMax
+                guard strikes < StoreLimits.strikesMax, !isLong else {
+                    throw Refusal(.corrupted, trouble.refusal.message)
+                }
                 strikes += 1
             } else {
                 strikes = 0

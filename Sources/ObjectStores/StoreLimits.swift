@@ -14,6 +14,8 @@ enum StoreLimits {
     static let smallBytesMax = 64 << 10
     /// An object is unreadable once so many attempts in a row have failed just after the server had answered another.
     static let strikesMax = 5
+    /// Or once it has had the status 500 for so long. SeaweedFS takes 2.6 seconds for each such answer.
+    static let strikesTimeMax = Duration.seconds(5)
     /// The size of a page of a listing, or of the answer to a deletion.
     static let pageBytesMax = 8 << 20
     static let errorBytesMax = 64 << 10

@@ -126,6 +126,32 @@ def an_extraction_at_a_lone_node_replaces_a_damaged_file(world):
 
 
 @test
+def a_lone_node_makes_no_copy_of_a_damaged_file(world):
+    """Nobody has noticed the wrong bit."""
+    site, large = world.site(), world.random.randbytes(12 * 2**20)
+    site.publish("m@1", content={"w.dat": large})
+    [file] = [each for each in site.nodes[0].directory.glob("chunks/??/*") if large[5 << 20:][:64] in each.read_bytes()]
+    file.chmod(0o600)
+    file.write_bytes(flipped(file.read_bytes()))
+    site("model", "copy", "m@1", "copy@1", "--timeout", 3, status="failure")
+    same(list(site.versions()), ["m@1"], "the versions are")
+
+
+@test
+def a_damaged_record_hides_no_other_finding_of_a_check(world):
+    """The record of a freed version cannot be repaired, and so nothing is erased."""
+    site, home, lost, freed = owner_of(world, "lost@1", "freed@1", settings=QUICK)
+    site.delete("freed@1")
+    [record] = eventually("the record showed the deletion", lambda: [
+        name for name in list(home.liar.objects) if name.endswith(".erased")])
+    drop_cache(site, site.nodes[0])
+    home.liar.change(dict.fromkeys(lost) | {record: b"damaged"})
+    check = site("bucket", "check", status="failure", says="lost@1 cannot be pulled")
+    expect("NOT erased" in check.text and record.removeprefix(home.prefix) in check.text, check.text)
+    home.has_not_deleted(freed)
+
+
+@test
 def a_check_and_an_import_name_a_lost_version_without_rows(world):
     """The backup was made while the version was waiting for the bucket."""
     site, home, _ = owner_of(world, "a@1", settings=QUICK)

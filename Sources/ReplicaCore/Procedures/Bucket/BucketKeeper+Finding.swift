@@ -58,8 +58,8 @@ extension BucketKeeper {
         return lost
     }
 
-    /// Gives rows to the objects of named chunks, and returns their number. It downloads no object that has the size
-    /// that a record states, unless its chunk is doubted.
+    /// Gives rows to the objects of named chunks, and returns their number. It reads only one byte of an object that has
+    /// the size that a record states, unless its chunk is doubted.
     func find(_ chunks: [ChunkID], recorded: [BucketRow], _ record: BucketRecord, _ bucket: any OpenBucket)
         async throws(Refusal) -> Int
     {
@@ -73,9 +73,12 @@ extension BucketKeeper {
                 for listed in all {
                     let object = BucketObject(chunk: chunk, generation: listed.generation, random: listed.random)
                     if !isDoubted, let size = sizes[chunk], size.storedBytes == listed.readableBytes {
-                        return BucketRow(object, rawBytes: size.rawBytes, storedBytes: size.storedBytes)
+                        // A server may list what it cannot read.
+                        let row = BucketRow(object, rawBytes: size.rawBytes, storedBytes: size.storedBytes)
+                        if try await bucket.isReadable(row) { return row }
+                    } else if let row = try await bucket.row(of: object) {
+                        return row
                     }
-                    if let row = try await bucket.row(of: object) { return row }
                 }
                 return nil
             }

@@ -50,11 +50,20 @@ extension BucketKeeper {
         var repaired: [String] = []
         let records = try await bucket.records()
         let (versions, point) = try await versions(record)
+        // A server may take many seconds to fail, so these reads run side by side.
+        let tried = versions.filter { verifies && $0.isKept(at: point) }.compactMap {
+            records[bucket.key(of: $0)]?.last
+        }
+        let (failed, failure) = await tried.gather(window: settings.window) { entry throws(Refusal) in
+            try await bucket.soundRecord(entry) == nil ? entry : nil
+        }
+        if let failure { throw failure }
+        let unsound = Set(failed)
         for version in versions {
             let (entries, isKept) = (records[bucket.key(of: version)] ?? [], version.isKept(at: point))
             var (isDamaged, isStale) = (false, false)
             if let newest = entries.last {
-                if verifies, isKept, try await bucket.soundRecord(newest) == nil {
+                if unsound.contains(newest) {
                     // It may only have been replaced since the listing.
                     isDamaged = try await bucket.records(of: newest.key)[newest.key]?.last ?? newest == newest
                 }
@@ -65,7 +74,7 @@ extension BucketKeeper {
                     state = try await read(record) { try version.recordedState(in: $1) }
                 }
                 // The name is the same after a deletion and an undelete, and `hasMissedUndelete` reads the content.
-                if version.record.state == .undeleted, !version.record.isRetired, newest.state == .listed,
+                if version.record.state == .undeleted, !version.record.isRetired, newest.state == .listed, !isDamaged,
                     let recorded = try await bucket.soundRecord(newest)
                 {
                     isStale = recorded.version.modRevision < version.modRevision
@@ -75,7 +84,8 @@ extension BucketKeeper {
                 let (id, number) = (version.record.upload, version.record.uploadNumber)
                 guard isKept, try await read(record, { try $0.hasWhole(id, number: number, in: $1) }) else { continue }
             }
-            try await writeRecord(of: version, record, bucket, isForced: isDamaged || isStale)
+            try await writeRecord(
+                of: version, record, bucket, isForced: isDamaged || isStale, damaged: isDamaged ? entries.last : nil)
             if isDamaged { repaired.append(version.fullName) }
         }
         let known = Set(versions.map(bucket.key(of:)))
@@ -113,8 +123,11 @@ extension BucketKeeper {
     }
 
     /// Brings the record of one version up to date, and deletes its older ones.
+    ///
+    /// - Parameter damaged: a record that need not be read again.
     func writeRecord(
-        of known: StoredVersion, _ record: BucketRecord, _ bucket: any OpenBucket, isForced: Bool = false
+        of known: StoredVersion, _ record: BucketRecord, _ bucket: any OpenBucket, isForced: Bool = false,
+        damaged: RecordedVersion.Entry? = nil
     ) async throws(Refusal) {
         let key = bucket.key(of: known)
         var entries = try await bucket.records(of: key)[key] ?? []
@@ -137,7 +150,7 @@ extension BucketKeeper {
         }
         guard case (var new, let state)? = found else { return }
         if isForced || entries.last.map({ says($0, state, record) }) != true {
-            if let last = entries.last, let old = try await bucket.soundRecord(last) {
+            if let last = entries.last, last != damaged, let old = try await bucket.soundRecord(last) {
                 if state == .deleted || state == .freed, try await hasMissedUndelete(old.version, last, record) {
                     return
                 }
@@ -146,7 +159,7 @@ extension BucketKeeper {
             } else if !entries.isEmpty || !new.hasAllChunks, try await bucket.records(of: key)[key] ?? [] != entries {
                 // Another task has written the record, and may have forgotten the chunks. This one would replace that
                 // record by one without them.
-                return try await writeRecord(of: known, record, bucket, isForced: isForced)
+                return try await writeRecord(of: known, record, bucket, isForced: isForced, damaged: damaged)
             }
             let entry = RecordedVersion.Entry(
                 key: key, era: max(record.era, entries.last?.era ?? 0), sequence: (entries.last?.sequence ?? 0) + 1,

@@ -1,0 +1,122 @@
+internal import ChunkReplication
+internal import NIOCore
+internal import ObjectStores
+internal import ReplicaCore
+
+// `bucket check`: the leader looks for bad objects, erases, and says what it has found.
+extension BucketService {
+    /// Lists the bucket now, and reads all of it if that is asked for. The owner also erases what `delete --now` has
+    /// freed.
+    func check(readsAll: Bool) async throws(HoldfastError) -> BucketCheck {
+        let record = try await currentRecord()
+        do throws(HoldfastError) {
+            return try await check(record, readsAll: readsAll)
+        } catch {
+            // A clone may find out only now that another cluster writes.
+            guard record.isOwn, node.state.bucket?.isOwn == false else { throw error }
+            return try await check(try await currentRecord(), readsAll: readsAll)
+        }
+    }
+
+    private func check(_ record: BucketRecord, readsAll: Bool) async throws(HoldfastError) -> BucketCheck {
+        var check = try await findBadObjects(record, readsAll: readsAll)
+        guard record.isOwn, node.state.featureVersion >= FeatureVersion.fifth else {
+            let why = record.isOwn ? "not every node is upgraded yet" : "this cluster only reads the bucket"
+            check.findings?.append("Nothing is erased, because \(why).")
+            return check
+        }
+        do throws(HoldfastError) {
+            try await erase(record, into: &check)
+        } catch {
+            // A damaged record stops all deleting, but must not hide the other findings.
+            guard error.code == .corrupted else { throw error }
+            check.badObjects += 1
+            check.findings?.append(
+                "WARNING: What 'delete --now' has freed is NOT erased. \(error.message) If it is lost for good, delete it."
+            )
+        }
+        if readsAll {
+            let damaged = try await node.answering { () throws(ReplicaCore.Refusal) in
+                try await keeper.damagedVersionsWithoutRows(record)
+            }
+            check.badObjects += UInt64(damaged.count { !$0.isDeleted })
+            check.findings? += damaged.map {
+                "WARNING: \($0.name) is damaged. \($0.isDeleted ? "It is deleted" : "Only the bucket has it"), so the "
+                    + "leader cannot repair it. Bring its objects back, or purge it."
+            }
+        }
+        if let trouble = node.state.bucket?.trouble, !trouble.isEmpty {
+            check.findings?.append("WARNING: The leader's last attempt to store chunks has failed. \(trouble)")
+        }
+        return check
+    }
+
+    private func findBadObjects(_ record: BucketRecord, readsAll: Bool) async throws(HoldfastError) -> BucketCheck {
+        let findings = try await node.answering { () throws(ReplicaCore.Refusal) in
+            do throws(ReplicaCore.Refusal) {
+                var findings = try await keeper.list(record)
+                if readsAll { findings.bad += try await keeper.readAll(record, isPaced: false) }
+                return findings
+            } catch {
+                link.noteFailure()
+                throw error
+            }
+        }
+        var check = BucketCheck(objects: findings.objects, deletedObjects: 0, badObjects: findings.bad, heldObjects: 0)
+        // A chunk without a row can be lost too, as after a restore.
+        let hasKey = try await link.opened(record) != nil
+        let lost = try await node.answering { () throws(ReplicaCore.Refusal) in
+            if hasKey { try await keeper.findLost(record) }
+            return try await keeper.lostVersions(record)
+        }
+        check.badObjects = max(check.badObjects, UInt64(lost.count))
+        check.findings = lost.map { "WARNING: \($0) cannot be pulled now. The nodes and the bucket lack parts of it." }
+        if !hasKey {
+            check.findings?.append("WARNING: This cluster lacks the key, so it has not looked at the bucket.")
+        }
+        return check
+    }
+
+    private func erase(_ record: BucketRecord, into check: inout BucketCheck) async throws(HoldfastError) {
+        let waiting = try await node.answering { () throws(ReplicaCore.Refusal) in
+            try await keeper.versionsWaitingForStandby(record)
+        }
+        let swept = try await sweep(BucketSweep(.erased), record)
+        let erased = BucketPurge(swept)
+        let sharing = Set(swept.versions.values.filter(\.hasKeptChunks).map(\.stored.fullName))
+        (check.deletedObjects, check.heldObjects) = (erased.objects, erased.heldObjects)
+        check.findings? +=
+            waiting.map { "WARNING: \($0) is NOT erased. The second site does not have its deletion yet." }
+            + erased.versions.filter(\.isChosen).map { version in
+                if let reason = version.staysBecause {
+                    return "WARNING: \(version.name) is NOT erased\(version.bytes > 0 ? " wholly" : ""). \(reason)"
+                }
+                let backups = version.backups.joined(separator: ", ")
+                let rest = sharing.contains(version.name) ? ", except for the chunks that other versions have too" : ""
+                return "\(version.name) is erased\(rest)."
+                    + (backups.isEmpty ? "" : " These backups lack it now: \(backups).")
+            }
+        if swept.arrivingObjects > 0, !swept.versions.values.contains(where: { $0.obstacles.contains(.arriving) }) {
+            check.findings?.append(
+                "WARNING: The leader may still be storing parts of a deleted version, which are NOT erased. Try again in "
+                    + "ten minutes.")
+        }
+        let left = swept.versions.values.filter { $0.isDeleted && !$0.isChosen }.map(\.stored)
+        if !left.isEmpty {
+            // Whoever has erased a model also means its older versions.
+            let meant = Set(swept.versions.values.filter(\.isChosen).map(\.stored.name))
+            let near = left.filter { meant.contains($0.name) }
+            check.findings?.append(
+                "\(near.isEmpty ? "" : "WARNING: ")NOT erased: \(SiteService.list((near.isEmpty ? left : near).map(\.fullName).sorted())). "
+                    + "They were deleted without --now or by a former owner, or a rejoin has undone them. "
+                    + "Remove them with: holdfast bucket purge"
+            )
+        }
+        if erased.objects > 0, (try await link.open(record).vault.store as? S3Store)?.keepsVersions == true {
+            check.findings?.append(
+                "WARNING: The bucket keeps old versions of deleted objects. Their bytes are NOT erased until you or a "
+                    + "lifecycle rule remove these.")
+        }
+        check.findings? += swept.repaired.map { "WARNING: The record of \($0) was damaged. It is repaired." }
+    }
+}
