@@ -139,7 +139,7 @@ extension ClusterTests {
                     return installed + failed > 0
                 }
                 #expect(try await cluster.store(holder).text("k29", consistency: .stale) == "acknowledged")
-                let own = try await cluster.store(holder)
+                let own = try cluster.store(holder)
                 #expect(await refusal { _ = try await own.nodeOrphans(of: holder) }?.code == .unavailable)
                 try await cluster.start(away)
                 try await eventually("node \(holder) keeps them for an operator") {
