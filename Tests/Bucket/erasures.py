@@ -163,6 +163,25 @@ def a_backup_after_the_deletion_extends_the_grace_period_if_it_lists_the_version
 
 
 @test
+def a_late_check_erases_the_objects_of_a_former_owner(world):
+    """After a full restore, each chunk has two objects. Only the new ones go when the grace period is over."""
+    former, home, old = owner_of(world, "secret@1")
+    place = new_repository(former, "main")
+    former.back_up("--repository", "main")
+    former.nodes[0].kill()
+    heir = attached(restored(world, place, former.state), home)
+    heir("bucket", "take-over")
+    stored(heir)
+    new = set(home.names) - old
+    heir.delete("secret@1")
+    home.loses(new)
+    home.outlast_grace(heir)
+    home.has_not_deleted(old)
+    heir("bucket", "check", says="secret@1 is erased")
+    same(set(home.names) & old, set(), "the objects are")
+
+
+@test
 def a_command_warns_that_an_unknown_repository_extends_nothing(world):
     """It is named by its URL, or the cluster has forgotten it."""
     site, *_ = owner_of(world, "m@1", settings=QUICK)

@@ -261,6 +261,7 @@ extension BucketKeeper {
         }
         try await look(&sweep, record, bucket)
         guard !sweep.isDry, !sweep.holdsEverything else { return }
+        if sweep.reach == .due { try await noteUnmarked(&sweep, record, bucket) }
         let gone = sweep.versions.values.filter { version in
             guard version.isChosen, version.obstacles.isSubset(of: [.shared]) else { return false }
             // An erased version keeps its record until its last object can go, so that the next check says so again.
@@ -269,5 +270,25 @@ extension BucketKeeper {
         }
         let names = gone.flatMap(\.entries).map(\.name)
         if !names.isEmpty { try await bucket.delete(names.sorted()) }
+    }
+
+    /// A former owner or a clone may have objects of an erased version too. Only its record leads a check to these.
+    private func noteUnmarked(_ sweep: inout BucketSweep, _ record: BucketRecord, _ bucket: any OpenBucket)
+        async throws(Refusal)
+    {
+        let erased = Set(sweep.versions.filter { $1.isChosen && $1.wasErased }.keys)
+        guard !erased.isEmpty else { return }
+        for part in settings.parts(for: record.objects) {
+            let found = try await candidates(in: part, &sweep, record, bucket).filter { !sweep.spared.contains($0.tag) }
+            let left = try await read(record) { _, rows in
+                let point = ReadPoint(try AppliedState(loading: rows))
+                return try found.filter {
+                    try $0.object.map { try !Pins.isPinned($0.chunk, at: point, rows: rows) } ?? true
+                }
+            }
+            for key in erased.intersection(left.flatMap { sweep.chosen[$0.tag] ?? [] }) {
+                sweep.versions[key]?.obstacles.insert(.unmarked)
+            }
+        }
     }
 }

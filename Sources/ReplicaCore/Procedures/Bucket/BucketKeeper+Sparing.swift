@@ -52,7 +52,8 @@ extension BucketKeeper {
                 }
             new.append(
                 (
-                    key, .init(stored: recorded.version, entries: entries, isChosen: isChosen),
+                    key,
+                    .init(stored: recorded.version, entries: entries, wasErased: state.isErased, isChosen: isChosen),
                     Set(recorded.rows.map { bucket.tag(of: $0.object.chunk) }),
                     settings.isOver(settings.graceMillisecondsMax, since: recorded.clock, at: clock)
                 ))

@@ -15,6 +15,8 @@ package struct BucketSweep: Sendable {
     package struct Version: Sendable {
         package var stored: StoredVersion
         var entries: [RecordedVersion.Entry]
+        /// Whether a check would have erased it before this sweep has announced anything.
+        let wasErased: Bool
         /// Whether the sweep is meant to remove it.
         package var isChosen: Bool
         /// The backups that list it, and lack its bytes.
@@ -42,6 +44,8 @@ package struct BucketSweep: Sendable {
         case arriving
         /// A version that only the bucket has needs it.
         case shared
+        /// This owner has not marked it, so only an operator's check or purge removes it.
+        case unmarked
     }
 
     let reach: Reach
