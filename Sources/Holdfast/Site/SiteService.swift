@@ -90,11 +90,14 @@ final class SiteService: Sendable {
 
     /// Forgets the orphans of all rewinds through this one, a bounded number at a time.
     func dropOrphans(through rewind: UInt64, deadline: NIODeadline) async throws(HoldfastError) {
-        while NIODeadline.now() < deadline {
+        if let record = node.state.bucket {
+            try await node.answering { () throws(Refusal) in try await bucket.keeper.recordUndone(record) }
+        }
+        repeat {
             guard case .deleted(_, let count) = try await propose(.dropOrphans(rewind: rewind)), count > 0 else {
                 return
             }
-        }
+        } while NIODeadline.now() < deadline
     }
 
     /// Stops the link, or lets it go on.

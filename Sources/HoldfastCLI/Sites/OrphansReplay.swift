@@ -46,10 +46,11 @@ extension OrphansCommand {
             // Lines about what is skipped would tear a bar apart.
             let progress = Progress("orphans replay", style: global.json ? .none : .log)
             defer { progress.finish() }
-            var (plan, access) = (ReplayPlan(), AccessReplay())
+            var (plan, access, freed) = (ReplayPlan(), AccessReplay(), Set<ModelReference>())
             try await global.forEachOrphan {
                 plan.add($0)
                 access.add($0)
+                freed.formUnion($0.freedVersions)
             }
             plan.finish()
             var document = ReplayDocument()
@@ -66,6 +67,7 @@ extension OrphansCommand {
                 document.add(try await global.withStore { try await AliasReplay(branch: branch, store: $0).run() })
                 try await replayModels(branch, deletions: true, &document)
             }
+            document.modelsNotFreed = try await warn(of: freed)
             SiteNote.forget()
             show(document)
             guard document.modelsLacking.isEmpty else {
@@ -239,6 +241,22 @@ extension OrphansCommand.Replay {
         }
     }
 
+    /// A replay does nothing that cannot be undone. Returns those of these versions whose bytes the primary still keeps.
+    fileprivate func warn(of freed: Set<ModelReference>) async throws -> [String] {
+        var kept: [String] = []
+        for (name, references) in Dictionary(grouping: freed, by: \.name) {
+            let known = try await global.withStore { store in try await store.storedVersions(of: name) }
+            kept += known.filter { references.contains($0.reference) }.map { "\($0.reference)" }
+        }
+        kept.sort()
+        for label in kept {
+            StandardError.line(
+                "WARNING: \(label) was deleted for good here, but it is NOT erased at the primary. If that is the same "
+                    + "model, type: holdfast model delete \(label) --now")
+        }
+        return kept
+    }
+
     private func push(_ model: ModelVersion) async throws {
         let base = directory.map { URL(fileURLWithPath: $0) } ?? FileManager.default.temporaryDirectory
         let place = base.appendingPathComponent("holdfast-replay-\(UUID().uuidString)")
@@ -275,6 +293,8 @@ struct ReplayDocument: Encodable {
     var modelsPushed = 0
     /// Versions whose bytes no node here has.
     var modelsLacking: [String] = []
+    /// Versions that were freed here, and whose bytes the primary keeps.
+    var modelsNotFreed: [String] = []
     var aliases = 0
     var aliasesMoved = 0
     var tokensRevoked = 0

@@ -44,6 +44,8 @@ public struct SiteOrphan: Sendable, Equatable {
     public var undoneMilliseconds: UInt64
     /// What it did, in order.
     public var changes: [Change]
+    /// Those of its deleted versions that it has freed, so that nobody could undelete them.
+    public var freedVersions: [ModelReference] = []
 
     init(_ rewind: UInt64, _ orphan: Orphan) throws(DecodeError) {
         self.rewind = rewind
@@ -68,6 +70,9 @@ public struct SiteOrphan: Sendable, Equatable {
                 }
                 guard let found = ModelName.decode(key) else { continue }
                 let record = try ModelRecord(decoding: value)
+                if record.state == .freed {
+                    freedVersions.append(ModelReference(name: found.name, version: found.version))
+                }
                 changes.append(
                     record.isDeleted
                         ? .deleted(name: found.name, version: found.version)

@@ -94,15 +94,25 @@ extension BucketKeeper {
         return repaired
     }
 
-    /// Records as deleted the versions that a rewind has undone, so that an import skips them.
-    private func withdrawUndone(
-        _ entries: [RecordedVersion.Entry], _ record: BucketRecord, _ bucket: any OpenBucket
-    ) async throws(Refusal) {
-        let undone = try await read(record) { _, rows in
+    /// Call it before orphans are dropped. After that, nothing tells their versions from those of another cluster.
+    package func recordUndone(_ record: BucketRecord) async throws(Refusal) {
+        guard hasMarks, record.takesChunks, try await !undoneUploads(record).isEmpty else { return }
+        try await updateRecords(record, try await host.open(record))
+    }
+
+    private func undoneUploads(_ record: BucketRecord) async throws(Refusal) -> Set<UploadID> {
+        try await read(record) { _, rows in
             let state = try AppliedState(loading: rows)
             return Set(try ModelReader.kept(at: state, rows: rows).map(\.record.upload))
                 .subtracting(try ModelReader.list(at: ReadPoint(state), rows: rows).map(\.record.upload))
         }
+    }
+
+    /// Records as deleted the versions that a rewind has undone, so that an import skips them.
+    private func withdrawUndone(
+        _ entries: [RecordedVersion.Entry], _ record: BucketRecord, _ bucket: any OpenBucket
+    ) async throws(Refusal) {
+        let undone = try await undoneUploads(record)
         for entry in entries where !undone.isEmpty {
             guard let old = try await bucket.soundRecord(entry), undone.contains(old.version.record.upload) else {
                 continue

@@ -1,0 +1,54 @@
+"""What a forced promotion leaves in the bucket of the old primary."""
+
+from conditions import condition
+from doubles import fresh, wake
+from homes import QUICK, Home
+from sites import follow
+from weights import await_standby
+from world import same, test
+
+
+def parted(world):
+    """A primary with a bucket and the version base@1, whose standby is down."""
+    old, new = world.site(settings=QUICK), world.site(settings=QUICK)
+    home = Home(old)
+    follow(new, old)
+    home.store(old, "base@1")
+    await_standby(old, new)
+    new.token = old.token
+    new.nodes[0].kill()
+    return old, new, home
+
+
+def fail_over(old, new):
+    old.nodes[0].kill()
+    wake(new)("site", "promote", "--force", "--accept-loss", "unknown")
+    condition(wake(old), "site-fenced")
+    old("site", "rejoin", "--timeout", 60)
+
+
+@test
+def an_import_skips_a_dropped_orphan(world):
+    """The bucket takes no record at first, so the drop must fail."""
+    old, new, home = parted(world)
+    home.store(old, "undone@1")
+    home.liar.hook = lambda request: "denied" if request.method == "PUT" and "versions/" in request.name else None
+    fail_over(old, new)
+    old("site", "orphans", "drop", "--through", 10**15, status="failure", says="denies access")
+    home.liar.hook = None
+    old("site", "orphans", "drop", "--through", 10**15)
+    old.nodes[0].kill()
+    other = fresh(world)
+    other("bucket", "import", home.url, "--key", home.key)
+    same(list(other.versions()), ["base@1"], "the versions are")
+
+
+@test
+def a_replay_names_an_erasure_that_it_does_not_repeat(world):
+    """Its advice ends the warning."""
+    old, new, _ = parted(world)
+    old.delete("base@1")
+    fail_over(old, new)
+    old("site", "orphans", "replay", "--if-unchanged", says="holdfast model delete base@1 --now")
+    new("model", "delete", "base@1", "--now")
+    same(old.json("site", "orphans", "replay", "--if-unchanged")["modelsNotFreed"], [], "the replay names")
