@@ -183,7 +183,7 @@ package final class NodeChunks: Sendable {
     package func have(_ asked: [(place: Int, id: ChunkID)], count: Int, for upload: UploadID?)
         async throws(HoldfastError) -> ChunkAnswer
     {
-        if commands.members.everyone.count == 1, count <= ModelLimits.batchChunksMax,
+        if commands.members.isQuorum([commands.node]), count <= ModelLimits.batchChunksMax,
             let open = commands.openUploads.first(where: { $0.id == upload })
         {
             try await checkOnlyCopies(of: asked.map(\.id), for: .init(upload: open.id, number: open.number))
@@ -194,7 +194,7 @@ package final class NodeChunks: Sendable {
         return .bitmap(bitmap)
     }
 
-    /// No other member can replace a file with a wrong bit. So a lone node reads each file once before an upload relies
+    /// No other member need have a chunk of a sole voter. So that reads each file once before an upload relies
     /// on it. A damaged one goes to the quarantine, and the sender sends that chunk.
     private func checkOnlyCopies(of ids: [ChunkID], for upload: ChunkSurvey.Version) async throws(HoldfastError) {
         let damaged = try await keeper.readers.run { [keeper] () throws(HoldfastError) in

@@ -25,7 +25,7 @@ extension Store {
         // The copy has an upload of its own. So it keeps its chunks itself, and is visible only if a quorum has them.
         var result = try await uploading(ids, to: target, bytes: model.bytes, notes: notes) {
             (plane, upload) throws(HoldfastError) in
-            // The question makes a lone node check its files. The publish then misses a damaged one, unless it is repaired.
+            // The question makes a sole voter check its files. The publish then misses a damaged one, unless it is repaired.
             _ = try await plane.lacking(in: upload, count: ids.count)
             let copy = try await plane.publish(
                 upload, name: target.name, version: target.version, root: root,
