@@ -13,6 +13,13 @@ from world import eventually, expect, same, test
 def is_named(site, version): return version in site("status", status=None).text
 
 
+def damage_file(site, large):
+    """Flips a bit in the second chunk of these bytes."""
+    [file] = [each for each in site.nodes[0].directory.glob("chunks/??/*") if large[5 << 20:][:64] in each.read_bytes()]
+    file.chmod(0o600)
+    file.write_bytes(flipped(file.read_bytes()))
+
+
 @test
 def a_listing_that_is_under_way_answers_no_later_loss(world):
     """Two versions lose an object behind its back. A pull meets only one of them."""
@@ -118,9 +125,7 @@ def an_extraction_at_a_lone_node_replaces_a_damaged_file(world):
     files = site.publish("m@1", content={f"{number}.dat": b"%d" % number for number in range(300)} | {"w.dat": large})
     site("backup", "run", *place.options)
     site("model", "delete", "m@1")
-    [file] = [each for each in site.nodes[0].directory.glob("chunks/??/*") if large[5 << 20:][:64] in each.read_bytes()]
-    file.chmod(0o600)
-    file.write_bytes(flipped(file.read_bytes()))
+    damage_file(site, large)
     site("backup", "extract", "--model", "m@1", *place.options)
     expect(site.pull("m") == files, "the version has other bytes")
 
@@ -130,11 +135,30 @@ def a_lone_node_makes_no_copy_of_a_damaged_file(world):
     """Nobody has noticed the wrong bit."""
     site, large = world.site(), world.random.randbytes(12 * 2**20)
     site.publish("m@1", content={"w.dat": large})
-    [file] = [each for each in site.nodes[0].directory.glob("chunks/??/*") if large[5 << 20:][:64] in each.read_bytes()]
-    file.chmod(0o600)
-    file.write_bytes(flipped(file.read_bytes()))
+    damage_file(site, large)
     site("model", "copy", "m@1", "copy@1", "--timeout", 3, status="failure")
     same(list(site.versions()), ["m@1"], "the versions are")
+
+
+@test
+def a_push_to_a_sole_voter_replaces_a_damaged_file(world):
+    """The second node has no vote, and is down."""
+    site, large = world.site(), world.random.randbytes(12 * 2**20)
+    site.join(site.path("learner")).kill()
+    site.publish("m@1", content={"w.dat": large})
+    damage_file(site, large)
+    site.publish("n@1", content={"w.dat": large})
+    expect(site.pull("n") == {"w.dat": large}, "the version has other bytes")
+
+
+@test
+def leaving_warns_of_backups_without_models(world):
+    """No place but the disks would have a new model. The advice ends that."""
+    site, _, _ = owner_of(world, "m@1", settings=QUICK)
+    site.adopt(world.folder(), "--exclude", "*")
+    site("bucket", "leave", says="backup schedule set --repository main --exclude ''")
+    site("backup", "schedule", "set", "--repository", "main", "--exclude", "")
+    same(site.back_up()["versions"], 1, "the number of saved versions is")
 
 
 @test

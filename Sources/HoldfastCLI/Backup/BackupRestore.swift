@@ -123,7 +123,8 @@ struct BackupRestore: AsyncParsableCommand {
     }
 
     private func lines(of result: RestoreResult) -> [String] {
-        let versions = Report.count(result.versions, "version")
+        let versions =
+            (result.excludedVersions.isEmpty ? "" : "the bytes of ") + Report.count(result.versions, "version")
         guard !forJoining else {
             return [
                 "Fetched \(versions) into \(data). When the restored node runs, join it:",

@@ -57,7 +57,7 @@ struct BackupRun: AsyncParsableCommand {
     private func lines(of made: BackupSummary, in own: BackupRepository?) -> [String] {
         var lines = [
             "Made the \(made.kind.rawValue) backup \(made.id)\(own.map { " in '\($0.name)'" } ?? "").",
-            "It has revision \(made.revision) and \(Report.count(made.versions, "version")), \(Units.bytes(made.bytes)) in all. "
+            "It has revision \(made.revision) and \(made.exclude.isEmpty ? "" : "the bytes of ")\(Report.count(made.versions, "version")), \(Units.bytes(made.bytes)) in all. "
                 + "It sent \(Units.bytes(made.sentBytes)) in \(Units.seconds(Double(made.milliseconds) / 1e3)).",
         ]
         if !made.exclude.isEmpty { lines.append("It leaves out the bytes of \(made.exclude.joined(separator: ", ")).") }

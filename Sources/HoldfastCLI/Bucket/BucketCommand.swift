@@ -154,8 +154,9 @@ struct BucketCommand: AsyncParsableCommand {
         private static let patience = Duration.seconds(20)
 
         func run() async throws {
-            let url = try await global.withStore(showing: "bucket leave") { store, _ in
+            let (url, sparse) = try await global.withStore(showing: "bucket leave") { store, _ in
                 let url = try await store.bucketStatus()?.url
+                let sparse = try await store.backupRepositories().filter { !$0.schedule.exclude.isEmpty }.map(\.name)
                 try await store.leaveBucket()
                 var (used, since) = ([UInt64?](), ContinuousClock.now)
                 while let status = try await store.bucketStatus() {
@@ -170,7 +171,12 @@ struct BucketCommand: AsyncParsableCommand {
                     }
                     try await Task.sleep(for: .milliseconds(250))
                 }
-                return url ?? ""
+                return (url ?? "", sparse)
+            }
+            for name in sparse {
+                StandardError.text(
+                    "WARNING: The backups in '\(name)' leave models out, and no bucket takes new ones now. To save all "
+                        + "models, type: holdfast backup schedule set --repository \(name) --exclude ''")
             }
             if global.json { return StandardOutput.json(["url": url]) }
             Report.print([
