@@ -121,6 +121,7 @@ extension BucketKeeper {
             var new = entry
             (new.sequence, new.state) = (entry.sequence + 1, .deleted)
             try await bucket.put(old.encoded(), at: new.name)
+            guard try await bucket.records(of: entry.key)[entry.key]?.last != entry else { throw .writeLost }
         }
     }
 
