@@ -14,7 +14,7 @@ extension Member {
         raft.seed = UInt64.random(in: 0...(.max))
         raft.entryBytesMax = stores.log.entryBytesMax
         var start = stores.start
-        // No node campaigns earlier than this. So the wait does not delay an election.
+        // No node campaigns earlier than this. For a slow member, `StartCheck` waits longer.
         start.recallTicks = raft.electionTicks
         return Raft(configuration: raft, start: start)
     }

@@ -181,6 +181,9 @@ final class Replica: @unchecked Sendable {
             // Keeps (6) of `Relocation`. Consensus may lose any message.
             let isVote = message.kind == .requestVote || message.kind == .requestVoteResponse
             if isVote, peers.witnesses.areAwaited(among: raft.confState.voters) { return }
+            // Consensus waits only for one election timeout, and a slow member may remember what this disk has lost.
+            let isPreVote = message.kind == .requestPreVote || message.kind == .requestPreVoteResponse
+            if isVote || isPreVote, state.now.standing == .started { return }
             if !peers.send(message) { take(.undelivered(message.to)) }
         case .write(let operation): log.submit(operation)
         case .apply(let entries): apply(entries)
