@@ -12,8 +12,8 @@ enum CopiesRequests {
     static let node = Request("node.copies", Nothing.self, answers: CopiesReport.self, for: .members)
     /// This node is about to be removed. If you are that node: is your cache still needed?
     static let leaving = Request("node.leaving", LeavingQuestion.self, answers: LeavingReport.self, for: .members)
-    /// What does your site have?
-    static let site = Request("site.copies", Nothing.self, answers: CopiesReport.self, for: .otherSite)
+    /// What does your site have, if it has this history?
+    static let site = Request("site.copies", SiteCopiesQuestion.self, answers: CopiesReport.self, for: .otherSite)
 
     static var handlers: [Handler] {
         [
@@ -39,11 +39,18 @@ enum CopiesRequests {
                     mayDropCache: try await copies.areNeedless(
                         beside: asked.members, at: isFull ? 0 : asked.index, by: .now() + .milliseconds(250)))
             },
-            .task(site) { (_, call) async throws(HoldfastError) in
-                try await call.parts.whereabouts(asksOtherSite: false).report
+            .task(site) { (asked, call) async throws(HoldfastError) in
+                var report = try await call.parts.whereabouts(asksOtherSite: false).report
+                try await call.parts.requireHistory(of: asked.position)
+                report.position = call.parts.position
+                return report
             },
         ]
     }
+}
+
+struct SiteCopiesQuestion: Codable, Sendable {
+    var position: CopiesReport.Position?
 }
 
 struct LeavingQuestion: Codable, Sendable {
@@ -152,10 +159,36 @@ extension NodeParts {
 
     private func copies(at peer: SitePeer?) async -> CopiesReport? {
         guard let peer else { return nil }
-        let deadline = NIODeadline.now() + NodeReport.patience + ChunkLimits.quickLook * 2
-        // The conditions of the link say why the other site does not answer.
-        let said = try? await services.connections.router(to: peer).call(
-            CopiesRequests.site, Nothing(), deadline: deadline)
-        return said ?? CopiesReport()
+        do throws(HoldfastError) {
+            // The other site may wait a second for its own members.
+            let said = try await services.connections.router(to: peer).call(
+                CopiesRequests.site, SiteCopiesQuestion(position: position), deadline: .now() + NodeReport.patience * 3)
+            try await requireHistory(of: said.position)
+            return said
+        } catch {
+            // A site of an older release may serve anything.
+            return CopiesReport(failure: error.code == .incompatible ? nil : error.message)
+        }
+    }
+
+    fileprivate var position: CopiesReport.Position {
+        let applied = state.now.applied
+        return CopiesReport.Position(revision: applied.revision, hash: applied.feedHash)
+    }
+
+    /// A report names versions by their revisions, which mean other versions in another history. The site that is ahead
+    /// can tell.
+    fileprivate func requireHistory(of other: CopiesReport.Position?) async throws(HoldfastError) {
+        guard let other else { return }
+        let differs = try await services.answering { () throws(Refusal) in
+            try await services.read { rows in
+                let (own, position) = (
+                    try AppliedState(loading: rows), SitePosition(revision: other.revision, hash: other.hash)
+                )
+                return try other.revision <= own.revision
+                    && SiteFeed.relation(of: position, at: own, rows: rows) == .diverged
+            }
+        }
+        if differs { throw HoldfastError(.preconditionFailed, "The two sites have different histories.") }
     }
 }

@@ -2,6 +2,11 @@ internal import ReplicaCore
 
 /// What a node, or a whole site, has of the versions. It lists only the exceptions, by the numbers of their uploads.
 struct CopiesReport: Codable, Sendable {
+    struct Position: Codable, Sendable {
+        var revision: UInt64
+        var hash: Digest
+    }
+
     /// Nothing is known of the versions that were published after this revision.
     var through: UInt64 = 0
     /// When the files of the others were last seen: milliseconds since 1970.
@@ -14,6 +19,9 @@ struct CopiesReport: Codable, Sendable {
     var hasTriedBucket = true
     /// False for a quarantined node.
     var serves = true
+    /// Of a site: the end of its history, or why it has given no report that counts.
+    var position: Position?
+    var failure: String?
 
     func state(of version: StoredVersion) -> Whereabouts.State {
         if lacking.contains(version.record.uploadNumber) { return .lacking }
@@ -114,6 +122,7 @@ struct Whereabouts: Sendable {
         let visible = versions.filter(isVisible)
         return Overview.Holdings.Copies(
             unavailable: names { !isAvailable($0) }, unavailableAtOtherSite: names { otherSite?.mayServe($0) == false },
+            otherSiteFailure: otherSite?.failure,
             notInBackups: visible.count { version in repositories.allSatisfy { state(of: version, in: $0) == .lacking }
             },
             bucket: bucket.map { bucket in

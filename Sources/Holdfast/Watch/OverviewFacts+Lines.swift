@@ -135,6 +135,7 @@ extension OverviewFacts {
         case .reseedRequired, .seeding: return ("being filled", details)
         case .connected:
             if role == .fenced || site.peerRole == .fenced { return ("not in step", details) }
+            if let failure = copies?.otherSiteFailure { return ("unknown", details + [failure]) }
             if !site.missingVersions.isEmpty {
                 return ("copying", details + [Wording.count(site.missingVersions.count, "version") + " to go"])
             }

@@ -63,6 +63,8 @@ public struct Overview: Codable, Sendable {
             public var unavailable: [String]
             /// The same by the word of the other site.
             public var unavailableAtOtherSite: [String]
+            /// Why the other site has not said what it has; nil if it has, or if there is none.
+            public var otherSiteFailure: String?
             /// How many versions no backup has.
             public var notInBackups: Int
             /// Nil without a bucket.
