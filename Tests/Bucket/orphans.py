@@ -29,12 +29,15 @@ def fail_over(old, new):
 
 @test
 def an_import_skips_a_dropped_orphan(world):
-    """The bucket takes no record at first, so the drop must fail."""
+    """The drop fails while the bucket takes no record, and while it gives none."""
     old, new, home = parted(world)
     home.store(old, "undone@1")
-    home.liar.hook = lambda request: "denied" if request.method == "PUT" and "versions/" in request.name else None
+    faults = {"PUT": "denied"}
+    home.liar.hook = lambda request: faults.get(request.method) if "versions/" in (request.name or "") else None
     fail_over(old, new)
     old("site", "orphans", "drop", "--through", 10**15, status="failure", says="denies access")
+    faults["GET"] = "hang-up"
+    old("site", "orphans", "drop", "--through", 10**15, status="failure", says="may be the record of an orphan")
     home.liar.hook = None
     old("site", "orphans", "drop", "--through", 10**15)
     old.nodes[0].kill()

@@ -88,16 +88,22 @@ extension BucketKeeper {
                 of: version, record, bucket, isForced: isDamaged || isStale, damaged: isDamaged ? entries.last : nil)
             if isDamaged { repaired.append(version.fullName) }
         }
-        let known = Set(versions.map(bucket.key(of:)))
-        let unknown = records.values.compactMap(\.last).filter { !known.contains($0.key) && $0.state == .listed }
-        try await withdrawUndone(unknown.sorted { $0.key < $1.key }, record, bucket)
+        try await withdrawUndone(records, besides: versions, record, bucket)
         return repaired
     }
 
     /// Call it before orphans are dropped. After that, nothing tells their versions from those of another cluster.
     package func recordUndone(_ record: BucketRecord) async throws(Refusal) {
         guard hasMarks, record.takesChunks, try await !undoneUploads(record).isEmpty else { return }
-        try await updateRecords(record, try await host.open(record))
+        let bucket = try await host.open(record)
+        let records = try await bucket.records()
+        guard
+            let entry = try await withdrawUndone(records, besides: try await versions(record).all, record, bucket).first
+        else { return }
+        throw Refusal(
+            .unavailable,
+            "The bucket's object \(entry.name) cannot be read, and may be the record of an orphan. Try again. If it is "
+                + "lost for good, delete it.")
     }
 
     private func undoneUploads(_ record: BucketRecord) async throws(Refusal) -> Set<UploadID> {
@@ -108,21 +114,30 @@ extension BucketKeeper {
         }
     }
 
-    /// Records as deleted the versions that a rewind has undone, so that an import skips them.
+    /// Records as deleted the versions that a rewind has undone, so that an import skips them. Returns the records that it
+    /// could not read.
+    @discardableResult
     private func withdrawUndone(
-        _ entries: [RecordedVersion.Entry], _ record: BucketRecord, _ bucket: any OpenBucket
-    ) async throws(Refusal) {
-        let undone = try await undoneUploads(record)
-        for entry in entries where !undone.isEmpty {
-            guard let old = try await bucket.soundRecord(entry), undone.contains(old.version.record.upload) else {
-                continue
-            }
+        _ records: [UInt64: [RecordedVersion.Entry]], besides versions: [StoredVersion], _ record: BucketRecord,
+        _ bucket: any OpenBucket
+    ) async throws(Refusal) -> [RecordedVersion.Entry] {
+        let (undone, known) = (try await undoneUploads(record), Set(versions.map(bucket.key(of:))))
+        let unknown = records.values.compactMap(\.last).filter { !known.contains($0.key) && $0.state == .listed }
+        var unread: [RecordedVersion.Entry] = []
+        for entry in unknown.sorted(by: { $0.key < $1.key }) where !undone.isEmpty {
+            let old = try await bucket.soundRecord(entry)
+            if old == nil { unread.append(entry) }
+            guard let old, undone.contains(old.version.record.upload) else { continue }
             try await confirm(record, bucket)
             var new = entry
             (new.sequence, new.state) = (entry.sequence + 1, .deleted)
             try await bucket.put(old.encoded(), at: new.name)
-            guard try await bucket.records(of: entry.key)[entry.key]?.last != entry else { throw .writeLost }
+            guard try await bucket.soundRecord(new) == nil else { continue }
+            // A damaged record would hide the older one from the next attempt.
+            try await bucket.delete([new.name])
+            throw .writeLost
         }
+        return unread
     }
 
     /// What a former owner has freed stays that owner's, so only a purge or an erasure removes it.
