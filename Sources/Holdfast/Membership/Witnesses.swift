@@ -19,6 +19,8 @@ struct Witnesses {
         roundsLeft[node] = nil
     }
 
+    func hasHeard(_ node: NodeID) -> Bool { heard.contains(node) }
+
     mutating func endRound() { roundsLeft = roundsLeft.compactMapValues { $0 > 1 ? $0 - 1 : nil } }
 
     func areAwaited(among voters: [NodeID]) -> Bool { roundsLeft.keys.contains(where: voters.contains) }
