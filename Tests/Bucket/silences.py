@@ -8,10 +8,12 @@ from conditions import seldom
 from doubles import copied, wake
 from histories import UNNEEDED
 from homes import QUICK, Home, drop_cache, stored
+from node import Node
+from ports import free_ports
 from sites import follow
 from weights import await_standby
 from whereabouts import places, shows
-from world import expect, same, test
+from world import eventually, expect, same, test
 
 
 @contextlib.contextmanager
@@ -23,24 +25,58 @@ def stalled(node):
         node.process.send_signal(signal.SIGCONT)
 
 
-@test
-def a_node_on_an_old_disk_waits_for_a_slow_member_before_it_votes(world):
-    """Only that member has the write. It stalls for longer than an election takes."""
-    site = world.site(3)
-    [witness] = [node for node in site.nodes if node.number == site.status()["leader"]]
-    old, away = (node for node in site.nodes if node is not witness)
+def write_on_two(site):
+    """Writes a key while one follower is away. Also returns an older image of the other follower's disk."""
+    [leader] = [node for node in site.nodes if node.number == site.status()["leader"]]
+    old, away = (node for node in site.nodes[:3] if node is not leader)
     old.kill()
-    image = shutil.copytree(old.directory, world.path("image"), ignore=UNNEEDED)
+    image = shutil.copytree(old.directory, site.world.path("image"), ignore=UNNEEDED)
     site.start(old)
     site("cluster", "status", "--wait", "complete")
     away.kill()
     site.write("acknowledged")
+    return leader, old, away, image
+
+
+def start_while_stalled(site, witness, *nodes):
+    """The witness stalls for longer than an election takes."""
+    with stalled(witness):
+        for node in nodes:
+            site.start(node)
+        site("key", "put", "later", "x", "--timeout", 1, status=None, HOLDFAST_ENDPOINT=nodes[-1].endpoint)
+
+
+@test
+def a_node_on_an_old_disk_waits_for_a_slow_member_before_it_votes(world):
+    """Only that member has the write."""
+    site = world.site(3)
+    leader, old, away, image = write_on_two(site)
     old.kill()
     old.directory = image
-    with stalled(witness):
-        site.start(old)
-        site.start(away)
-        site("key", "put", "later", "x", "--timeout", 1, status=None, HOLDFAST_ENDPOINT=away.endpoint)
+    start_while_stalled(site, leader, old, away)
+    site("key", "get", "acknowledged", HOLDFAST_ENDPOINT=away.endpoint)
+
+
+@test
+def a_node_on_an_old_disk_waits_for_a_slow_spare_too(world):
+    """Only the spare remembers the write, so nobody can be elected before the leader is back."""
+    site, spare = world.site(3), Node(4, *free_ports(), world.path("spare"))
+    token = site("access", "token", "create", "--join").output.decode().strip()
+    spare.start(site.program, arguments=["--spare", "--join", site.nodes[0].endpoint, "--join-token", token,
+                                         "--listen", spare.endpoint])
+    site.nodes.append(spare)
+    eventually("the spare had joined", lambda: [each["complete"] for each in site.status()["nodes"]] == [True] * 4)
+    leader, old, away, image = write_on_two(site)
+    # The spare saves what it remembers once a second. The first change may be from before the write.
+    memory = spare.directory / "remembered"
+    for _ in range(2):
+        before = memory.read_text()
+        eventually("the spare knew more", lambda before=before: site.write("more") and memory.read_text() != before)
+    old.kill()
+    leader.kill()
+    old.directory = image
+    start_while_stalled(site, spare, old, away)
+    site.start(leader)
     site("key", "get", "acknowledged", HOLDFAST_ENDPOINT=away.endpoint)
 
 
@@ -73,6 +109,25 @@ def a_copy_of_the_primary_does_not_count_the_standby_of_its_original(world):
         primary.publish(f"other@{number + 1}")
     await_standby(primary, standby)
     seldom("the standby had looked", lambda: places(primary, "other@3")["site"][0] == "whole")
-    wake(copy).publish("own@1")
+    wake(copy)
+    same(places(copy, "shared@1")["site"][0], "unknown", "before any write, the other site is")
+    copy.publish("own@1")
     same(places(copy, "own@1")["site"][0], "unknown", "the other site is")
     expect("Everything works" not in copy("status", status=None).text, "the status counts the standby")
+
+
+@test
+def a_paused_standby_does_not_count_what_the_primary_has_deleted(world):
+    """It still lists the version."""
+    primary, standby = world.site(), world.site()
+    follow(standby, primary)
+    primary.publish("m@1")
+    await_standby(primary, standby)
+
+    def at_primary():
+        copies = standby.json("model", "show", "m@1", "--stale")["copies"]["places"]
+        return next(each["state"] for each in copies if each["kind"] == "site")
+    seldom("the primary had looked", lambda: at_primary() == "whole")
+    standby("site", "pause")
+    primary.delete("m@1")
+    same(at_primary(), "unknown", "the other site is")

@@ -43,6 +43,7 @@ enum CopiesRequests {
                 var report = try await call.parts.whereabouts(asksOtherSite: false).report
                 try await call.parts.requireHistory(of: asked.position)
                 report.position = call.parts.position
+                report.through = min(report.through, try await call.parts.undeletedThrough(since: asked.position))
                 return report
             },
         ]
@@ -164,6 +165,13 @@ extension NodeParts {
             let said = try await services.connections.router(to: peer).call(
                 CopiesRequests.site, SiteCopiesQuestion(position: position), deadline: .now() + NodeReport.patience * 3)
             try await requireHistory(of: said.position)
+            if state.now.site.role == .primary, said.position?.revision ?? 0 > position.revision {
+                // This node may only be behind its leader.
+                try await replica.barrier(deadline: .now() + .milliseconds(500))
+                guard said.position?.revision ?? 0 <= position.revision else {
+                    throw HoldfastError(.preconditionFailed, "The other site is ahead, so it follows another cluster.")
+                }
+            }
             return said
         } catch {
             // A site of an older release may serve anything.
@@ -182,13 +190,26 @@ extension NodeParts {
         guard let other else { return }
         let differs = try await services.answering { () throws(Refusal) in
             try await services.read { rows in
-                let (own, position) = (
-                    try AppliedState(loading: rows), SitePosition(revision: other.revision, hash: other.hash)
-                )
-                return try other.revision <= own.revision
-                    && SiteFeed.relation(of: position, at: own, rows: rows) == .diverged
+                let own = try AppliedState(loading: rows)
+                guard other.revision < own.revision else {
+                    return other.revision == own.revision && other.hash != own.feedHash
+                }
+                // A revision that the feed no longer has proves nothing.
+                return try other.revision > 0 && FeedReader.hash(after: other.revision, rows: rows) != other.hash
             }
         }
         if differs { throw HoldfastError(.preconditionFailed, "The two sites have different histories.") }
+    }
+
+    /// A report says nothing of deleted versions. So it counts only below the first that the other site may still list.
+    fileprivate func undeletedThrough(since other: CopiesReport.Position?) async throws(HoldfastError) -> UInt64 {
+        guard let revision = other?.revision, revision < position.revision else { return .max }
+        return try await services.answering { () throws(Refusal) in
+            try await services.read { rows in
+                try ModelReader.list(at: ReadPoint(AppliedState(loading: rows)), rows: rows)
+                    .filter { $0.record.isDeleted && $0.modRevision > revision }
+                    .map { max($0.publishedRevision, 1) - 1 }.min() ?? .max
+            }
+        }
     }
 }

@@ -48,7 +48,9 @@ extension SiteService {
         status.peerRole = known.report.map { SiteStatus.Role($0.role) }
         // Another primary, and a fenced site, follow nobody: revisions of theirs are none of this history.
         let follows = role == .standby || known.report?.role == .standby
-        if let peer = status.peerRevision, follows, known.link == .connected || known.link == .paused {
+        // A standby that is ahead follows the original of this copy.
+        let isAhead = role == .primary && status.peerRevision ?? 0 > node.state.applied.revision
+        if let peer = status.peerRevision, follows, !isAhead, known.link == .connected || known.link == .paused {
             let (behind, ahead) =
                 role == .standby ? (revision, peer) : (peer, revision)
             let missing = ahead > behind ? ahead - behind : 0
