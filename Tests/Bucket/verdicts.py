@@ -5,8 +5,10 @@ import time
 
 from conditions import condition, no_condition, seldom
 from doubles import attached, fresh, holding, names_only, owner_of, restored, wake
-from homes import QUICK, drop_cache, status, stored
+from homes import QUICK, Home, cached, drop_cache, status, stored
 from last_copies import flip, flipped, uneven, with_cold_standby, with_version
+from sites import follow
+from weights import await_standby
 from world import eventually, expect, same, test
 
 
@@ -159,6 +161,22 @@ def leaving_warns_of_backups_without_models(world):
     site("bucket", "leave", says="backup schedule set --repository main --exclude ''")
     site("backup", "schedule", "set", "--repository", "main", "--exclude", "")
     same(site.back_up()["versions"], 1, "the number of saved versions is")
+
+
+@test
+def leaving_at_a_standby_leaves_the_standbys_bucket(world):
+    """The token works at both sites, and the primary has a bucket too."""
+    primary, standby = world.site(settings=QUICK), world.site(settings=QUICK)
+    own, other = Home(standby), Home(primary)
+    follow(standby, primary)
+    standby.token = primary.token
+    primary.publish("m@1")
+    await_standby(primary, standby)
+    stored(standby)
+    drop_cache(standby, standby.nodes[0])
+    standby("bucket", "leave", says=own.url)
+    same(status(primary)["url"], other.url, "the primary's bucket is")
+    expect(cached(standby.nodes[0]) > 0, "the standby has not fetched its models")
 
 
 @test

@@ -154,9 +154,8 @@ struct BucketCommand: AsyncParsableCommand {
         private static let patience = Duration.seconds(20)
 
         func run() async throws {
-            let (url, sparse) = try await global.withStore(showing: "bucket leave") { store, _ in
+            let url = try await global.withStore(showing: "bucket leave") { store, _ in
                 let url = try await store.bucketStatus()?.url
-                let sparse = try await store.backupRepositories().filter { !$0.schedule.exclude.isEmpty }.map(\.name)
                 try await store.leaveBucket()
                 var (used, since) = ([UInt64?](), ContinuousClock.now)
                 while let status = try await store.bucketStatus() {
@@ -171,18 +170,31 @@ struct BucketCommand: AsyncParsableCommand {
                     }
                     try await Task.sleep(for: .milliseconds(250))
                 }
-                return (url ?? "", sparse)
+                return url ?? ""
             }
-            for name in sparse {
-                StandardError.text(
-                    "WARNING: The backups in '\(name)' leave models out, and no bucket takes new ones now. To save all "
-                        + "models, type: holdfast backup schedule set --repository \(name) --exclude ''")
-            }
+            await warnOfBackups()
             if global.json { return StandardOutput.json(["url": url]) }
             Report.print([
                 "Every node has all models on its disk, and --cache-bytes no longer counts.",
                 "The objects are still in \(url). Delete them unless another cluster or a backup without models needs them.",
             ])
+        }
+
+        /// It has a client of its own, because a question about backups leads a standby's client to the primary.
+        private func warnOfBackups() async {
+            do {
+                let repositories = try await global.withStore { store in
+                    try await (store.status().siteRole ?? .primary) == .primary ? store.backupRepositories() : []
+                }
+                for name in repositories.filter({ !$0.schedule.exclude.isEmpty }).map(\.name) {
+                    StandardError.text(
+                        "WARNING: The backups in '\(name)' leave models out, and no bucket takes new ones now. To save "
+                            + "all models, type: holdfast backup schedule set --repository \(name) --exclude ''")
+                }
+            } catch {
+                StandardError.text(
+                    "WARNING: Check that your backups leave no models out: holdfast backup schedule show")
+            }
         }
     }
 
