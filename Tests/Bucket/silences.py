@@ -131,3 +131,17 @@ def a_paused_standby_does_not_count_what_the_primary_has_deleted(world):
     standby("site", "pause")
     primary.delete("m@1")
     same(at_primary(), "unknown", "the other site is")
+
+
+@test
+def the_primary_does_not_count_an_undeleted_version_that_the_standby_has_lost(world):
+    """The standby still has it as deleted."""
+    primary, standby = world.site(), world.site()
+    follow(standby, primary)
+    primary.publish("m@1")
+    primary("model", "delete", "m@1")
+    await_standby(primary, standby)
+    standby("site", "pause")
+    drop_cache(standby, standby.nodes[0])
+    primary("model", "undelete", "m@1")
+    seldom("the primary knew of the loss", lambda: places(primary, "m@1")["site"][0] == "lacking")

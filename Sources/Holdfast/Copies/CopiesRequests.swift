@@ -40,7 +40,7 @@ enum CopiesRequests {
                         beside: asked.members, at: isFull ? 0 : asked.index, by: .now() + .milliseconds(250)))
             },
             .task(site) { (asked, call) async throws(HoldfastError) in
-                var report = try await call.parts.whereabouts(asksOtherSite: false).report
+                var report = try await call.parts.whereabouts(isForOtherSite: true).report
                 try await call.parts.requireHistory(of: asked.position)
                 report.position = call.parts.position
                 report.through = min(report.through, try await call.parts.undeletedThrough(since: asked.position))
@@ -75,11 +75,13 @@ struct CopiesQuestion: Codable, Sendable {
 
 extension NodeParts {
     /// Where one version is, or all that are listed. It reads one row for each version, and none for a chunk.
-    func whereabouts(of one: CopiesQuestion? = nil, asksOtherSite: Bool = true) async throws(HoldfastError)
+    ///
+    /// - Parameter isForOtherSite: does not ask that site, and adds the versions that it may have undeleted.
+    func whereabouts(of one: CopiesQuestion? = nil, isForOtherSite: Bool = false) async throws(HoldfastError)
         -> Whereabouts
     {
         let now = state.now
-        let (members, peer) = (now.members.everyone, asksOtherSite ? now.site.peer : nil)
+        let (members, peer) = (now.members.everyone, isForOtherSite ? nil : now.site.peer)
         // A short command has not looked yet.
         if members.count == 1 { try await backups.refresh() }
         async let others = copies(at: members.filter { $0 != identity.node })
@@ -94,7 +96,8 @@ extension NodeParts {
                             .filter { $0.fetched?.isPartial != true }
                     }
                 var found = Whereabouts(
-                    versions: all.filter { !$0.record.isDeleted }, members: members, nodes: [:],
+                    versions: all.filter { !$0.record.isDeleted || isForOtherSite && $0.record.state == .deleted },
+                    members: members, nodes: [:],
                     bucket: try BucketRecord.read(from: rows))
                 for record in found.versions.map(\.record)
                 where try found.bucket?.hasWhole(record.upload, number: record.uploadNumber, in: rows) == true {
