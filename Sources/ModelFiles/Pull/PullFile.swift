@@ -31,6 +31,8 @@ final class PullFile: Sendable {
         }
         self.file = try staging.file(name, flags: O_RDWR | O_CREAT)
         let status = try self.file.status()
+        // Another pull has removed the file just after it was opened.
+        guard status.st_nlink > 0 else { throw Staging.disturbed(staging.path) }
         guard DirectoryHandle.isFile(status), status.st_nlink == 1 else { throw StandingFile.inTheWay(self.file.path) }
         isResumed = status.st_size > 0
         // `holds` reads a resumed file through the page cache, while other chunks are written.
