@@ -2,7 +2,7 @@
 
 from conditions import condition
 from doubles import fresh, wake
-from homes import QUICK, Home
+from homes import QUICK, Home, runs_out
 from sites import follow
 from weights import await_standby
 from world import same, test
@@ -29,15 +29,16 @@ def fail_over(old, new):
 
 @test
 def an_import_skips_a_dropped_orphan(world):
-    """The drop fails while the bucket takes no record, and while it gives none."""
+    """The drop fails while the bucket takes no record, and while the record is damaged."""
     old, new, home = parted(world)
     home.store(old, "undone@1")
-    faults = {"PUT": "denied"}
-    home.liar.hook = lambda request: faults.get(request.method) if "versions/" in (request.name or "") else None
+    home.liar.hook = lambda request: "denied" if request.method == "PUT" and "versions/" in request.name else None
     fail_over(old, new)
     old("site", "orphans", "drop", "--through", 10**15, status="failure", says="denies access")
-    faults["GET"] = "hang-up"
-    old("site", "orphans", "drop", "--through", 10**15, status="failure", says="may be the record of an orphan")
+    records = {name: data for name, data in list(home.liar.objects.items()) if "versions/" in name}
+    home.liar.change(dict.fromkeys(records, b"damaged"))
+    runs_out(old, "site", "orphans", "drop", "--through", 10**15, status="failure", says="record of an orphan")
+    home.liar.change(records)
     home.liar.hook = None
     old("site", "orphans", "drop", "--through", 10**15)
     old.nodes[0].kill()
