@@ -10,7 +10,7 @@ package import ReplicaCore
 /// owners/ERA.RANDOM.PROGRESS.SEAL       empty: a BucketClaim
 /// ```
 package struct ChunkBucket: Sendable {
-    /// How many other objects a reader tries after the server has denied one.
+    /// If the server denies an object, a reader tries up to this many other objects.
     private static let witnessCount = 3
 
     package let vault: Vault
@@ -136,7 +136,7 @@ package struct ChunkBucket: Sendable {
             }
         }
         var others: [StoredObject] = []
-        // If the part has too few objects, the bucket is small enough to list whole.
+        // If this prefix has too few other objects, the bucket is small, so a listing of all chunks is cheap.
         // If a listing fails, the caller reports the denial.
         for prefix in [String(name.prefix("chunks/".count + 16)), "chunks/"] where others.count < Self.witnessCount {
             guard let listed = try? await server.list(prefix) else { return false }

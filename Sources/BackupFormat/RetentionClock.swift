@@ -10,7 +10,7 @@ package struct RetentionClock: Sendable {
 
     package init(_ clocks: ClockReading) { believed = (clocks.timeOfDay / 1_000_000, clocks.uptime / 1_000_000) }
 
-    /// Returns the milliseconds since 1970. Call it often, because it assumes that a jump came just after the last call.
+    /// Returns the milliseconds since 1970. Call it often: it counts the day of a jump from the last right reading.
     package mutating func advance(to clocks: ClockReading) -> UInt64 {
         let new = Self(clocks).believed
         let passed = new.uptime - min(new.uptime, believed.uptime)

@@ -194,7 +194,7 @@ package final class NodeChunks: Sendable {
         return .bitmap(bitmap)
     }
 
-    /// No other member need have a chunk of a sole voter. So that reads each file once before an upload relies
+    /// A sole voter may have the only copy of a chunk. So it reads each file once before an upload relies
     /// on it. A damaged one goes to the quarantine, and the sender sends that chunk.
     private func checkOnlyCopies(of ids: [ChunkID], for upload: ChunkSurvey.Version) async throws(HoldfastError) {
         let damaged = try await keeper.readers.run { [keeper] () throws(HoldfastError) in

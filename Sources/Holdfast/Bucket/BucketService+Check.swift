@@ -28,7 +28,7 @@ extension BucketService {
         do throws(HoldfastError) {
             try await erase(record, into: &check)
         } catch {
-            // A damaged record stops all deleting, but must not hide the other findings.
+            // The leader deletes nothing while a record is damaged. The check still reports its other findings.
             guard error.code == .corrupted else { throw error }
             check.badObjects += 1
             check.findings?.append(

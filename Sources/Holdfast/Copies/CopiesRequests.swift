@@ -130,7 +130,7 @@ extension NodeParts {
             report.hasBucketKey = try await bucket.link.opened(record) != nil
             let end = NIODeadline.now() + ChunkLimits.quickLook * 2
             report.hasTriedBucket = await services.looks.evicted.hasTriedBucket(after: look, by: end)
-            // Before its first look, the node does not know what it needs from the bucket.
+            // Until the node has scanned its cache, it does not know which chunks it needs from the bucket.
             if look.revision == 0, record.objects > 0 { report.hasTriedBucket = false }
             if report.hasTriedBucket, !look.versions.isEmpty { report.hasTriedBucket = await bucket.isCurrent(by: end) }
             report.readsBucket = report.hasBucketKey && services.looks.evicted.areReadable

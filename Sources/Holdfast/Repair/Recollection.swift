@@ -55,7 +55,7 @@ final class Recollection: @unchecked Sendable {
     /// Whether every member that answers has told what it remembers of this node. If this node lacks something, that is recorded on its disk.
     var hasHeardOthers: Bool {
         guard replica.raft.hasHeard(allBut: silent) else { return false }
-        // Consensus asks only for the voters, but a learner remembers as much.
+        // Raft waits only for the voters. A learner also remembers writes, so this waits for all members.
         let answering = Set(replica.raft.confState.members).intersection(peers.linked).subtracting(silent)
         guard answering.allSatisfy(peers.witnesses.hasHeard) else { return false }
         return !replica.raft.withholdsVotes || !directory.repairMarks.isEmpty
