@@ -69,6 +69,7 @@ def a_node_on_an_old_disk_waits_for_a_slow_spare_too(world):
     leader, old, away, image = write_on_two(site)
     # The spare saves what it remembers once a second. The first change may be from before the write.
     memory = spare.directory / "remembered"
+    eventually("the spare had saved what it remembers", memory.exists)
     for _ in range(2):
         before = memory.read_text()
         eventually("the spare knew more", lambda before=before: site.write("more") and memory.read_text() != before)
