@@ -146,3 +146,22 @@ def the_primary_does_not_count_an_undeleted_version_that_the_standby_has_lost(wo
     drop_cache(standby, standby.nodes[0])
     primary("model", "undelete", "m@1")
     seldom("the primary knew of the loss", lambda: places(primary, "m@1")["site"][0] == "lacking")
+
+
+@test
+def a_copy_of_the_standby_does_not_take_over_in_a_switchover(world):
+    """The copy polls the primary too, and sees the same grant."""
+    primary, standby = world.site(), world.site()
+    follow(standby, primary)
+    primary.write("before")
+    await_standby(primary, standby)
+    copy = wake(copied(standby))
+    for turn, (giver, taker) in enumerate([(primary, standby), (standby, primary)] * 3):
+        await_standby(giver, taker)
+        if giver is primary:
+            eventually("the copy followed", lambda: all(
+                copy.json("site", "status")[field] == primary.json("site", "status")[field]
+                for field in ("epoch", "revision")))
+        giver("site", "switchover")
+        same([site.json("site", "status")["role"] for site in (taker, copy)], ["primary", "standby"], "the roles are")
+        taker.write(f"after{turn}")

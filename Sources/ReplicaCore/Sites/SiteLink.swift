@@ -91,7 +91,7 @@ package struct SiteAnswer: Sendable, Hashable {
 ///  standby                                     primary
 ///     │── poll{report: where I stand} ───────────▶│
 ///     │◀── answer{report, entries, grant?} ───────│
-///     │ apply, promote
+///     │ apply; promote, if the primary has called too
 ///  fenced                                      primary of a higher epoch
 ///     │── poll ──────────────────────────────────▶│
 ///     │◀── answer{relation: prefix} ──────────────│
@@ -111,12 +111,21 @@ package enum SiteLink {
             && record.role == .primary && record.seen == record.epoch
     }
 
+    /// Whether the site that polls may have granted its role to this one.
+    static func mayHandOver(_ other: SiteReport, to record: SiteRecord) -> Bool {
+        record.role == .standby && other.role == .fenced && other.site == record.peer?.site && other.seen > record.epoch
+    }
+
     /// What a site says after `cluster recover` has given it a name that the other site does not know.
     package static let recovered =
         "This cluster was recovered, so the other site no longer knows it. Set up a new standby."
 
     /// Why nothing can cross although the other site answers, if so. A pair needs exactly one primary.
-    static func fault(ofPairing role: SiteRecord.Role, with other: SiteRecord.Role) -> String? {
+    static func fault(ofPairing record: SiteRecord, with report: SiteReport) -> String? {
+        let (role, other) = (record.role, report.role)
+        if role == .standby, other == .standby, report.epoch > record.epoch {
+            return "The other site follows a primary with this site's name. So this cluster is a copy, or has old disks."
+        }
         if role == .standby, other != .primary { return "Neither site is the primary. Promote one of them." }
         guard role == .primary, other == .primary else { return nil }
         return

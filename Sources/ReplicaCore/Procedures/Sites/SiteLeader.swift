@@ -3,7 +3,7 @@ internal import Synchronization
 /// The leader's part in a pair of sites: it polls the other one, applies what it ships, and ends what was begun.
 ///
 /// ```
-///  poll ─▶ answer ─▶ SiteLink: fence, follow, acknowledge, promote ──▶ proposals
+///  poll ─▶ answer ─▶ SiteLink: fence, follow, acknowledge, grant ────▶ proposals
 ///                         └─ apply: cut where a version is published
 ///                               ├─ rows alone ────────────────────────▶ proposal
 ///                               └─ stage its chunks, fetch what no member has, gather receipts ─▶ proposal
@@ -235,6 +235,8 @@ package final class SiteLeader<Node: SiteServices>: Sendable {
                     try await apply(shipment, from: peer, polled: sent)
                 }
                 if applied == nil { return .stuck }
+            // See (3) of `SiteSource`. A member of release 0.2.0 would not send the primary's call on to this leader.
+            case .promote where node.state.featureVersion >= FeatureVersion.fifth: continue
             case .acknowledge(let word) where !isDue(word, now): continue
             case .acknowledge, .grant:
                 do throws(Refusal) {
@@ -266,7 +268,7 @@ package final class SiteLeader<Node: SiteServices>: Sendable {
     private func note(_ answer: SitePollAnswer, as view: SiteView, in term: UInt64?, sent: ClockReading) {
         let (now, from) = (node.now, faultTime)
         let isUnknown = answer.answer.otherSite.map { $0 != view.site } ?? false
-        let pairing = SiteLink.fault(ofPairing: view.record.role, with: answer.answer.report.role)
+        let pairing = SiteLink.fault(ofPairing: view.record, with: answer.answer.report)
         let isReplaced = other.withLock { other in
             other.take(answer, as: view, in: term, sent: sent, now: now)
             if isUnknown, view.record.formerSite != nil {

@@ -4,6 +4,7 @@
 /// 1. The position in an answer is one that includes everything which was acknowledged before the poll came: the answer waits for a
 ///    read round. A node that lags, or a leader that was cut off, gives none.
 /// 2. A question changes nothing that this site knows of the other one. Its leader asks the other site itself.
+/// 3. A standby takes over only when the primary calls it. A copy of the standby sees the same grant, but gets no call.
 package struct SiteSource<Node: SiteServices>: Sendable {
     let node: Node
     let settings: SiteSettings
@@ -16,6 +17,7 @@ package struct SiteSource<Node: SiteServices>: Sendable {
     /// Says where this site stands, with as much of its feed as the other one takes. Keeps (1).
     package func answer(to poll: SitePoll, patience: Duration) async throws(Refusal) -> SitePollAnswer {
         try await node.barrier(patience: patience)
+        if SiteLink.mayHandOver(poll.report, to: node.state.site) { try await takeOver() }
         let (view, relation) = try await node.look(at: poll.report.position)
         guard let own = view.report else {
             throw Refusal(.unavailable, "The cluster is still starting. Try again.")
@@ -34,6 +36,18 @@ package struct SiteSource<Node: SiteServices>: Sendable {
             whole.accessNews = try await node.read { rows in try AccessNews(after: has, through: changed, rows: rows) }
         }
         return whole
+    }
+
+    /// Asks the former primary for its grant, and uses it. Keeps (2) and (3).
+    private func takeOver() async throws(Refusal) {
+        guard node.state.featureVersion >= FeatureVersion.fifth else { return }
+        // With this code, the caller goes on to the next node.
+        guard node.leads else { throw Refusal(.unavailable, "Only the standby's leader can take over.") }
+        let view = try await node.view()
+        guard let peer = view.record.peer, let own = view.report else { return }
+        let answer = try await node.poll(peer, as: view).answer
+        let commands = SiteLink.commands(on: answer, relation: .diverged, at: view.record, own: own, primaryEndpoints: [])
+        for case .promote(let grant) in commands { try await node.propose(.promote(grant)) }
     }
 
     /// Answers a node that has the key of a replaced site. It gets no data, whatever name and role it claims.
