@@ -7,8 +7,12 @@ package struct RetentionClock: Sendable {
 
     /// The last reading that it has believed, in milliseconds.
     private var believed: (time: UInt64, uptime: UInt64)
+    private let start: (time: UInt64, uptime: UInt64)
 
-    package init(_ clocks: ClockReading) { believed = (clocks.timeOfDay / 1_000_000, clocks.uptime / 1_000_000) }
+    package init(_ clocks: ClockReading) {
+        start = (clocks.timeOfDay / 1_000_000, clocks.uptime / 1_000_000)
+        believed = start
+    }
 
     /// Returns the milliseconds since 1970. Call it often: it counts the day of a jump from the last right reading.
     package mutating func advance(to clocks: ClockReading) -> UInt64 {
@@ -18,5 +22,15 @@ package struct RetentionClock: Sendable {
         if new.time > expected + Self.jumpMillisecondsMin, passed < Self.lastingMilliseconds { return expected }
         believed = new
         return new.time
+    }
+
+    /// The same, for backups that were made at these times. A jump before the node's start looks like a pause between
+    /// two backups. So on the node's first day, the longest recent pause does not count.
+    package mutating func advance(to clocks: ClockReading, backups times: [UInt64]) -> UInt64 {
+        let now = advance(to: clocks)
+        guard Self(clocks).start.uptime < start.uptime + Self.lastingMilliseconds else { return now }
+        let signs = times.filter { $0 < start.time }.sorted() + [start.time]
+        let pauses = zip(signs, signs.dropFirst()).filter { $1 + Self.lastingMilliseconds > now }.map { $1 - $0 }
+        return now - min(now, pauses.filter { $0 > Self.jumpMillisecondsMin }.max() ?? 0)
     }
 }

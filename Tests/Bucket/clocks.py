@@ -29,7 +29,7 @@ def archived(world, place, revision):
 
 @test
 def a_leap_of_the_clock_removes_no_backup(world):
-    """Two backups of that day follow, so only the kept moments keep the first ones."""
+    """Two backups of that day follow, so only the kept moments keep the first ones. The node also starts with it."""
     site, place, leap = with_clock(world)
     site.publish("m@1")
     site.back_up()
@@ -37,8 +37,11 @@ def a_leap_of_the_clock_removes_no_backup(world):
     site.back_up()
     before = set(world.listed(place))
     leap(20 * 86_400)
-    site.back_up()
-    site.back_up()
+    for _ in range(3):
+        site.back_up()
+        site.back_up()
+        site.nodes[0].kill()
+        wake(site)
     leap(0)
     expect(before <= set(world.listed(place)), "backups of the last minute are gone")
 
