@@ -4,7 +4,8 @@ internal import ReplicaCore
 /// Requests about the bucket. Each site has its own, so its own leader answers.
 enum BucketRequests {
     static let status = Request(
-        "bucket.status", Nothing.self, answers: BucketAnswer.self, for: .cluster(.status), at: .leader)
+        "bucket.status", Nothing.self, answers: BucketAnswer.self, for: .cluster(.status), at: .leader,
+        staysAtSite: true)
     // A bucket gets every model, and its owner deletes there. So these need everything.
     static let set = job("bucket.set", BucketWish.self, answers: BucketSetup.self)
     static let leave = job("bucket.leave", Nothing.self, answers: Nothing.self)
@@ -44,7 +45,7 @@ enum BucketRequests {
     private static func job<Input, Answer>(
         _ name: String, _ input: Input.Type, answers: Answer.Type
     ) -> Request<Job<Input>, JobState<Answer>> {
-        Request(name, Job<Input>.self, answers: JobState<Answer>.self, for: .everything, at: .leader)
+        Request(name, Job<Input>.self, answers: JobState<Answer>.self, for: .everything, at: .leader, staysAtSite: true)
     }
 
     private static func handler<Input, Answer>(

@@ -76,9 +76,20 @@ extension Router {
     /// The site that sent this client on may have become the primary itself meanwhile.
     func answeredAsPrimary(_ target: any RequestTarget) {
         state.withLock { state in
+            state.hasMetPrimary = true
             guard let detour = state.detour else { return }
             state.detour = detour.primary.contains(target.name) ? (detour.asked, detour.primary, true) : nil
         }
+    }
+
+    /// A router to the standby that the caller has named, if this one has gone on to the primary. The caller closes it.
+    func toNamedStandby() -> Router? {
+        let (names, history, makeTarget) = state.withLock { ($0.namedStandby, $0.history, $0.makeTarget) }
+        let endpoints = names.compactMap { Endpoint($0) }
+        guard let makeTarget, !endpoints.isEmpty else { return nil }
+        let targets = endpoints.map { makeTarget($0, history) }
+        let router = Router(targets, learns: false, logger: logger, history: history, makeTarget: makeTarget)
+        return Router(router, actingAs: credential)
     }
 
     /// What is wrong with the primary to which a standby has sent this client, if it has never answered.

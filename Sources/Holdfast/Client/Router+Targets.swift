@@ -120,6 +120,9 @@ extension Router {
             state.targets = targets
             if let standby, let first = targets.firstIndex(where: { $0.name == names[0] }) {
                 (state.preferred, state.uploads, state.leader, state.nonLeaders) = (first, first, nil, nil)
+                if !state.hasMetPrimary, state.namedStandby.isEmpty, state.given.isDisjoint(with: names) {
+                    state.namedStandby = old.map(\.name)
+                }
                 state.detour = (standby, names, state.detour?.isAnswered ?? false)
                 // Sessions do not cross sites.
                 state.sessions = [:]

@@ -46,6 +46,10 @@ final class Router: Sendable {
         var told: Set<String> = []
         /// The last node that sent this client on to the primary, the addresses that it named, and whether one answered.
         var detour: (asked: String, primary: [String], isAnswered: Bool)?
+        /// Whether a node has answered as the primary.
+        var hasMetPrimary = false
+        /// The nodes of the standby, if the caller has named only that site and was sent on to the primary.
+        var namedStandby: [String] = []
         /// The last node that was asked for keys or models without the need to be the primary.
         var staleReader: String?
         var spread = Spread()

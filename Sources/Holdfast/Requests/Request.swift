@@ -19,11 +19,13 @@ struct Request<Input: Codable & Sendable, Answer: Codable & Sendable>: Sendable 
     let isWrite: Bool
     /// Whether, of two sites, only the latest primary may answer it. If the caller asks for less than the newest state, any site may.
     let isOfPrimary: Bool
+    /// Whether it stays at a standby that has sent the caller's other requests on to the primary.
+    let staysAtSite: Bool
 
     init(
         _ name: String, _ input: Input.Type, answers: Answer.Type, for access: Access,
         on accessToInput: (@Sendable (Input) -> Access)? = nil, at route: Router.Route = .any,
-        isWrite: Bool = false, isOfPrimary: Bool = false
+        isWrite: Bool = false, isOfPrimary: Bool = false, staysAtSite: Bool = false
     ) {
         self.name = name
         self.access = access
@@ -31,6 +33,7 @@ struct Request<Input: Codable & Sendable, Answer: Codable & Sendable>: Sendable 
         self.route = route
         self.isWrite = isWrite
         self.isOfPrimary = isOfPrimary
+        self.staysAtSite = staysAtSite
     }
 
     /// The payload of a `call` frame, behind the timeout.
@@ -142,7 +145,9 @@ extension Router {
         deadline: NIODeadline, attempt: TimeAmount = .milliseconds(attemptMilliseconds),
         in history: ClientHistory? = nil
     ) async throws(HoldfastError) -> Answer {
-        let answer = try await send(
+        let standby = request.staysAtSite ? toNamedStandby() : nil
+        defer { standby?.close() }
+        let answer = try await (standby ?? self).send(
             .call, try request.body(input, consistency), to: request.route, deadline: deadline,
             isWrite: request.isWrite,
             attempt: attempt, in: history, needsNewest: request.isOfPrimary && consistency == .linearizable,

@@ -70,7 +70,8 @@ extension Store {
     /// The grace period of a bucket is extended only for the cluster's own repositories.
     func warnOfUnknownRepository() async {
         // The command's work is done, so a token that may not see the bucket only misses this warning.
-        guard (try? await withTimeout(milliseconds: 2_000).bucketStatus()) != nil else { return }
+        // The overview is of the site that has done it, which may be the primary of the site that was named.
+        guard (try? await withTimeout(milliseconds: 5_000).overview().holdings?.copies?.bucket) != nil else { return }
         StandardError.text(
             "WARNING: The cluster does not know this repository. So the bucket keeps no deleted version for the backups "
                 + "there that leave models out. To change that, add the repository with 'holdfast backup init'.")

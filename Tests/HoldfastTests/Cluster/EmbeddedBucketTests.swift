@@ -4,24 +4,35 @@ import Testing
 
 @testable import Holdfast
 
+/// An S3 server on loopback, which also ends with its input.
+private struct BucketServer {
+    let location: BackupLocation
+    private let process = Process()
+
+    init() throws {
+        let output = Pipe()
+        let tests = String(#filePath.dropLast("HoldfastTests/Cluster/EmbeddedBucketTests.swift".count))
+        process.executableURL = URL(filePath: "/usr/bin/env")
+        process.arguments = ["python3", tests + "Backups/liar.py"]
+        (process.standardInput, process.standardOutput) = (Pipe(), output)
+        try process.run()
+        let port = String(decoding: output.fileHandleForReading.availableData.prefix { $0 != 10 }, as: UTF8.self)
+        location = BackupLocation(
+            url: "s3://bucket/p?endpoint=http://127.0.0.1:" + port,
+            key: try String(contentsOfFile: tests + "BackupTests/Golden/key", encoding: .utf8),
+            credentials: .init(accessKey: "liar", secretKey: "liar-secret"))
+    }
+
+    func stop() { process.terminate() }
+}
+
 extension ClusterTests {
     @Suite(.timeLimit(.minutes(3))) struct EmbeddedBuckets {
         @Test func `a member reads evicted chunks whomever it asks first, and gives no version that does not stay`()
             async throws
         {
-            // The server ends with its input.
-            let (server, input, output) = (Process(), Pipe(), Pipe())
-            defer { withExtendedLifetime(input) { server.terminate() } }
-            let tests = String(#filePath.dropLast("HoldfastTests/Cluster/EmbeddedBucketTests.swift".count))
-            server.executableURL = URL(filePath: "/usr/bin/env")
-            server.arguments = ["python3", tests + "Backups/liar.py"]
-            (server.standardInput, server.standardOutput) = (input, output)
-            try server.run()
-            let port = String(decoding: output.fileHandleForReading.availableData.prefix { $0 != 10 }, as: UTF8.self)
-            let location = BackupLocation(
-                url: "s3://bucket/p?endpoint=http://127.0.0.1:" + port,
-                key: try String(contentsOfFile: tests + "BackupTests/Golden/key", encoding: .utf8),
-                credentials: .init(accessKey: "liar", secretKey: "liar-secret"))
+            let server = try BucketServer()
+            defer { server.stop() }
             let limit = 7_000_000
             try await withCluster(configure: { ($0.cacheBytes, $0.bucketDelayMilliseconds) = (limit, 200) }) {
                 cluster in
@@ -29,7 +40,7 @@ extension ClusterTests {
                 try await eventually("the feature version has risen") {
                     try await cluster.statuses().allSatisfy { $0.featureVersion >= 4 }
                 }
-                _ = try await client.setBucket(location)
+                _ = try await client.setBucket(server.location)
                 let files = try cluster.scratch.model("large", seed: 1, tensors: 6, bytes: 2_200_000)
                 _ = try await client.push(files, as: "m")
                 try await eventually("the caches are within their limit") {
@@ -45,6 +56,23 @@ extension ClusterTests {
                 let error = await refusal { for try await _ in store.followLocally(reference) { break } }
                 #expect(error?.code == .resourceExhausted)
             }
+        }
+    }
+}
+
+extension ClusterTests.SiteTests {
+    @Test func `a client of the standby leaves the primary's bucket alone, also after a write`() async throws {
+        let server = try BucketServer()
+        defer { server.stop() }
+        try await withSites { primary, _, here, there in
+            try await eventually("the feature version has risen") {
+                try await primary.statuses().allSatisfy { $0.featureVersion >= 5 }
+            }
+            _ = try await here.setBucket(server.location)
+            try await there.put("sent on", "to the primary")
+            #expect(try await there.bucketStatus() == nil)
+            #expect(await refusal { try await there.leaveBucket() } != nil)
+            #expect(try await here.bucketStatus()?.isLeaving == false)
         }
     }
 }

@@ -106,7 +106,8 @@ public struct BucketCheck: Codable, Sendable, Hashable {
     public var findings: [String]?
 }
 
-// The bucket of this site. Only the status needs no administrator.
+// The bucket of this site. A client of a standby means the standby's, although its writes go to the primary.
+// Only the status needs no administrator.
 extension Store {
     /// How much the bucket holds, how much waits, and how the caches do; nil if the cluster has no bucket.
     public func bucketStatus() async throws(HoldfastError) -> BucketStatus? {
