@@ -188,7 +188,7 @@ def a_slow_object_is_downloaded_once_for_a_receipt(world):
     """It takes longer than a node waits at a time. The publish reads the file's first chunk once more."""
     site, home = with_version(world, {"w.dat": os.urandom(8 * 2**20 + 300_000)})
     names, since = home.largest(2), len(home.liar.requests)
-    home.liar.hook = lambda request: (request.name in names and home.liar.stopped.wait(9)) or None
+    home.liar.hook = lambda request: "hang-up" if request.name in names and home.liar.stopped.wait(9) else None
     site("model", "copy", "m@1", "copy@1", "--timeout", 60)
     counts = [sum(each.name == name and not each.range for each in home.liar.requests[since:]) for name in names]
     same(min(counts), 1, "the downloads of the middle chunk are")
@@ -312,7 +312,8 @@ def a_switchover_needs_a_listing_that_has_succeeded(world):
     def is_refused():
         return "may lack parts of m@1" in primary("site", "switchover", "--timeout", 30, status="failure").text
     seldom("the switchover named the version", is_refused)
-    home.liar.hook = lambda request: (request.prefix == "home/chunks/" and home.liar.stopped.wait(7)) or None
+    home.liar.hook = lambda request: (
+        "hang-up" if request.prefix == "home/chunks/" and home.liar.stopped.wait(7) else None)
     home.liar.change(dict.fromkeys(home.largest(1)))
     switch_for_good(primary, standby)
 

@@ -77,7 +77,7 @@ def a_woken_cluster_trusts_no_listing_before_it_has_found_its_hold(world):
     site.nodes[0].kill()
     home.liar.change(dict.fromkeys([*home.largest(1), *(name for name in home.liar.objects if "holds/" in name)]))
     may_end = threading.Event()
-    home.liar.hook = lambda request: (request.prefix == "home/holds/" and not may_end.wait(50)) or None
+    home.liar.hook = lambda request: "hang-up" if request.prefix == "home/holds/" and not may_end.wait(50) else None
     site.start(site.nodes[0])
     site("cluster", "status", "--wait", "complete", "--timeout", 3, status=69)
     expect("Everything works" not in site("status", status=None).text, "the status trusts the old listing")
