@@ -126,7 +126,8 @@ import Testing
     @Test func `a jump before the start counts only after a day, also if the node starts again`() {
         var clock = RetentionClock(clocks(uptime: 0, time: 120 * day))
         let backups = [10 * day, 100 * day, 120 * day + 500]
-        #expect(clock.advance(to: clocks(uptime: 1_000, time: 120 * day + 1_000), backups: backups) == 100 * day + 1_000)
+        #expect(
+            clock.advance(to: clocks(uptime: 1_000, time: 120 * day + 1_000), backups: backups) == 100 * day + 1_000)
         #expect(clock.advance(to: clocks(uptime: day, time: 121 * day), backups: backups) == 121 * day)
         let restart = clocks(uptime: 0, time: 120 * day + 2_000)
         clock = RetentionClock(restart)

@@ -124,7 +124,8 @@ package enum SiteLink {
     static func fault(ofPairing record: SiteRecord, with report: SiteReport) -> String? {
         let (role, other) = (record.role, report.role)
         if role == .standby, other == .standby, report.epoch > record.epoch {
-            return "The other site follows a primary with this site's name. So this cluster is a copy, or has old disks."
+            return
+                "The other site follows a primary with this site's name. So this cluster is a copy, or has old disks."
         }
         if role == .standby, other != .primary { return "Neither site is the primary. Promote one of them." }
         guard role == .primary, other == .primary else { return nil }

@@ -46,7 +46,8 @@ package struct SiteSource<Node: SiteServices>: Sendable {
         let view = try await node.view()
         guard let peer = view.record.peer, let own = view.report else { return }
         let answer = try await node.poll(peer, as: view).answer
-        let commands = SiteLink.commands(on: answer, relation: .diverged, at: view.record, own: own, primaryEndpoints: [])
+        let commands = SiteLink.commands(
+            on: answer, relation: .diverged, at: view.record, own: own, primaryEndpoints: [])
         for case .promote(let grant) in commands { try await node.propose(.promote(grant)) }
     }
 
