@@ -82,6 +82,31 @@ def a_node_on_an_old_disk_waits_for_a_slow_spare_too(world):
 
 
 @test
+def a_node_on_an_old_disk_follows_no_deposed_leader(world):
+    """The leader was paused, and the only member that knows its successor is slow."""
+    site = world.site(3, settings={"electionMilliseconds": 2000})
+    site.write("k", "first")
+    site("cluster", "status", "--wait", "complete")
+    leader = site.nodes[site.status()["leader"] - 1]
+    old, witness = (node for node in site.nodes if node is not leader)
+    with contextlib.ExitStack() as slow:
+        with stalled(leader):
+            # A new connection gets no answer, so no waiting message tells the leader of the new term.
+            old.kill()
+            witness.kill()
+            site.start(witness)
+            image = shutil.copytree(old.directory, world.path("image"), ignore=UNNEEDED)
+            site.start(old)
+            site("key", "put", "k", "acknowledged", "--timeout", 60, HOLDFAST_ENDPOINT=witness.endpoint)
+            old.kill()
+            old.directory = image
+            slow.enter_context(stalled(witness))
+            site.start(old)
+        site("key", "put", "later", "x", "--timeout", 1, status="failure", HOLDFAST_ENDPOINT=leader.endpoint)
+    same(site("key", "get", "k", "--timeout", 60).text, "acknowledged", "the value is")
+
+
+@test
 def a_stalled_standby_hides_no_loss(world):
     """The link has not noticed the stall yet."""
     primary, standby = world.site(), world.site(settings=QUICK)

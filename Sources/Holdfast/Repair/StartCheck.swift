@@ -8,7 +8,7 @@ internal import ReplicaCore
 /// ```
 ///   started ── every member that answers has told what it remembers ──▶ ready ── a quorum has the same history ──▶ may be complete
 /// ```
-/// The node takes part in no election before it is ready. Nothing else waits for the check.
+/// Before it is ready, the node takes part in no election and follows no leader. Nothing else waits for the check.
 struct StartCheck: Sendable {
     let node: NodeID
     let state: MemberState

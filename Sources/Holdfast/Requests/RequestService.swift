@@ -56,6 +56,10 @@ final class RequestService: @unchecked Sendable {
                 metadata: ["kind": "\(message.kind)", "from": "\(message.from)", "connection-of": "\(node)"])
             return
         }
+        // An old disk may have forgotten that this leader was deposed, and a slow member may remember it.
+        let isOfLeader =
+            message.kind == .appendEntries || message.kind == .heartbeat || message.kind == .installSnapshot
+        if isOfLeader, state.now.standing == .started { return }
         replica.take(.message(message))
     }
 
