@@ -5,7 +5,7 @@ import shutil
 import signal
 
 from conditions import seldom
-from doubles import copied, wake
+from doubles import copied, new_repository, wake
 from histories import UNNEEDED
 from homes import QUICK, Home, drop_cache, stored
 from node import Node
@@ -190,3 +190,32 @@ def a_copy_of_the_standby_does_not_take_over_in_a_switchover(world):
         giver("site", "switchover")
         same([site.json("site", "status")["role"] for site in (taker, copy)], ["primary", "standby"], "the roles are")
         taker.write(f"after{turn}")
+
+
+@test
+def a_copy_of_an_idle_primary_does_not_count_the_standby(world):
+    """The standby answers the copy, but never polls it."""
+    primary, standby = world.site(), world.site()
+    follow(standby, primary)
+    primary.publish("shared@1")
+    await_standby(primary, standby)
+    copy = wake(copied(primary))
+    eventually("the copy had found out", lambda: "may be a copy" in (copy.condition("link-broken") or ""))
+
+
+@test
+def a_former_primary_does_not_count_its_old_backups(world):
+    """The new primary may forget them."""
+    old, new = world.site(), world.site()
+    follow(new, old)
+    old.publish("m@1")
+    new_repository(old, "main")
+    old.back_up()
+
+    def in_backup():
+        copies = old.json("model", "show", "m@1", "--stale")["copies"]["places"]
+        return next(each["state"] for each in copies if each["kind"] == "backup")
+    eventually("the backup counted", lambda: in_backup() == "whole")
+    await_standby(old, new)
+    old("site", "switchover")
+    eventually("the backup did not count", lambda: in_backup() == "unknown")

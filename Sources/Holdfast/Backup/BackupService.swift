@@ -144,10 +144,12 @@ final class BackupService: Sendable {
         var new: [String: Entry] = [:]
         for (name, settings, noted) in stored {
             let note = noted.flatMap { try? Vault.decode(RepositoryNote.self, from: ByteBuffer(bytes: $0)) }
-            let isCurrent = note?.id == settings.id && note?.timeline.owner == timeline?.owner
+            // A former primary does not hear what becomes of its backups.
+            let isCurrent =
+                node.state.site.acknowledges && note?.id == settings.id && note?.timeline.owner == timeline?.owner
             var entry = Entry(settings: settings, standing: (isCurrent ? note?.standing : nil) ?? .init())
             // The other site may have forgotten that backup meanwhile, with every right.
-            if note?.timeline != timeline { entry.standing.newest = nil }
+            if note?.timeline != timeline { (entry.standing.newest, entry.standing.holdings) = (nil, nil) }
             if let known = old[name], known.settings.secrets == settings.secrets {
                 (entry.keeper, entry.askedAt) = (known.keeper, known.askedAt)
             }

@@ -84,7 +84,6 @@ extension NodeParts {
         let (members, peer) = (now.members.everyone, isForOtherSite ? nil : now.site.peer)
         // A short command has not looked yet.
         if members.count == 1 { try await backups.refresh() }
-        async let others = copies(at: members.filter { $0 != identity.node })
         async let otherSite = copies(at: peer)
         var found = try await services.answering { () throws(Refusal) in
             try await services.read { rows in
@@ -106,6 +105,8 @@ extension NodeParts {
                 return found
             }
         }
+        // After the rows, so that the leader has applied every version in them.
+        async let others = copies(at: members.filter { $0 != identity.node })
         let own = try await ownCopies()
         found.nodes = await others
         found.nodes[identity.node] = own
@@ -135,6 +136,7 @@ extension NodeParts {
             if report.hasTriedBucket, !look.versions.isEmpty { report.hasTriedBucket = await bucket.isCurrent(by: end) }
             report.readsBucket = report.hasBucketKey && services.looks.evicted.areReadable
         }
+        report.applied = state.now.applied.revision
         return report
     }
 

@@ -19,6 +19,8 @@ struct CopiesReport: Codable, Sendable {
     var hasTriedBucket = true
     /// False for a quarantined node.
     var serves = true
+    /// Of a node: the last revision that it has applied. It serves no later version.
+    var applied: UInt64?
     /// Of a site: the end of its history, or why it has given no report that counts.
     var position: Position?
     var failure: String?
@@ -31,7 +33,8 @@ struct CopiesReport: Codable, Sendable {
 
     func mayServe(_ version: StoredVersion) -> Bool {
         let state = state(of: version)
-        return serves && state != .lacking && (state != .evicted || readsBucket)
+        return serves && version.publishedRevision <= applied ?? .max && state != .lacking
+            && (state != .evicted || readsBucket)
     }
 }
 
@@ -104,8 +107,13 @@ struct Whereabouts: Sendable {
     var report: CopiesReport {
         let needsBucket = nodes.values.allSatisfy { !$0.evicted.isEmpty }
         let times = nodes.values.map(\.lookedMilliseconds) + (needsBucket ? [bucket?.listedAt ?? 0] : [])
+        // A node that has not looked yet may serve a version, but that does not make the version whole.
+        let unseen = versions.filter { version in
+            isAvailable(version) && !nodes.values.contains { $0.mayServe(version) && $0.state(of: version) != .unknown }
+        }
+        let seen = unseen.map { max($0.publishedRevision, 1) - 1 }.reduce(nodes.values.map(\.through).max() ?? 0, min)
         return CopiesReport(
-            through: needsBucket && !isVerified ? 0 : nodes.values.map(\.through).max() ?? 0,
+            through: needsBucket && !isVerified ? 0 : seen,
             lookedMilliseconds: times.min() ?? 0,
             lacking: Set(versions.filter { !isAvailable($0) }.map(\.record.uploadNumber)))
     }

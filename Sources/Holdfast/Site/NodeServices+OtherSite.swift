@@ -62,7 +62,11 @@ extension NodeServices {
     func trouble(at peer: SitePeer) async throws(ReplicaCore.Refusal) -> StandbyTrouble {
         let said = try await ask(peer, LinkRequests.trouble, Nothing())
         func short(_ text: String) -> String { String(decoding: text.utf8.prefix(1_024), as: UTF8.self) }
-        return StandbyTrouble(fault: short(said.fault), obstacle: short(said.obstacle), traffic: said.traffic)
+        var fault = said.fault
+        if fault.isEmpty, let polled = said.primary, Set(polled).isDisjoint(with: endpoints) {
+            fault = "The standby follows \(polled.joined(separator: ", ")), so this cluster may be a copy of that one."
+        }
+        return StandbyTrouble(fault: short(fault), obstacle: short(said.obstacle), traffic: said.traffic)
     }
 
     private func ask<Input, Answer>(

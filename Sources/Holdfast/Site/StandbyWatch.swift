@@ -9,13 +9,15 @@ struct StandbyTrouble: Codable, Sendable, Equatable {
     var obstacle = ""
     /// It is no trouble, but comes with the same answer.
     var traffic: SiteStatus.Traffic?
+    /// The addresses that it polls.
+    var primary: [String]?
 }
 
 extension StandbyTrouble {
     /// What a standby with this status tells its primary.
     init(_ status: SiteStatus) {
         guard status.role == .standby else { return }
-        traffic = status.traffic
+        (traffic, primary) = (status.traffic, status.peer)
         obstacle = status.link == .diverged ? "It needs a rejoin, because it has other revisions." : status.obstacle
         guard status.link == .unreachable else { return }
         fault =
