@@ -23,7 +23,11 @@ extension BucketService {
         guard record.isOwn, node.state.featureVersion >= FeatureVersion.fifth else {
             let why = record.isOwn ? "not every node is upgraded yet" : "this cluster only reads the bucket"
             check.findings?.append("Nothing is erased, because \(why).")
+            if !record.isOwn, try await link.opened(record) != nil { try await checkRecords(record, into: &check) }
             return check
+        }
+        if let reason = await lagBehindPrimary() {
+            check.findings?.append("WARNING: What the primary has deleted lately is NOT erased here. \(reason)")
         }
         do throws(HoldfastError) {
             try await erase(record, into: &check)
@@ -49,6 +53,37 @@ extension BucketService {
             check.findings?.append("WARNING: The leader's last attempt to store chunks has failed. \(trouble)")
         }
         return check
+    }
+
+    private func checkRecords(_ record: BucketRecord, into check: inout BucketCheck) async throws(HoldfastError) {
+        let found = try await node.answering { () throws(ReplicaCore.Refusal) in
+            try await keeper.unrecordedVersions(record)
+        }
+        check.badObjects += UInt64(found.count(where: \.isDamaged))
+        check.findings? += found.map {
+            "WARNING: The record of \($0.name) is \($0.isDamaged ? "damaged" : "missing"), so an import cannot bring it back. "
+                + "Only the bucket's owner writes records."
+        }
+    }
+
+    /// Waits a moment for the primary's present revision. Returns why this site may lack a deletion, if so.
+    private func lagBehindPrimary() async -> String? {
+        let site = node.state.site
+        guard !site.acknowledges, let peer = site.peer else { return nil }
+        let advice = " See: holdfast site status"
+        do throws(ReplicaCore.Refusal) {
+            let answer = try await node.poll(peer, as: try await node.view()).answer
+            guard SiteLink.bounds(answer, at: site) else { return "This site does not follow the primary." + advice }
+            let end = NIODeadline.now() + SiteService.levelTime
+            while node.state.applied.revision < answer.report.position.revision {
+                guard .now() < end, await node.sleeps(.milliseconds(20)) else {
+                    return "This site is behind the primary." + advice
+                }
+            }
+            return nil
+        } catch {
+            return "The primary cannot be asked. \(error.message)"
+        }
     }
 
     private func findBadObjects(_ record: BucketRecord, readsAll: Bool) async throws(HoldfastError) -> BucketCheck {

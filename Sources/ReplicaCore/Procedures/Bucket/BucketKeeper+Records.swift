@@ -92,6 +92,28 @@ extension BucketKeeper {
         return repaired
     }
 
+    /// The listed versions whose chunks the bucket has, but no sound record. Only the owner can write one.
+    package func unrecordedVersions(_ record: BucketRecord) async throws(Refusal) -> [(name: String, isDamaged: Bool)] {
+        let listed = try await versions(record).all.filter { !$0.record.isDeleted }
+        let stored = try await read(record) { now, rows in
+            try listed.filter { try now.hasWhole($0.record.upload, number: $0.record.uploadNumber, in: rows) }
+        }
+        guard !stored.isEmpty else { return [] }
+        let bucket = try await host.open(record)
+        let records = try await bucket.records()
+        let (found, failure) = await stored.gather(window: settings.window) {
+            version throws(Refusal) -> (name: String, isDamaged: Bool)? in
+            guard let entry = records[bucket.key(of: version)]?.last else { return (version.fullName, false) }
+            // The owner may only have replaced it since the listing.
+            guard try await bucket.soundRecord(entry) == nil,
+                try await bucket.records(of: entry.key)[entry.key]?.last == entry
+            else { return nil }
+            return (version.fullName, true)
+        }
+        if let failure { throw failure }
+        return found.sorted { $0.name < $1.name }
+    }
+
     /// Call it before orphans are dropped. After that, nothing tells their versions from those of another cluster.
     package func recordUndone(_ record: BucketRecord) async throws(Refusal) {
         guard hasMarks, record.takesChunks, try await !undoneUploads(record).isEmpty else { return }

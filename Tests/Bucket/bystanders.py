@@ -1,0 +1,43 @@
+"""A check at a cluster that cannot write the records, or does not decide the deletions."""
+
+from doubles import fresh, owner_of
+from homes import QUICK, Home, stored
+from sites import follow
+from weights import await_standby
+from whereabouts import places
+from world import eventually, same, test
+
+
+@test
+def a_check_at_a_reader_reads_the_records(world):
+    """An import needs them."""
+    site, home, _ = owner_of(world, "m@1", settings=QUICK)
+    site.nodes[0].kill()
+    reader = fresh(world, QUICK)
+    reader("bucket", "import", home.url, "--key", home.key)
+    eventually("the bucket counted", lambda: places(reader, "m@1")["bucket"][0] == "whole")
+    reader("bucket", "check", says="Nothing is wrong")
+    records = [name for name in list(home.liar.objects) if "versions/" in name]
+    home.liar.change(dict.fromkeys(records, b"damaged"))
+    reader("bucket", "check", status=1, says="The record of m@1 is damaged")
+    home.liar.change(dict.fromkeys(records))
+    reader("bucket", "check", says="The record of m@1 is missing")
+
+
+@test
+def a_check_at_a_standby_that_lacks_a_deletion_warns(world):
+    """Only the standby has a bucket."""
+    primary, standby = world.site(), world.site(settings=QUICK)
+    home = Home(standby)
+    follow(standby, primary)
+    primary.publish("m@1")
+    await_standby(primary, standby)
+    stored(standby)
+    standby("site", "pause")
+    primary.delete("m@1")
+    standby("bucket", "check", says="NOT erased here. This site is behind")
+    standby("site", "resume")
+    eventually("it was erased", lambda: "m@1 is erased" in standby("bucket", "check").text)
+    same(home.names, [], "the objects are")
+    primary.nodes[0].kill()
+    standby("bucket", "check", says="NOT erased here. The primary cannot be asked")

@@ -1,0 +1,1 @@
+"""Old versions that come back take nothing away."""
