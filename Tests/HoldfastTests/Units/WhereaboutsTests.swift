@@ -19,4 +19,15 @@ import Testing
         let found = reports.map { Whereabouts(versions: [version], members: [1], nodes: [1: $0]).copies(of: version) }
         #expect(found.map(\.isOnDisk) == [false, false, false, false, true])
     }
+
+    @Test func `a member that is behind or has not looked makes no version whole`() {
+        let states = [
+            CopiesReport(through: 4, applied: 4), CopiesReport(through: 4, applied: 5), CopiesReport(through: 5),
+        ].map {
+            Whereabouts(
+                versions: [version], members: [1, 2], nodes: [1: CopiesReport(through: 5, lacking: [7]), 2: $0]
+            ).report.state(of: version)
+        }
+        #expect(states == [.lacking, .unknown, .whole])
+    }
 }
