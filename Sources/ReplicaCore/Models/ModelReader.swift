@@ -193,10 +193,13 @@ package enum ModelReader {
             }
             return true
         }
-        return kept
-            + (try list(at: ReadPoint(state), rows: rows))
-            .filter { $0.isKept(at: ReadPoint(state)) }
-            .map { ($0.record, $0.publishedRevision) }.sorted { $0.revision < $1.revision }
+        let listed = try list(at: ReadPoint(state), rows: rows).filter { $0.isKept(at: ReadPoint(state)) }
+        if !kept.isEmpty {
+            // The version of an orphaned undelete may still be listed.
+            let numbers = Set(listed.map(\.record.uploadNumber))
+            kept.removeAll { $0.record.state == .undeleted && numbers.contains($0.record.uploadNumber) }
+        }
+        return kept + listed.map { ($0.record, $0.publishedRevision) }.sorted { $0.revision < $1.revision }
     }
 
     /// Through this revision, a member must be complete to have everything that is kept. 0 for none.

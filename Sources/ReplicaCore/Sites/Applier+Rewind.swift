@@ -79,13 +79,16 @@ extension Applier {
         touched.insert(versions)
     }
 
-    /// The rows of a version that is no longer published stay pinned by its orphan: a replay finds every chunk.
+    /// The rows of a version that is no longer published or undeleted stay pinned by its orphan: a replay finds every chunk.
     private mutating func unpublish(_ key: Bytes, _ value: Bytes, _ group: inout ApplyGroup) {
         guard ModelName.decode(key) != nil else { return }
         do throws(DecodeError) {
             let record = try ModelRecord(decoding: value)
-            guard record.state == .published else { return }
-            group.overlay.delete(RowKey.upload(record.upload))
+            if record.state == .published {
+                group.overlay.delete(RowKey.upload(record.upload))
+            } else if record.state != .undeleted || featureVersion < FeatureVersion.fifth {
+                return
+            }
             group.overlay.put(RowKey.orphanPin(record.upload, number: record.uploadNumber), Array(value))
         } catch {
             return  // Not a version that anybody could have read.
@@ -133,17 +136,26 @@ extension Applier {
     mutating func dropOrphans(through rewind: UInt64, _ group: inout ApplyGroup) throws(RowError) -> Outcome {
         group.overlay.settle()
         var rows: [[UInt8]] = []
-        var pins: [[UInt8]] = []
+        var versions: [ModelRecord] = []
         try group.overlay.forEach(
             from: RowKey.orphan(rewind: 0, revision: 0), below: RowKey.orphan(rewind: rewind + 1, revision: 0)
         ) { key, value throws(RowError) in
             rows.append(Array(key))
             do throws(DecodeError) {
-                pins += try Orphan(decoding: Array(value)).pins
+                versions += try Orphan(decoding: Array(value)).versions
             } catch {
                 throw .corrupted("an orphan", error)
             }
             return UInt64(rows.count) < Limits.rewindRevisionsMax
+        }
+        var pins: [[UInt8]] = []
+        for version in versions {
+            let pin = RowKey.orphanPin(version.upload, number: version.uploadNumber)
+            // If the publish was undone too, the pin belongs to that orphan.
+            let pinned = version.state == .published ? version : try group.overlay.value(ModelRecord.self, at: pin)
+            if pinned?.state == version.state {
+                pins.append(pin)
+            }
         }
         for row in rows + pins { group.overlay.delete(row) }
         if !pins.isEmpty { group.output.compacted = state.compactRevision }

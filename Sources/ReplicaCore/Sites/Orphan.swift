@@ -19,18 +19,15 @@ package struct Orphan: Sendable, Hashable {
         get throws(DecodeError) { try entry.decoded().effects.leap ?? max(revision, 1) - 1 }
     }
 
-    /// The rows that keep the chunks of the versions which it published.
-    var pins: [[UInt8]] {
+    /// The versions that it published or undeleted. It keeps their chunks.
+    var versions: [ModelRecord] {
         get throws(DecodeError) {
-            var pins: [[UInt8]] = []
+            var records: [ModelRecord] = []
             for case .put(.system, let key, let value, _) in try entry.decoded().effects
             where ModelName.decode(key) != nil {
-                let record = try ModelRecord(decoding: value)
-                if record.state == .published {
-                    pins.append(RowKey.orphanPin(record.upload, number: record.uploadNumber))
-                }
+                records.append(try ModelRecord(decoding: value))
             }
-            return pins
+            return records.filter { !$0.isDeleted }
         }
     }
 
