@@ -53,6 +53,7 @@ extension Store {
 
     /// Deletes the versions that were published before `newest`, as `deleteModel` does, so that `count` versions are left
     /// up to and including it. Versions that an alias names stay as well, and so does the one that `latest` names.
+    /// An old version that has come back displaces no version with a later time or a higher number.
     ///
     /// - Returns: nil if there was nothing to delete.
     @discardableResult
@@ -71,8 +72,18 @@ extension Store {
         guard count > 0 else { throw HoldfastError(.invalidArgument, "Keep 1 version or more.") }
         let all = try await models(named: newest.name)
         let latest = all.latest?.version
-        let old = all.filter { $0.revision <= newest.revision }.sorted { $0.revision < $1.revision }.dropLast(count)
-            .filter { $0.aliases.isEmpty && $0.version != latest }
+        let earlier = all.filter { $0.revision <= newest.revision }.sorted { $0.revision < $1.revision }
+        // An import, a replay and an extraction give old versions new revisions. Their times or numbers show their age.
+        var kept = Array(earlier.sorted { $0.publishedMilliseconds < $1.publishedMilliseconds }.suffix(count))
+        let shape = newest.version.filter { !$0.isNumber }
+        let series = earlier.filter { $0.version.filter { !$0.isNumber } == shape }
+            .sorted { ModelName.precedes($0.version, $1.version) }
+        let places = earlier.suffix(count).count { $0.version.filter { !$0.isNumber } == shape }
+        if series.last?.version == newest.version { kept += series.suffix(places) }
+        let spared = Set(kept.map(\.version))
+        let old = earlier.dropLast(count).filter {
+            $0.aliases.isEmpty && $0.version != latest && !spared.contains($0.version)
+        }
         return old.isEmpty ? nil : try await delete(old, of: newest.name, now: now, force: false)
     }
 
