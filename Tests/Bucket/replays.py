@@ -1,1 +1,107 @@
 """Old versions that come back take nothing away."""
+
+import json
+import os
+
+from doubles import attached, names_only, owner_of, restored
+from homes import QUICK, cached
+from orphans import fail_over, parted
+from sites import follow
+from weights import await_standby
+from world import eventually, expect, files_in, same, test
+
+
+def push(site, name, *options, files=("w.bin",)):
+    directory = site.path("model")
+    for file in files:
+        (directory / file).parent.mkdir(parents=True, exist_ok=True)
+        (directory / file).write_bytes(os.urandom(5000))
+    done = site("model", "push", name, directory, *options, "--json")
+    return f"{name}@" + json.loads(done.output.splitlines()[-1])["version"]
+
+
+def replay(old, *options): return old.json("site", "orphans", "replay", "--if-unchanged", *options)
+
+
+def rescued(old):
+    directory = old.path("rescued")
+    replay(old, "--save-skipped", directory)
+    return [files_in(each) for each in directory.iterdir()]
+
+
+def keeps_the_newest(site, newest):
+    for _ in range(3):
+        newest.append(push(site, "m", "--keep", 3, "--now"))
+        expect(set(newest[-3:]) <= set(site.versions()), f"of {newest}, only {list(site.versions())} are left")
+    same([each for each in site.versions() if each != "base@1"], newest[-3:], "in the end, the versions are")
+
+
+@test
+def keep_spares_the_newest_after_an_import(world):
+    """Only their times show that the imported versions are old."""
+    site, home, _ = owner_of(world, "m@1", settings=QUICK)
+    place, state = names_only(site), site.state
+    for version in ("m@0-a", "m@0-b"):
+        home.store(site, version)
+    site.nodes[0].kill()
+    new = attached(restored(world, place, state, settings=QUICK), home)
+    new("bucket", "take-over")
+    newest = [push(new, "m"), push(new, "m")]
+    new("bucket", "import", home.url, "m@0-a", "m@0-b", "--key", home.key)
+    keeps_the_newest(new, newest)
+
+
+@test
+def keep_spares_the_newest_after_a_replay(world):
+    """Only their numbers show that the replayed versions are old."""
+    old, new, _ = parted(world)
+    for number in (8, 9, 10, 11):
+        old.publish(f"m@{number}")
+    fail_over(old, new)
+    newest = [push(new, "m"), push(new, "m")]
+    replay(old)
+    keeps_the_newest(new, newest)
+
+
+@test
+def a_replay_keeps_every_file(world):
+    """A push leaves some names out, unless it is told otherwise."""
+    old, new, _ = parted(world)
+    version = push(old, "m", "--include", "*", "--include", ".dvc", files=("w.bin", "data/.dvc/config"))
+    before = old.pull(version)
+    fail_over(old, new)
+    replay(old)
+    same(new.pull(version), before, "the files are")
+
+
+@test
+def a_replay_deletes_no_version_whose_copy_it_has_skipped(world):
+    """A copy and a deletion are a renaming."""
+    old, new, _ = parted(world)
+    old("model", "copy", "base@1", "release@v1")
+    old("model", "delete", "base@1")
+    fail_over(old, new)
+    new.publish("release@v1")
+    same(replay(old)["modelsSkipped"], ["release@v1"], "it has skipped")
+    same(rescued(old), [new.pull("base@1")], "the saved files are")
+
+
+@test
+def an_orphaned_undelete_keeps_its_chunks_until_it_is_dropped(world):
+    """The new primary frees the version."""
+    old, new = world.site(settings={"sweepMilliseconds": 500}), world.site()
+    follow(new, old)
+    content = old.publish("m@1")
+    old.publish("large@1", size=1_000_000)
+    old("model", "delete", "m@1")
+    await_standby(old, new)
+    new.token = old.token
+    new.nodes[0].kill()
+    old("model", "undelete", "m@1")
+    fail_over(old, new)
+    for version in ("m@1", "large@1"):
+        new("model", "delete", version, "--now")
+    eventually("the old site had swept", lambda: cached(old.nodes[0]) < 1_000_000)
+    same(rescued(old), [content], "the saved files are")
+    old("site", "orphans", "drop", "--through", 10**15)
+    eventually("the chunks were gone", lambda: cached(old.nodes[0]) == 0)

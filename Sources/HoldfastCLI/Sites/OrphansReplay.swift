@@ -1,5 +1,4 @@
 internal import ArgumentParser
-internal import Foundation
 internal import Holdfast
 
 extension OrphansCommand {
@@ -11,8 +10,8 @@ extension OrphansCommand {
                 Each key gets the last value that it had here, or is deleted. The command skips keys that the primary \
                 has changed since the failover.
 
-                Models are pulled into a temporary directory, and pushed to the primary under the same name and \
-                version. Aliases get the version that they named here, unless the primary has moved them.
+                Models are pushed to the primary under the same name and version. If that name is taken, save the \
+                model with --save-skipped. Aliases get the version that they named here, unless the primary has moved them.
 
                 Revoked tokens are revoked again. Repeat other changes of tokens, roles, policies and quotas yourself.
 
@@ -21,7 +20,7 @@ extension OrphansCommand {
 
                 Example:
                   holdfast site orphans replay --if-unchanged
-                  holdfast site orphans replay --if-unchanged --directory /var/tmp
+                  holdfast site orphans replay --if-unchanged --save-skipped ./rescued
                 """)
 
         @Flag(
@@ -29,9 +28,13 @@ extension OrphansCommand {
             help: "Skip what the primary has changed meanwhile (required).")
         var ifUnchanged = false
         @Option(
-            help: ArgumentHelp("Where to keep models meanwhile (default: TMPDIR).", valueName: "dir"),
+            help: ArgumentHelp("Has no effect: models need no temporary files.", valueName: "dir"),
             completion: .directory, transform: TypedPath.argument)
         var directory: String?
+        @Option(
+            help: ArgumentHelp("Pull the versions whose names are taken into this directory.", valueName: "dir"),
+            completion: .directory, transform: TypedPath.argument)
+        var saveSkipped: String?
         @OptionGroup(title: "Global options")
         var global: GlobalOptions
 
@@ -63,9 +66,10 @@ extension OrphansCommand {
                         try await KeyReplay(branch: branch, later: later, store: store).run()
                     })
                 // An alias needs its new version, and protects its old one.
-                try await replayModels(branch, deletions: false, &document)
+                let models = ModelReplay(branch: branch, global: global, rescueDirectory: saveSkipped)
+                let skipped = try await models.publish(&document)
                 document.add(try await global.withStore { try await AliasReplay(branch: branch, store: $0).run() })
-                try await replayModels(branch, deletions: true, &document)
+                try await models.delete(despite: skipped, &document)
             }
             document.modelsNotFreed = try await warn(of: freed)
             SiteNote.forget()
@@ -74,7 +78,7 @@ extension OrphansCommand {
                 throw Failure(
                     HoldfastError(
                         .notFound,
-                        "This site lacks parts of \(document.modelsLacking.joined(separator: ", ")), so "
+                        "The replay could not bring \(document.modelsLacking.joined(separator: ", ")) over, so "
                             + "push these to the primary yourself. The rest of the replay is done."))
             }
         }
@@ -192,55 +196,6 @@ extension ReplayPlan.KeyStep {
 }
 
 extension OrphansCommand.Replay {
-    fileprivate func replayModels(_ branch: ReplayPlan.Branch, deletions: Bool, _ document: inout ReplayDocument)
-        async throws
-    {
-        for (reference, step) in branch.models.sorted(by: { "\($0.key)" < "\($1.key)" })
-        where (step == .delete) == deletions {
-            document.models += 1
-            // The read is linearizable, so the primary answers it.
-            let known = try await global.withStore { store in
-                try await store.storedVersions(of: reference.name)
-            }
-            let there = known.first { $0.version == reference.version }
-            let log = try await global.withStore { try await $0.log(of: reference.name) }
-            let isUnchanged = !log.contains {
-                $0.revision > branch.parted && $0.alias == nil && $0.version == reference.version
-            }
-            switch (step, there) {
-            case (.publish(let model), nil):
-                do {
-                    try await push(model)
-                    if model.retired { try await global.withStore { store in try await store.retire(reference) } }
-                    document.modelsPushed += 1
-                } catch let error as HoldfastError where [.notFound, .alreadyExists].contains(error.code) {
-                    document.modelsLacking.append("\(reference)")
-                    StandardError.line("Skipped \(reference). \(error.message)")
-                }
-            case (.publish, let there?) where there.isDeleted && isUnchanged:
-                _ = try await global.withStore { store in try await store.undeleteModel(reference) }
-                document.modelsPushed += 1
-            case (.publish(let model), let there?)
-            where model.retired && !there.retired && !there.isDeleted && there.root == model.root:
-                try await global.withStore { store in try await store.retire(reference) }
-                document.modelsPushed += 1
-            case (.publish(let model), let there?):
-                let what =
-                    there.root == model.root
-                    ? "The primary has it already." : "The primary has other files under that name."
-                StandardError.line("Skipped \(reference). \(what)")
-            case (.delete, _) where document.modelsLacking.contains { $0.hasPrefix("\(reference.name)@") }:
-                // `push --keep` deleted this version only because the newer one was there.
-                StandardError.line("Skipped the deletion of \(reference), because a newer version is missing.")
-            case (.delete, let there?)
-            where !there.isDeleted && there.aliases.isEmpty && isUnchanged:
-                _ = try await global.withStore { store in try await store.deleteModel(reference) }
-                document.modelsPushed += 1
-            case (.delete, _): StandardError.line("Skipped \(reference), which was deleted here")
-            }
-        }
-    }
-
     /// A replay does nothing that cannot be undone. Returns those of these versions whose bytes the primary still keeps.
     fileprivate func warn(of freed: Set<ModelReference>) async throws -> [String] {
         var kept: [String] = []
@@ -256,30 +211,6 @@ extension OrphansCommand.Replay {
         }
         return kept
     }
-
-    private func push(_ model: ModelVersion) async throws {
-        let base = directory.map { URL(fileURLWithPath: $0) } ?? FileManager.default.temporaryDirectory
-        let place = base.appendingPathComponent("holdfast-replay-\(UUID().uuidString)")
-        try FileManager.default.createDirectory(at: place, withIntermediateDirectories: true)
-        defer {
-            do {
-                try FileManager.default.removeItem(at: place)
-            } catch {
-                StandardError.line("\(place.path) could not be removed: \(error.localizedDescription)")
-            }
-        }
-        // This takes two clients: a client that has gone to the primary would not find the chunks.
-        _ = try await global.withStore { store in try await store.pull(model, into: place.path) }
-        let result = try await global.withStore { store in
-            try await store.push(
-                place.path, as: model.name,
-                options: PushOptions(version: model.version, message: model.message, labels: model.labels))
-        }
-        if result.model.root != model.root {
-            StandardError.line(
-                "\(model.name)@\(model.version) has the same files as before, but they are cut into other chunks")
-        }
-    }
 }
 
 /// The document of `site orphans replay --json`.
@@ -291,8 +222,10 @@ struct ReplayDocument: Encodable {
     var keysUnknown = 0
     var models = 0
     var modelsPushed = 0
-    /// Versions whose bytes no node here has.
+    /// Versions whose bytes no node here has, or whose names the primary has freed.
     var modelsLacking: [String] = []
+    /// Versions whose names the primary has used otherwise.
+    var modelsSkipped: [String] = []
     /// Versions that were freed here, and whose bytes the primary keeps.
     var modelsNotFreed: [String] = []
     var aliases = 0

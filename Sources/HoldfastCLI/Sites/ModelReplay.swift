@@ -1,0 +1,107 @@
+internal import Holdfast
+
+/// Repeats the last change of each version of one branch at the primary.
+struct ModelReplay {
+    let branch: ReplayPlan.Branch
+    let global: GlobalOptions
+    /// Gets the versions whose names are taken.
+    let rescueDirectory: String?
+
+    /// Repeats the pushes, undeletes and retirements in their order. Returns the versions that the primary still lacks.
+    func publish(_ document: inout ReplayDocument) async throws -> [ModelVersion] {
+        var (models, skipped) = ([ModelVersion](), [ModelVersion]())
+        for case .publish(let model) in branch.models.values { models.append(model) }
+        for model in models.sorted(by: { ($0.revision, $0.version) < ($1.revision, $1.version) }) {
+            document.models += 1
+            do {
+                guard let obstacle = try await publish(model, &document) else { continue }
+                document.modelsSkipped.append("\(model.reference)")
+                try await rescue(model, because: obstacle)
+            } catch let error as HoldfastError where error.code == .notFound {
+                document.modelsLacking.append("\(model.reference)")
+                StandardError.line("Skipped \(model.reference). \(error.message)")
+            }
+            skipped.append(model)
+        }
+        return skipped
+    }
+
+    /// Repeats the deletions, except those that may have relied on a skipped version.
+    func delete(despite skipped: [ModelVersion], _ document: inout ReplayDocument) async throws {
+        for (reference, step) in branch.models.sorted(by: { "\($0.key)" < "\($1.key)" }) where step == .delete {
+            document.models += 1
+            guard case (let there?, true) = try await atPrimary(reference), !there.isDeleted, there.aliases.isEmpty
+            else {
+                StandardError.line("Skipped \(reference), which was deleted here")
+                continue
+            }
+            // `push --keep` deletes a version because a newer one is there, and a renaming because a copy is.
+            if let successor = skipped.first(where: { $0.name == there.name || $0.root == there.root }) {
+                StandardError.line("Skipped the deletion of \(reference), because \(successor.reference) is missing.")
+                continue
+            }
+            _ = try await global.withStore { store in try await store.deleteModel(reference) }
+            document.modelsPushed += 1
+        }
+    }
+
+    /// Returns why the primary does not take the version under its name, if so.
+    private func publish(_ model: ModelVersion, _ document: inout ReplayDocument) async throws -> String? {
+        let reference = model.reference
+        switch try await atPrimary(reference) {
+        case (nil, _):
+            do {
+                try await push(model)
+            } catch let error as HoldfastError where error.code == .alreadyExists {
+                if rescueDirectory == nil { document.modelsLacking.append("\(reference)") }
+                return error.message
+            }
+        case (let there?, _) where there.root != model.root: return "The primary has other files under that name."
+        case (let there?, let isUnchanged) where there.isDeleted:
+            guard isUnchanged else { return "The primary has deleted it meanwhile." }
+            _ = try await global.withStore { store in try await store.undeleteModel(reference) }
+        case (let there?, _):
+            guard model.retired, !there.retired else {
+                StandardError.line("Skipped \(reference). The primary has it already.")
+                return nil
+            }
+        }
+        if model.retired { try await global.withStore { store in try await store.retire(reference) } }
+        document.modelsPushed += 1
+        return nil
+    }
+
+    /// The primary's version of that name, and whether the primary has left it alone since the sites parted.
+    private func atPrimary(_ reference: ModelReference) async throws -> (ModelVersion?, Bool) {
+        // The reads are linearizable, so the primary answers them.
+        try await global.withStore { store in
+            let there = try await store.storedVersions(of: reference.name).first { $0.version == reference.version }
+            let isChanged = try await store.log(of: reference.name).contains {
+                $0.revision > branch.parted && $0.alias == nil && $0.version == reference.version
+            }
+            return (there, !isChanged)
+        }
+    }
+
+    /// A push from a directory would leave some names out, so this one copies the files as streams.
+    private func push(_ version: ModelVersion) async throws {
+        let options = PushOptions(version: version.version, message: version.message, labels: version.labels)
+        // This takes two clients: a client that has gone to the primary would not find the chunks.
+        try await global.withStore { here in
+            let model = try await here.open(version)
+            let files = model.files.map { FileSource(path: $0.path, copying: $0.path, of: model) }
+            _ = try await global.withStore { try await $0.push(files, as: version.name, options: options) }
+        }
+    }
+
+    private func rescue(_ model: ModelVersion, because obstacle: String) async throws {
+        var advice = "Before you drop the orphans, save its files with --save-skipped DIR."
+        if let rescueDirectory {
+            // Two branches may have used one name.
+            let place = "\(rescueDirectory)/\(model.reference)-\(model.root.prefix(12))"
+            _ = try await global.withStore { store in try await store.pull(model, into: place) }
+            advice = "Its files are in \(place)"
+        }
+        StandardError.line("Skipped \(model.reference). \(obstacle) \(advice)")
+    }
+}
