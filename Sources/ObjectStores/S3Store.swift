@@ -43,6 +43,15 @@ package final class S3Store: ObjectStore {
     /// Whether the answer to an upload has shown that the bucket keeps what is deleted or overwritten.
     package var keepsVersions: Bool { hasSeenVersion.load(ordering: .relaxed) }
 
+    /// Whether deleted objects may remain, also from before versioning was suspended. If the credentials or the server do
+    /// not allow the question, this is `keepsVersions`.
+    package func mayHaveOldVersions() async throws(Refusal) -> Bool {
+        let answer = try await session.send(S3Session.Request(method: .GET, query: ["versioning": ""])) { status, _ in
+            [200, 400, 403, 404, 405, 501].contains(status)
+        }
+        return keepsVersions || ["Enabled", "Suspended"].contains(S3Document(answer.body)["Status"]?.text)
+    }
+
     /// The time in the server's newest answer, in seconds since 1970.
     package var serverSeconds: Int? { session.news.withLock { $0.date }.flatMap(S3Signer.seconds(ofDate:)) }
 

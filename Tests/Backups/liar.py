@@ -110,6 +110,10 @@ class Liar:
         """The status, and the body or the error code."""
         if request.version:
             return 200, self.versions[int(request.version)][2]
+        if "versioning" in query:
+            status = "<Status>Suspended</Status>" if self.versions else ""
+            status = "<Status>Enabled</Status>" if self.keeps_versions else status
+            return 200, f"<VersioningConfiguration>{status}</VersioningConfiguration>".encode()
         if "versions" in query:
             return 200, self.list_versions(request.prefix, query)
         if request.method == "GET" and request.name in self.archived - self.thawed:

@@ -241,6 +241,11 @@ def an_erasure_says_which_bytes_stay(world):
     site.delete("m@1")
     said = site("bucket", "check", says="m@1 is erased, except for the chunks that other versions have too").text
     expect("keeps old versions" in said, said)
+    home.liar.keeps_versions = False  # Suspended: the old versions stay.
+    for words in (["check"], ["purge", "--yes"]):
+        home.store(site, f"{words[0]}@1")
+        site.delete(f"{words[0]}@1")
+        site("bucket", *words, says="keeps old versions")
 
 
 @test

@@ -86,6 +86,11 @@ extension BucketService {
         }
     }
 
+    func mayHaveOldVersions(_ record: BucketRecord) async throws(HoldfastError) -> Bool {
+        guard let store = try await link.open(record).vault.store as? S3Store else { return false }
+        return try await node.answering { () throws(ReplicaCore.Refusal) in try await store.mayHaveOldVersions() }
+    }
+
     private func findBadObjects(_ record: BucketRecord, readsAll: Bool) async throws(HoldfastError) -> BucketCheck {
         let findings = try await node.answering { () throws(ReplicaCore.Refusal) in
             do throws(ReplicaCore.Refusal) {
@@ -147,7 +152,7 @@ extension BucketService {
                     + "Remove them with: holdfast bucket purge"
             )
         }
-        if erased.objects > 0, (try await link.open(record).vault.store as? S3Store)?.keepsVersions == true {
+        if erased.objects > 0, try await mayHaveOldVersions(record) {
             check.findings?.append(
                 "WARNING: The bucket keeps old versions of deleted objects. Their bytes are NOT erased until you or a "
                     + "lifecycle rule remove these.")

@@ -22,7 +22,9 @@ extension BucketService {
             asked.endedHolds.append(id)
         }
         if !wish.isDryRun { try await propose(.purge((wish.names + wish.holds).joined(separator: " ")), of: record) }
-        return BucketPurge(try await sweep(asked, record))
+        var purge = BucketPurge(try await sweep(asked, record))
+        if purge.objects > 0 { purge.keepsOldVersions = try await mayHaveOldVersions(record) }
+        return purge
     }
 
     func importVersions(_ wish: BucketImportWish) async throws(HoldfastError) -> BucketImport {

@@ -126,6 +126,10 @@ extension BucketPurge {
         }
         lines.append(
             "\(isDone ? "Deleted" : "Would delete") \(Report.count(objects, "object")), \(Units.bytes(bytes)).")
+        if keepsOldVersions == true {
+            lines.append(
+                "WARNING: The bucket keeps old versions of deleted objects, until you or a lifecycle rule remove them.")
+        }
         if heldObjects > 0 {
             lines.append("Another cluster holds \(Report.count(heldObjects, "object")). See: holdfast bucket status")
         }

@@ -131,6 +131,9 @@ extension ModelDeletion {
             let advice = freedAfterMilliseconds == nil ? " Erase them now with: \(step.joined(separator: " "))" : ""
             StandardOutput.line("The bucket keeps freed bytes for its grace period." + advice)
         }
+        if hasSecondSite, freedAfterMilliseconds == nil {
+            StandardOutput.line("If the second site has a bucket, run 'holdfast bucket check' there to erase its copy.")
+        }
         guard freedAfterMilliseconds != nil else { return }
         let target = versions.count == 1 ? "\(name)@\(versions[0])" : name
         let rest = [target] + GlobalOptions.placeWords(in: CommandLine.arguments)

@@ -41,6 +41,8 @@ public struct BucketPurge: Codable, Sendable, Hashable {
     public var heldObjects: UInt64
     /// The IDs of these clusters' holds.
     public var holds: [String]
+    /// Whether the bucket's versioning keeps the deleted bytes; nil if there are none.
+    public var keepsOldVersions: Bool?
 }
 
 /// What `Store.importFromBucket` has done. Versions are `NAME@VERSION`.
