@@ -105,7 +105,10 @@ struct Whereabouts: Sendable {
 
     /// What this site tells the other one.
     var report: CopiesReport {
-        let needsBucket = nodes.values.allSatisfy { !$0.evicted.isEmpty }
+        let needsBucket = versions.contains { version in
+            let states = nodes.values.map { $0.state(of: version) }
+            return states.contains(.evicted) && !states.contains(.whole)
+        }
         let times = nodes.values.map(\.lookedMilliseconds) + (needsBucket ? [bucket?.listedAt ?? 0] : [])
         // A node that has not looked yet may serve a version, but that does not make the version whole.
         let unseen = versions.filter { version in
