@@ -141,6 +141,16 @@ extension BucketService {
                 "WARNING: The leader may still be storing parts of a deleted version, which are NOT erased. Try again in "
                     + "ten minutes.")
         }
+        for name in swept.versions.values.filter({ $0.isFreedHere && !$0.isDeleted }).map(\.stored.fullName).sorted() {
+            check.findings?.append(
+                "WARNING: \(name) is NOT erased, because another owner may have undone its deletion. Remove it with: "
+                    + "holdfast bucket purge \(name)")
+        }
+        if swept.unknownObjects > 0 {
+            check.findings?.append(
+                "WARNING: A former owner has left \(Wording.count(swept.unknownObjects, "object")) without a record. A deleted "
+                    + "version among them is NOT erased. See: holdfast bucket purge --dry-run")
+        }
         let left = swept.versions.values.filter { $0.isDeleted && !$0.isChosen }.map(\.stored)
         if !left.isEmpty {
             // Whoever has erased a model also means its older versions.

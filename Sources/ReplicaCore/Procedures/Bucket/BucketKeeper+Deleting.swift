@@ -54,7 +54,9 @@ extension BucketKeeper {
             sweep.isBucketFull = true
             try await forgetUnnamed(record, writesRecords: false)
         }
-        if sweep.reach == .erased, !sweep.isBucketFull,
+        // The objects of a former owner have no marks, and perhaps no record.
+        let mayHaveLeftovers = try await versions(record).all.contains { $0.record.state == .freed } && record.era > 1
+        if sweep.reach == .erased, !sweep.isBucketFull, !mayHaveLeftovers,
             try await read(record, { try $0.marks(from: .zero, limit: 1, in: $1).isEmpty })
         {
             guard try await bucket.records().values.contains(where: { $0.last?.state.isErased == true }) else {
@@ -130,6 +132,11 @@ extension BucketKeeper {
             }
         }
         for mark in arriving { sweep.note(.arriving, tag: bucket.tag(of: mark.object.chunk)) }
+        let unknown = found.count {
+            $0.object == nil && record.hasInherited($0.generation) && sweep.chosen[$0.tag] == nil
+                && !sweep.spared.contains($0.tag)
+        }
+        sweep.unknownObjects += unknown
         // A version that was freed during its first puts has marks, and no record.
         let marked = Set<BucketObject?>(marks.map(\.object))
         return found.filter {

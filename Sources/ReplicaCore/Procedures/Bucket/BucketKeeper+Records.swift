@@ -73,7 +73,7 @@ extension BucketKeeper {
                 if !isKept, newest.state == .freed, newest.era < record.era {
                     state = try await read(record) { try version.recordedState(in: $1) }
                 }
-                // The name is the same after a deletion and an undelete, and `hasMissedUndelete` reads the content.
+                // The name is the same after a deletion and an undelete, and `isOutdated` reads the content.
                 if version.record.state == .undeleted, !version.record.isRetired, newest.state == .listed, !isDamaged,
                     let recorded = try await bucket.soundRecord(newest)
                 {
@@ -199,7 +199,9 @@ extension BucketKeeper {
         guard case (var new, let state)? = found else { return }
         if isForced || entries.last.map({ says($0, state, record) }) != true {
             if let last = entries.last, last != damaged, let old = try await bucket.soundRecord(last) {
-                if state == .deleted || state == .freed, try await hasMissedUndelete(old.version, last, record) {
+                if state != .listed, last.state == .listed,
+                    try await isOutdated(deletionOf: new.version, as: state, beside: old, era: last.era, record)
+                {
                     return
                 }
                 new.histories = old.histories.filter { $0 != record.claim } + [record.claim]
@@ -230,13 +232,19 @@ extension BucketKeeper {
         }
     }
 
-    /// Whether a record shows an undelete that these rows lack. Their deletion is then out of date, as after a restore.
-    private func hasMissedUndelete(_ recorded: StoredVersion, _ entry: RecordedVersion.Entry, _ record: BucketRecord)
-        async throws(Refusal) -> Bool
-    {
-        guard entry.state == .listed, recorded.record.state == .undeleted else { return false }
-        // Retiring gives the same state, and leaves no entry in the model's log.
-        if recorded.record.isRetired { return entry.era != record.era }
+    /// Whether a deletion in these rows may be older than a record that lists the version, as after a restore.
+    private func isOutdated(
+        deletionOf own: StoredVersion, as state: RecordedVersion.Entry.State, beside old: RecordedVersion, era: UInt64,
+        _ record: BucketRecord
+    ) async throws(Refusal) -> Bool {
+        let recorded = old.version
+        let isSamePush = recorded.record.upload == own.record.upload
+        // Another owner may have undone it with an import or a restore. An expiry is as old as its deletion.
+        let isInherited = own.modRevision <= record.inheritedThrough || own.record.state == .freed && state != .erased
+        if isInherited, era < record.era, old.histories.count > 1 || !isSamePush { return true }
+        guard state != .erased, isSamePush, recorded.record.state == .undeleted else { return false }
+        // Retiring gives the same state as an undelete, and leaves no entry in the model's log.
+        if recorded.record.isRetired { return era != record.era }
         let key = ModelLog.key(recorded.name, ModelLog.Place(revision: recorded.modRevision, subject: recorded.version))
         return try await read(record) { try History.key(key, in: .system, at: .max, rows: $1) == nil }
     }

@@ -53,7 +53,9 @@ extension BucketKeeper {
             new.append(
                 (
                     key,
-                    .init(stored: recorded.version, entries: entries, wasErased: state.isErased, isChosen: isChosen),
+                    .init(
+                        stored: recorded.version, entries: entries, wasErased: state.isErased,
+                        isFreedHere: isKept[key] == false, isChosen: isChosen),
                     Set(recorded.rows.map { bucket.tag(of: $0.object.chunk) }),
                     settings.isOver(settings.graceMillisecondsMax, since: recorded.clock, at: clock)
                 ))

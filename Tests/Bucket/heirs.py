@@ -1,0 +1,107 @@
+"""A new owner's deletions may be older than the records, and a former owner's objects may have none."""
+
+from conditions import seldom
+from doubles import attached, fresh, names_only, new_repository, owner_of, recovered, restored, wake
+from homes import BRIEF, QUICK, status
+from world import eventually, expect, same, test
+
+
+def records(home): return sorted(name.rsplit("/")[-1] for name in list(home.liar.objects) if "versions/" in name)
+
+
+def records_say(home, *ends):
+    eventually(f"the records said {ends}", lambda: sorted(each.split(".")[-1] for each in records(home)) == list(ends))
+
+
+@test
+def a_restored_deletion_does_not_undo_a_later_import(world):
+    """The import has undone the deletion, as the guide advises. Then that cluster is lost too."""
+    first, home, names = owner_of(world, "m@1")
+    place = names_only(first)
+    first.delete("m@1")
+    records_say(home, "erased")
+    first.back_up("--exclude", "*")
+    first.nodes[0].kill()
+    second = fresh(world)
+    second("bucket", "import", home.url, "m@1", "--key", home.key)
+    second("bucket", "take-over")
+    records_say(home, "listed")
+    second.nodes[0].kill()
+    third = attached(restored(world, place, first.state), home)
+    third("bucket", "take-over")
+    seldom("the holds had ended", lambda: not status(third)["holds"])
+    third("bucket", "check", says="m@1 is NOT erased")
+    home.has_not_deleted(names)
+    third("bucket", "purge", "m@1", "--yes")
+    home.loses(names)
+
+
+@test
+def an_import_skips_what_an_heir_deleted_before_its_take_over(world):
+    """The version was undeleted once. The heir imports it, deletes it, and then takes the bucket over."""
+    first, home, _ = owner_of(world, "m@1", settings=QUICK)
+    first("model", "delete", "m@1")
+    records_say(home, "deleted")
+    first("model", "undelete", "m@1")
+    records_say(home, "listed")
+    first.nodes[0].kill()
+    heir = fresh(world)
+    heir("bucket", "import", home.url, "--key", home.key)
+    heir("model", "delete", "m@1")
+    heir("bucket", "take-over")
+    heir("bucket", "check")
+    same(fresh(world).json("bucket", "import", home.url, "--key", home.key)["imported"], [], "the import has brought")
+
+
+@test
+def a_check_names_an_erased_version_that_a_former_owner_stored_in_part(world):
+    """It has objects and no record. The heir has the version from a full backup."""
+    former, home = owner_of(world)
+    home.liar.hook = lambda each: "denied" if each.method == "PUT" and "versions/" in each.name else None
+    former.publish("secret@1")
+    eventually("it had objects", lambda: len(home.names) >= 3)
+    place = new_repository(former, "main")
+    former.back_up("--repository", "main")
+    former.nodes[0].kill()
+    home.liar.hook = None
+    heir = attached(restored(world, place, former.state, settings=BRIEF | {"bucketDelayMilliseconds": 600_000}), home)
+    heir.delete("secret@1")
+    heir("bucket", "take-over")
+    eventually("the hold had ended", lambda: not status(heir)["holds"])
+    said = heir("bucket", "check").text
+    expect(not home.names or "NOT erased" in said, (len(home.names), said))
+
+
+@test
+def a_check_names_an_erased_version_whose_marks_a_recovery_has_dropped(world):
+    """The puts have arrived, but could not be read back. So it has marks and no record. A recovery follows."""
+    site, home = owner_of(world)
+    home.liar.hook = lambda each: "denied" if each.method == "GET" and "chunks/" in each.name else None
+    site.publish("secret@1")
+    eventually("it had objects", lambda: len(home.names) >= 3)
+    site.delete("secret@1")
+    site.nodes[0].kill()
+    home.liar.hook = None
+    wake(recovered(site))("bucket", "take-over")
+    seldom("the hold had ended", lambda: not status(site)["holds"])
+    said = site("bucket", "check").text
+    expect(not home.names or "NOT erased" in said, (len(home.names), said))
+
+
+@test
+def a_restored_deletion_does_not_undo_a_later_restore(world):
+    """A restore undoes a deletion. That cluster is lost before its first backup, and the newest backup is restored."""
+    first, home, _ = owner_of(world, "m@1")
+    place = names_only(first)
+    second = restored(world, place, first.state)
+    first("model", "delete", "m@1")
+    first.back_up("--exclude", "*")
+    first.nodes[0].kill()
+    attached(second, home)("bucket", "take-over")
+    eventually("the record was the second one's", lambda: [each.split(".")[1::2] for each in records(home)] == [
+        ["2", "listed"]])
+    second.nodes[0].kill()
+    third = attached(restored(world, place, first.state), home)
+    third("bucket", "take-over")
+    third("bucket", "check")
+    same(fresh(world).json("bucket", "import", home.url, "--key", home.key)["imported"], ["m@1"], "it has imported")
