@@ -105,3 +105,16 @@ def a_restored_deletion_does_not_undo_a_later_restore(world):
     third("bucket", "take-over")
     third("bucket", "check")
     same(fresh(world).json("bucket", "import", home.url, "--key", home.key)["imported"], ["m@1"], "it has imported")
+
+
+@test
+def the_status_shows_a_record_that_cannot_be_written(world):
+    """The bucket refuses the record of an undelete. An import would skip the version."""
+    site, home, _ = owner_of(world, "m@1", settings=QUICK)
+    site("model", "delete", "m@1")
+    records_say(home, "deleted")
+    home.liar.hook = lambda each: "denied" if each.method == "PUT" and "versions/" in each.name else None
+    site("model", "undelete", "m@1")
+    seldom("the status showed a fault", lambda: "records" in (site.condition("bucket-unavailable") or ""))
+    home.liar.hook = None
+    seldom("the fault was over", lambda: not site.condition("bucket-unavailable"))

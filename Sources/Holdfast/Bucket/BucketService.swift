@@ -22,6 +22,8 @@ final class BucketService: Sendable {
         var isHeldForImport: Bool?
         /// Why the leader cannot delete what is due.
         var sweepFailure: String?
+        /// Why it cannot update the records.
+        var recordingFailure: String?
         var listing: Listing?
     }
 
@@ -240,6 +242,8 @@ extension BucketService: BucketServices {
             if forImport { state.isHeldForImport? = true }
         }
     }
+
+    func noteRecording(_ failure: ReplicaCore.Refusal?) { state.withLock { $0.recordingFailure = failure?.message } }
 
     func noteSweep(_ failure: ReplicaCore.Refusal?) { state.withLock { $0.sweepFailure = failure?.message } }
 }

@@ -54,6 +54,7 @@ struct BucketHost<Node: Services>: BucketServices, @unchecked Sendable {
     func backups(lacking versions: [StoredVersion]) -> [[String]] { versions.map { _ in [] } }
     func noteRenewal(_ result: Result<BucketLedger, Refusal>, of record: BucketRecord, forImport: Bool) {}
     func noteSweep(_ failure: Refusal?) {}
+    func noteRecording(_ failure: Refusal?) {}
     var isImporting: Bool { false }
 
     func hasEverything(_ member: UInt64, leaving: [UInt64]) async -> Bool {

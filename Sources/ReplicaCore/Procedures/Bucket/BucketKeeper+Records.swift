@@ -8,8 +8,8 @@ extension BucketKeeper {
         await whileLeading("record versions in the bucket", every: settings.lookMilliseconds, rests: true) {
             state, record in
             [state.applied.revision, state.applied.freedFloor, record.listedAt]
-        } work: { record, _ throws(Refusal) in
-            guard hasMarks, record.takesChunks else { return }
+        } work: { record, failures throws(Refusal) in
+            guard hasMarks, record.takesChunks else { return host.noteRecording(nil) }
             // Most revisions change no version, and a listing has its price.
             let calls = try await read(record) { try $0.ledger(in: $1).listingCalls }
             if verifiedCalls == nil, record.listedAt != 0, record.doubted == 0 { verifiedCalls = calls }
@@ -18,9 +18,17 @@ extension BucketKeeper {
             ]
             versions += try await self.versions(record).all.map(\.modRevision)
             guard versions != done.versions || milliseconds >= done.at + settings.sweepMilliseconds else { return }
-            for name in try await updateRecords(record, try await host.open(record), verifies: calls != verifiedCalls) {
-                node.log(.warning, "The leader has repaired a damaged record in the bucket.", ["version": name])
+            do throws(Refusal) {
+                for name in try await updateRecords(
+                    record, try await host.open(record), verifies: calls != verifiedCalls)
+                {
+                    node.log(.warning, "The leader has repaired a damaged record in the bucket.", ["version": name])
+                }
+            } catch {
+                if failures > 0, error.isAboutBucket { host.noteRecording(error) }
+                throw error
             }
+            host.noteRecording(nil)
             (done, verifiedCalls) = ((versions, milliseconds), calls)
         }
     }

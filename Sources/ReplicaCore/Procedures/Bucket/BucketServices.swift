@@ -23,6 +23,8 @@ package protocol BucketServices: Sendable {
     func noteRenewal(_ result: Result<BucketLedger, Refusal>, of record: BucketRecord, forImport: Bool)
     /// Why the leader cannot delete what is due; nil if it can.
     func noteSweep(_ failure: Refusal?)
+    /// Why the leader cannot bring the records of versions up to date; nil if it can.
+    func noteRecording(_ failure: Refusal?)
 }
 
 /// A bucket with its key. It may lose, repeat and delay any put and any deletion.
