@@ -63,7 +63,8 @@ extension ChunkBucket {
                     fits = false
                 }
             }
-            if objects.count >= Self.keyTries { break }
+            // All records may be damaged while the chunks are sound.
+            if objects.count >= Self.keyTries, prefix != "versions/" { break }
         }
         return fits
     }

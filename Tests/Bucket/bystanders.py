@@ -1,6 +1,6 @@
 """A check at a cluster that cannot write the records, or does not decide the deletions."""
 
-from doubles import fresh, owner_of
+from doubles import attached, fresh, names_only, new_repository, owner_of, restored
 from homes import QUICK, Home, stored
 from sites import follow
 from weights import await_standby
@@ -41,3 +41,30 @@ def a_check_at_a_standby_that_lacks_a_deletion_warns(world):
     same(home.names, [], "the objects are")
     primary.nodes[0].kill()
     standby("bucket", "check", says="NOT erased here. The primary cannot be asked")
+
+
+@test
+def a_reader_with_everything_on_its_disk_finds_lost_objects(world):
+    """A full restore has dropped the rows."""
+    former, home, names = owner_of(world, "m@1", settings=QUICK)
+    place = new_repository(former, "main")
+    former.back_up()
+    former.nodes[0].kill()
+    reader = attached(restored(world, place, former.state), home)
+    names_only(reader, "second")
+    checks = (["bucket", "check", "--all"], ["backup", "verify", "--level", "drill", "--repository", "second"])
+    for words in checks:
+        reader(*words)
+    home.liar.change(dict.fromkeys(names))
+    for words in checks:
+        reader(*words, status="failure", says="m@1")
+
+
+@test
+def stray_objects_among_the_records_do_not_make_the_key_wrong(world):
+    """They are the smallest, so the key is tried on them first."""
+    site, home, _ = owner_of(world, "m@1", settings=QUICK)
+    home.liar.change({f"home/versions/x{number}": b"stray" for number in range(20)})
+    reader = fresh(world, QUICK)
+    reader("bucket", "import", home.url, "--key", home.key)
+    reader.holds(site.state)

@@ -12,6 +12,8 @@ extension Verification {
         guard !labels.isEmpty, let cluster, let restored = copy.chunks?.keeper, let record = cluster.node.state.bucket,
             let location = try await cluster.secrets.all()[record.secrets.hex]
         else { return nil }
+        // At a cluster that stores nothing, no chunk waits.
+        let stores = record.takesChunks
         let live = cluster.node.chunks.keeper
         let stored = try await repository.vault.threads.run {
             let versions = try restored.rows { rows in
@@ -21,7 +23,7 @@ extension Verification {
             for (label, record) in versions {
                 let all = try restored.rows { try ModelReader.chunks(of: record, rows: $0) }
                 let due = try all.filter { id in
-                    try live.bucketRows { try $0.row(of: id, in: $1) } != nil || !live.isSafe(id, since: nil)
+                    try !stores || live.bucketRows { try $0.row(of: id, in: $1) } != nil || !live.isSafe(id, since: nil)
                 }
                 stored.append((label, due, due.count < all.count))
             }

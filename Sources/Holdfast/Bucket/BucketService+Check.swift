@@ -23,7 +23,10 @@ extension BucketService {
         guard record.isOwn, node.state.featureVersion >= FeatureVersion.fifth else {
             let why = record.isOwn ? "not every node is upgraded yet" : "this cluster only reads the bucket"
             check.findings?.append("Nothing is erased, because \(why).")
-            if !record.isOwn, try await link.opened(record) != nil { try await checkRecords(record, into: &check) }
+            if !record.isOwn, try await link.opened(record) != nil {
+                try await checkRecords(record, into: &check)
+                if readsAll { try await readVersionsWithoutRows(record, into: &check) }
+            }
             return check
         }
         if let reason = await lagBehindPrimary() {
@@ -39,20 +42,30 @@ extension BucketService {
                 "WARNING: What 'delete --now' has freed is NOT erased. \(error.message) If it is lost for good, delete it."
             )
         }
-        if readsAll {
-            let damaged = try await node.answering { () throws(ReplicaCore.Refusal) in
-                try await keeper.damagedVersionsWithoutRows(record)
-            }
-            check.badObjects += UInt64(damaged.count { !$0.isDeleted })
-            check.findings? += damaged.map {
-                "WARNING: \($0.name) is damaged. \($0.isDeleted ? "It is deleted" : "Only the bucket has it"), so the "
-                    + "leader cannot repair it. Bring its objects back, or purge it."
-            }
-        }
+        if readsAll { try await readVersionsWithoutRows(record, into: &check) }
         if let trouble = node.state.bucket?.trouble, !trouble.isEmpty {
             check.findings?.append("WARNING: The leader's last attempt to store chunks has failed. \(trouble)")
         }
         return check
+    }
+
+    private func readVersionsWithoutRows(_ record: BucketRecord, into check: inout BucketCheck)
+        async throws(HoldfastError)
+    {
+        let damaged = try await node.answering { () throws(ReplicaCore.Refusal) in
+            try await keeper.damagedVersionsWithoutRows(record)
+        }
+        let count = UInt64(damaged.count { !$0.isDeleted })
+        // A reader may have counted the same versions by their rows.
+        check.badObjects = record.isOwn ? check.badObjects + count : max(check.badObjects, count)
+        check.findings? += damaged.map {
+            guard record.isOwn else {
+                return "WARNING: \($0.name) is damaged in the bucket, and only its owner repairs that."
+            }
+            return
+                "WARNING: \($0.name) is damaged. \($0.isDeleted ? "It is deleted" : "Only the bucket has it"), so the "
+                + "leader cannot repair it. Bring its objects back, or purge it."
+        }
     }
 
     private func checkRecords(_ record: BucketRecord, into check: inout BucketCheck) async throws(HoldfastError) {

@@ -223,7 +223,8 @@ extension BucketKeeper {
     {
         let bucket = try await host.open(record)
         let (versions, point) = try await versions(record)
-        let kept = Set(versions.filter { $0.isKept(at: point) }.map(bucket.key(of:)))
+        // A reader has no rows for what a restore has put on its disks.
+        let kept = Set(versions.filter { record.isOwn && $0.isKept(at: point) }.map(bucket.key(of:)))
         var damaged: [(name: String, isDeleted: Bool)] = []
         for entry in try await bucket.records().values.compactMap(\.last).sorted(by: { $0.key < $1.key })
         where !kept.contains(entry.key) && entry.state != .removing {
