@@ -1,6 +1,6 @@
-"""A check at a cluster that cannot write the records, or does not decide the deletions."""
+"""A cluster that cannot write the records, or does not decide the deletions."""
 
-from doubles import attached, fresh, names_only, new_repository, owner_of, restored
+from doubles import attached, fresh, holding, names_only, new_repository, owner_of, restored
 from homes import QUICK, Home, stored
 from sites import follow
 from weights import await_standby
@@ -68,3 +68,19 @@ def stray_objects_among_the_records_do_not_make_the_key_wrong(world):
     reader = fresh(world, QUICK)
     reader("bucket", "import", home.url, "--key", home.key)
     reader.holds(site.state)
+
+
+@test
+def a_move_keeps_what_another_cluster_holds(world):
+    """The steps are those of the guide, which does not copy the holds."""
+    site, home, *_ = owner_of(world, "m@1", "n@1", settings=QUICK)
+    reader = holding(attached(restored(world, names_only(site), site.state, settings=QUICK), home), home)
+    site.delete("m@1")
+    site("bucket", "check", says="m@1 is NOT erased")
+    with home.liar.lock:
+        home.liar.change({name.replace("home/", "new/", 1): data
+                          for name, data in home.liar.objects.items() if "holds/" not in name})
+    site("bucket", "set", home.liar.url("new"), says="Another cluster still uses the old place")
+    site("bucket", "check", "--all", says="m@1 is NOT erased")
+    reader("bucket", "set", home.liar.url("new"))
+    reader.holds(reader.state)

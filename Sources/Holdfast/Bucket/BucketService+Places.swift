@@ -11,6 +11,8 @@ extension BucketService {
         /// Whether it is another cluster's bucket, which this one may only attach for reading.
         var isForeign = false
         var findings: [String]
+        /// Whether the cluster's present place has answered before a move.
+        var isCompared = false
     }
 
     /// Throws unless the place is empty, or is a bucket that the key opens and that has the cluster's chunks.
@@ -44,7 +46,7 @@ extension BucketService {
         }
         var count = try await node.answering { () throws(Refusal) in try await keeper.lacking(in: opened, old) }
         if count == 0, !place.isForeign, let others = await objectsLeftBehind(by: opened, old) {
-            count = others
+            (count, place.isCompared) = (others, true)
         } else {
             place.findings.append(
                 "WARNING: Only the versions that this cluster keeps were compared. The old place may have others.")

@@ -28,7 +28,7 @@ extension BucketService {
         let secrets = Identifier(random() | 1, random())
         var (command, findings) = try await location.withVaults { (vault, other, address) throws(HoldfastError) in
             let bucket = ChunkBucket(vault)
-            let place = try await examine(bucket, at: location, for: old, wish)
+            var place = try await examine(bucket, at: location, for: old, wish)
             if place.isForeign {
                 return (BucketCommand.attach(url: location.url, secrets: secrets, era: place.era), place.findings)
             }
@@ -42,6 +42,7 @@ extension BucketService {
                     .permissionDenied,
                     "\(address) allows no deletions, so it would only grow. Allow them, and try again.")
             }
+            if let old, old.url != location.url { place.findings += try await carryHolds(of: old, to: bucket, place) }
             if standing == .owner { return (unclaimed, probe.findings + place.findings) }
             let claim = BucketClaim(era: max(place.era, old?.era ?? 0) + 1, random: random())
             try await mayLeaveKey(isKeyUnknown) { () throws(HoldfastError) in try await bucket.put(claim) }
@@ -66,6 +67,20 @@ extension BucketService {
             now = try await status()
         }
         return BucketSetup(url: location.url, hasSentKey: isKeyUnknown, findings: findings, status: now)
+    }
+
+    private func carryHolds(of old: BucketRecord, to bucket: ChunkBucket, _ place: Place) async throws(HoldfastError)
+        -> [String]
+    {
+        let count = try await node.answering { () throws(ReplicaCore.Refusal) in
+            try await keeper.carryHolds(
+                to: LeadersBucket(bucket: bucket, node: node), asksOldPlace: place.isCompared, old)
+        }
+        let warning =
+            "WARNING: Another cluster still uses the old place. Give it the new address within the grace period, "
+            + "and before you empty the old place."
+        return ["The old place keeps its objects, also those that you erase from now on."]
+            + (count > 0 ? [warning] : [])
     }
 
     /// Waits for the cluster's hold, and looks for the chunks that its versions lack.

@@ -121,6 +121,26 @@ extension BucketKeeper {
         return (holds, try await read(record) { try $0.ledger(in: $1) })
     }
 
+    /// Before a move, lets each other cluster hold everything at the new place. It replaces that hold when it follows.
+    /// Returns the number of these holds.
+    ///
+    /// - Parameter asksOldPlace: without it, only the holds of the last renewal are known.
+    package func carryHolds(to new: any OpenBucket, asksOldPlace: Bool, _ record: BucketRecord) async throws(Refusal)
+        -> Int
+    {
+        var ids = try await read(record) { try $0.ledger(in: $1).renewal.others.map(\.id) }
+        if asksOldPlace {
+            let (holds, ledger) = try await holds(in: try await host.open(record), record)
+            ids = holds.filter { !ledger.renewal.isOwn(id: $0, hold: $1) }.map(\.id)
+        }
+        let names = Set(ids.map(BucketHold.name)).subtracting(try await new.names(below: BucketHold.folder))
+        for name in names.sorted() {
+            try await new.put(BucketHold().encoded(), at: name)
+            guard try await new.document(at: name) != nil else { throw .writeLost }
+        }
+        return names.count
+    }
+
     /// Returns when the bucket shows a hold of this cluster.
     func awaitFirstHold(_ record: BucketRecord, _ bucket: any OpenBucket) async throws(Refusal) {
         for _ in 0..<10 {
