@@ -269,11 +269,17 @@ package final class ChunkKeeper: Sendable {
     /// The length of the file of a chunk that this node has durably; nil if it does not have it. Blocks. Keeps (1): if a sweep is
     /// removing the chunk, that ends first.
     package func bytes(of id: ChunkID) throws(HoldfastError) -> Int? {
+        let size: Int?
         do {
-            return try stripe(of: id).writing.withLock { (_) throws(ChunkError) in try store.durableSize(id) }
+            size = try stripe(of: id).writing.withLock { (_) throws(ChunkError) in try store.durableSize(id) }
         } catch {
             throw ChunkFault.store(error)
         }
+        // The survey skips the versions that the bucket has, so nothing else finds a cut file among them.
+        guard size != nil, let row = try bucketRows({ try $0.row(of: id, in: $1) }),
+            try Self.asking({ () throws(ChunkError) in try store.rawSize(id) }) != Int(clamping: row.rawBytes)
+        else { return size }
+        return try verify(id) ? size : nil
     }
 
     /// Whether an open upload, or a version that is live or above the feed floor, names the chunk here. Blocks.

@@ -152,8 +152,8 @@ package final class Fetcher: Sendable {
     }
 
     /// The checked bytes of a chunk from a peer that has it, without keeping them; nil if none gives them.
-    package func borrow(_ id: ChunkID, patience: TimeAmount) async -> ByteBuffer? {
-        for holder in await locate([id], at: others, patience: patience).holders[0] {
+    package func borrow(_ id: ChunkID, from nodes: [UInt64]? = nil, patience: TimeAmount) async -> ByteBuffer? {
+        for holder in await locate([id], at: nodes ?? others, patience: patience).holders[0] {
             do throws(HoldfastError) {
                 let bytes = try await peers.fetch(id, from: holder, deadline: .now() + ChunkLimits.fetchWait)
                 if await WorkThreads.models.compute({ SHA256.digest(of: bytes) }) == id { return bytes }

@@ -109,10 +109,14 @@ package final class LastCopies: Sendable {
         }
         guard !rows.isEmpty else { return [] }
         let holders = await fetcher.locate(rows.map(\.object.chunk), at: others).holders
-        let sole = zip(rows, holders).filter { $1.isEmpty }.map(\.0)
-        let left = Mutex(Set(sole.map(\.object.chunk)))
-        await forEach(sole.filter { !$0.isDoubted }, window: ChunkLimits.trialsMax) { [fetcher] row in
-            if await fetcher.bucket.confirms(row) { left.withLock { _ = $0.remove(row.object.chunk) } }
+        // A single other file counts only once it was read.
+        let scarce = zip(rows, holders).filter { $1.count < 2 }
+        let left = Mutex(Set(scarce.map(\.0.object.chunk)))
+        await forEach(scarce, window: ChunkLimits.trialsMax) { [fetcher] each in
+            let (row, holders) = each
+            var isSafe = await fetcher.borrow(row.object.chunk, from: holders, patience: ChunkLimits.askWait) != nil
+            if !isSafe, !row.isDoubted { isSafe = await fetcher.bucket.confirms(row) }
+            if isSafe { left.withLock { _ = $0.remove(row.object.chunk) } }
         }
         return left.withLock { Array($0) }
     }

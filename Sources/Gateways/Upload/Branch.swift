@@ -54,10 +54,13 @@ struct Branch: Sendable {
     }
 
     /// Whether a client may skip the files of a head. If no disk has them, the client may have their last copy.
-    func vouches(for head: Head) async throws -> Bool {
+    ///
+    /// - Parameter isFinal: no publish follows that would find a wrong bit, so one disk is not enough.
+    func vouches(for head: Head, isFinal: Bool = false) async throws -> Bool {
         guard let version = head.version else { return false }
         do throws(HoldfastError) {
-            return try await author.store.copies(of: version).isOnDisk
+            let copies = try await author.store.copies(of: version)
+            return isFinal ? copies.places.count { $0.kind == "node" && $0.state == "whole" } > 1 : copies.isOnDisk
         } catch {
             // The nodes run an older release, or this one does not know the version yet.
             guard error.code == .incompatible || error.code == .notFound else { throw error }

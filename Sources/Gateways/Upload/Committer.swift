@@ -50,7 +50,7 @@ struct Committer {
         let isRepeated = outcome.isUnchanged && (hasPublished || head.version?.message == commit.message)
         if !isRepeated { try check(outcome, at: head) }
         if outcome.isUnchanged, let version = head.version {
-            if !hasPublished, try await !branch.vouches(for: head) {
+            if !hasPublished, try await !branch.vouches(for: head, isFinal: true) {
                 try await repair(version, from: try await sources(of: outcome.files, in: base))
             }
             await spool.release(hashes, of: author, now: true)
