@@ -198,7 +198,7 @@ def leaving_brings_everything_back_if_it_fits(world):
     leader.kill()
     leader.start(scripts[leader], arguments=["--cache-bytes", "3MB"])
     home.liar.hook = None
-    leave.end(says="Every node has all models")
+    leave.end(says="No node needs the bucket")
     same(status(site), None, "the bucket is")
     expect(all(cached(node) > 9 * MEGABYTE for node in site.nodes), "a node lacks chunks")
     home.has_not_deleted(home.names)

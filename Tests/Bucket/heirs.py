@@ -118,3 +118,10 @@ def the_status_shows_a_record_that_cannot_be_written(world):
     seldom("the status showed a fault", lambda: "records" in (site.condition("bucket-unavailable") or ""))
     home.liar.hook = None
     seldom("the fault was over", lambda: not site.condition("bucket-unavailable"))
+
+
+@test
+def the_first_status_of_a_restored_cluster_knows_that_its_backups_have_stopped(world):
+    """A script may end with that status."""
+    site = fresh(world)
+    expect(wake(restored(world, names_only(site), site.state)).condition("backup-stopped"), "there is no condition")

@@ -56,6 +56,7 @@ final class BackupService: Sendable {
     let changing = ByteBudget(bytes: 1)
     private let refreshing = ByteBudget(bytes: 1)
     private let entries = Mutex<[String: Entry]>([:])
+    private let hasRefreshed = Atomic(false)
     /// Metrics cannot be taken back, so those of a removed repository say "none".
     private let formerNames = Mutex<Set<String>>([])
     /// When to look for secrets that no settings name.
@@ -109,6 +110,15 @@ final class BackupService: Sendable {
                 end.resume(())
                 limit.cancel()
             }
+        }
+    }
+
+    /// In its first second, a leader would report no fault of the backups.
+    func prepareStatus() async {
+        guard isInCharge, !hasRefreshed.load(ordering: .relaxed) else { return }
+        await reporting { () throws(HoldfastError) in
+            try await node.replica.barrier(deadline: .now() + .milliseconds(500))
+            try await refresh()
         }
     }
 
@@ -172,6 +182,7 @@ final class BackupService: Sendable {
             entry.keeper?.take(
                 entry.settings, noted: entry.standing, duty: duty?.timeline.owner == entry.settings.owner ? duty : nil)
         }
+        hasRefreshed.store(true, ordering: .relaxed)
     }
 
     /// Reads the settings of all repositories, and takes the cluster's name from the same rows.

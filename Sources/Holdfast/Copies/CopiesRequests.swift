@@ -136,7 +136,7 @@ extension NodeParts {
             if report.hasTriedBucket, !look.versions.isEmpty { report.hasTriedBucket = await bucket.isCurrent(by: end) }
             report.readsBucket = report.hasBucketKey && services.looks.evicted.areReadable
         }
-        report.applied = state.now.applied.revision
+        (report.applied, report.losses) = (state.now.applied.revision, services.state.bucket?.losses)
         return report
     }
 

@@ -21,6 +21,8 @@ struct CopiesReport: Codable, Sendable {
     var serves = true
     /// Of a node: the last revision that it has applied. It serves no later version.
     var applied: UInt64?
+    /// Its `BucketRecord.losses`. A node with fewer may not know of a bad object.
+    var losses: UInt64?
     /// Of a site: the end of its history, or why it has given no report that counts.
     var position: Position?
     var failure: String?
@@ -60,7 +62,12 @@ struct Whereabouts: Sendable {
         bucket?.listedAt != 0 && nodes.values.allSatisfy(\.hasTriedBucket)
     }
 
-    private func isAvailable(_ version: StoredVersion) -> Bool { nodes.values.contains { $0.mayServe(version) } }
+    private func isAvailable(_ version: StoredVersion) -> Bool {
+        let losses = nodes.values.filter { $0.state(of: version) == .lacking }.compactMap(\.losses).max() ?? 0
+        return nodes.values.contains {
+            $0.mayServe(version) && ($0.state(of: version) != .evicted || $0.losses ?? .max >= losses)
+        }
+    }
 
     private func stateInBucket(of version: StoredVersion) -> State {
         guard stored.contains(version.record.uploadNumber) else {

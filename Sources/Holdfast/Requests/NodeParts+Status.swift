@@ -76,6 +76,7 @@ extension NodeParts {
     func clusterStatus() async -> ClusterStatus {
         // A short command has not looked yet.
         if diskUse.bytes == nil, state.now.members.everyone.count == 1 { await diskUse.look() }
+        await backups.prepareStatus()
         let own = report
         let now = state.now
         let deadline = NIODeadline.now() + NodeReport.patience

@@ -45,7 +45,8 @@ enum NodeRequests {
     static var handlers: [Handler] {
         [
             .shared(status) {
-                $0.report
+                await $0.backups.prepareStatus()
+                return $0.report
             } hideNames: {
                 $0.conditions = $0.conditions.map(\.withoutNames)
             },

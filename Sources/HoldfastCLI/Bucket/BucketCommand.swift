@@ -175,7 +175,7 @@ struct BucketCommand: AsyncParsableCommand {
             await warnOfBackups()
             if global.json { return StandardOutput.json(["url": url]) }
             Report.print([
-                "Every node has all models on its disk, and --cache-bytes no longer counts.",
+                "No node needs the bucket any more, and --cache-bytes no longer counts.",
                 "The objects are still in \(url). Delete them unless another cluster or a backup without models needs them.",
             ])
         }

@@ -20,6 +20,17 @@ import Testing
         #expect(found.map(\.isOnDisk) == [false, false, false, false, true])
     }
 
+    @Test func `a member that has missed a bad object hides no loss`() {
+        let informed = CopiesReport(through: 5, lacking: [7], losses: 2)
+        let found = [UInt64(1), 2].map {
+            Whereabouts(
+                versions: [version], members: [1, 2],
+                nodes: [1: informed, 2: CopiesReport(through: 5, evicted: [7], losses: $0)]
+            ).copies(of: version)
+        }
+        #expect(found.map(\.isAvailable) == [false, true])
+    }
+
     @Test func `a member that is behind or has not looked makes no version whole`() {
         let states = [
             CopiesReport(through: 4, applied: 4), CopiesReport(through: 4, applied: 5), CopiesReport(through: 5),

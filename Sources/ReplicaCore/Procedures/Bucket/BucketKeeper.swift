@@ -155,7 +155,7 @@ package struct BucketKeeper<Host: BucketServices>: Sendable {
         let members = node.state.members.everyone
         for member in members where await !host.hasEverything(member, leaving: leaving) { return }
         guard try await propose(.close(generation: record.generation, nodes: members), record) else { return }
-        node.log(.notice, "Every node has all models on its disk, so the cluster has left its bucket.", [:])
+        node.log(.notice, "No node needs the bucket any more, so the cluster has left it.", [:])
     }
 }
 
