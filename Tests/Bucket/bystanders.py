@@ -80,7 +80,7 @@ def a_move_keeps_what_another_cluster_holds(world):
     with home.liar.lock:
         home.liar.change({name.replace("home/", "new/", 1): data
                           for name, data in home.liar.objects.items() if "holds/" not in name})
-    site("bucket", "set", home.liar.url("new"), says="Another cluster still uses the old place")
+    site("bucket", "set", home.liar.url("new"), says="Another cluster may still use the old place")
     site("bucket", "check", "--all", says="m@1 is NOT erased")
     reader("bucket", "set", home.liar.url("new"))
     reader.holds(reader.state)

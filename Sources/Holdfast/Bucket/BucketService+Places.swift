@@ -11,8 +11,6 @@ extension BucketService {
         /// Whether it is another cluster's bucket, which this one may only attach for reading.
         var isForeign = false
         var findings: [String]
-        /// Whether the cluster's present place has answered before a move.
-        var isCompared = false
     }
 
     /// Throws unless the place is empty, or is a bucket that the key opens and that has the cluster's chunks.
@@ -46,7 +44,7 @@ extension BucketService {
         }
         var count = try await node.answering { () throws(Refusal) in try await keeper.lacking(in: opened, old) }
         if count == 0, !place.isForeign, let others = await objectsLeftBehind(by: opened, old) {
-            (count, place.isCompared) = (others, true)
+            count = others
         } else {
             place.findings.append(
                 "WARNING: Only the versions that this cluster keeps were compared. The old place may have others.")
@@ -60,16 +58,23 @@ extension BucketService {
         return place
     }
 
+    /// Whether the place of a record can be used. Before a move, its server may be gone, so this waits only briefly.
+    func answers(_ record: BucketRecord) async -> Bool {
+        let visit = Task {
+            await Result.of { () async throws(HoldfastError) in try await link.requireClaims(of: record) }
+        }
+        defer { visit.cancel() }
+        let result = await visit.value(until: .now() + .seconds(3))
+        guard case .failure(let error)? = result else { return result != nil }
+        node.log(.notice, "The leader cannot list the bucket's old place.", ["reason": error.message])
+        return false
+    }
+
     /// Counts the chunks and records that the old place has and the new one lacks. Returns nil if a listing fails.
     /// This covers freed versions and those of a former owner, which have no rows.
     private func objectsLeftBehind(by new: LeadersBucket, _ record: BucketRecord) async -> Int? {
         do {
-            // The old server may be gone, so the leader waits only briefly for it.
-            let visit = Task {
-                await Result.of { () async throws(HoldfastError) in try await link.requireClaims(of: record) }
-            }
-            defer { visit.cancel() }
-            guard try await visit.value(until: .now() + .seconds(3))?.get() != nil else { return nil }
+            guard await answers(record) else { return nil }
             let old = try await open(record)
             var count = Set(try await old.records().keys).subtracting(try await new.records().keys).count
             for part in settings.parts(for: record.objects) {

@@ -29,6 +29,9 @@ extension BucketService {
         var (command, findings) = try await location.withVaults { (vault, other, address) throws(HoldfastError) in
             let bucket = ChunkBucket(vault)
             var place = try await examine(bucket, at: location, for: old, wish)
+            if let old, old.url != location.url, try await backups.secrets.all()[old.secrets.hex]?.key == location.key {
+                place.findings += try await carryHolds(of: old, to: bucket)
+            }
             if place.isForeign {
                 return (BucketCommand.attach(url: location.url, secrets: secrets, era: place.era), place.findings)
             }
@@ -42,7 +45,6 @@ extension BucketService {
                     .permissionDenied,
                     "\(address) allows no deletions, so it would only grow. Allow them, and try again.")
             }
-            if let old, old.url != location.url { place.findings += try await carryHolds(of: old, to: bucket, place) }
             if standing == .owner { return (unclaimed, probe.findings + place.findings) }
             let claim = BucketClaim(era: max(place.era, old?.era ?? 0) + 1, random: random())
             try await mayLeaveKey(isKeyUnknown) { () throws(HoldfastError) in try await bucket.put(claim) }
@@ -69,18 +71,21 @@ extension BucketService {
         return BucketSetup(url: location.url, hasSentKey: isKeyUnknown, findings: findings, status: now)
     }
 
-    private func carryHolds(of old: BucketRecord, to bucket: ChunkBucket, _ place: Place) async throws(HoldfastError)
-        -> [String]
-    {
-        let count = try await node.answering { () throws(ReplicaCore.Refusal) in
-            try await keeper.carryHolds(
-                to: LeadersBucket(bucket: bucket, node: node), asksOldPlace: place.isCompared, old)
-        }
+    /// A reader carries them too, because it may take the new place over.
+    private func carryHolds(of old: BucketRecord, to bucket: ChunkBucket) async throws(HoldfastError) -> [String] {
+        let (new, isThere) = (LeadersBucket(bucket: bucket, node: node), await answers(old))
+        let kept = "The old place keeps its objects, also those that you erase from now on."
         let warning =
-            "WARNING: Another cluster still uses the old place. Give it the new address within the grace period, "
+            "WARNING: Another cluster may still use the old place. Give it the new address within the grace period, "
             + "and before you empty the old place."
-        return ["The old place keeps its objects, also those that you erase from now on."]
-            + (count > 0 ? [warning] : [])
+        do throws(ReplicaCore.Refusal) {
+            let count = try await keeper.carryHolds(to: new, asksOldPlace: isThere, old)
+            return count > 0 ? [kept, warning] : [kept]
+        } catch {
+            // A reader's credentials may allow no writes.
+            guard !old.isOwn, error.code == .permissionDenied else { throw HoldfastError(error) }
+            return [kept, warning, "WARNING: Nothing holds its objects at the new place. \(error.message)"]
+        }
     }
 
     /// Waits for the cluster's hold, and looks for the chunks that its versions lack.

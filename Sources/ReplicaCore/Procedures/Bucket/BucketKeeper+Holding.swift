@@ -133,7 +133,8 @@ extension BucketKeeper {
             let (holds, ledger) = try await holds(in: try await host.open(record), record)
             ids = holds.filter { !ledger.renewal.isOwn(id: $0, hold: $1) }.map(\.id)
         }
-        let names = Set(ids.map(BucketHold.name)).subtracting(try await new.names(below: BucketHold.folder))
+        // A hold that is there already may be an outdated copy.
+        let names = ids.map(BucketHold.name)
         for name in names.sorted() {
             try await new.put(BucketHold().encoded(), at: name)
             guard try await new.document(at: name) != nil else { throw .writeLost }
