@@ -122,6 +122,18 @@ extension BucketKeeper {
         return found.sorted { $0.name < $1.name }
     }
 
+    /// The deleted versions that are not freed yet, and that a former owner's record still lists.
+    package func unrecordedDeletions(_ record: BucketRecord) async throws(Refusal) -> [String] {
+        let deleted = try await versions(record).all.filter { $0.record.state == .deleted }
+        guard record.era > 1, !deleted.isEmpty else { return [] }
+        let bucket = try await host.open(record)
+        let records = try await bucket.records()
+        return deleted.filter { version in
+            guard let entry = records[bucket.key(of: version)]?.last else { return false }
+            return entry.state == .listed && entry.era < record.era
+        }.map(\.fullName)
+    }
+
     /// Call it before orphans are dropped. After that, nothing tells their versions from those of another cluster.
     package func recordUndone(_ record: BucketRecord) async throws(Refusal) {
         guard hasMarks, record.takesChunks, try await !undoneUploads(record).isEmpty else { return }
@@ -207,7 +219,7 @@ extension BucketKeeper {
         guard case (var new, let state)? = found else { return }
         if isForced || entries.last.map({ says($0, state, record) }) != true {
             if let last = entries.last, last != damaged, let old = try await bucket.soundRecord(last) {
-                if state != .listed, last.state == .listed,
+                if state != .listed && last.state == .listed || state == .erased && !last.state.isErased,
                     try await isOutdated(deletionOf: new.version, as: state, beside: old, era: last.era, record)
                 {
                     return
@@ -240,7 +252,7 @@ extension BucketKeeper {
         }
     }
 
-    /// Whether a deletion in these rows may be older than a record that lists the version, as after a restore.
+    /// Whether a deletion in these rows may be older than a record that keeps more, as after a restore.
     private func isOutdated(
         deletionOf own: StoredVersion, as state: RecordedVersion.Entry.State, beside old: RecordedVersion, era: UInt64,
         _ record: BucketRecord
