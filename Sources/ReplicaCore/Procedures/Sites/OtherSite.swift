@@ -70,6 +70,8 @@ package struct OtherSite: Sendable {
         case .prefix, .diverged, .belowFloor:
             link = answer.isPaused || view.record.pace.isPaused ? .paused : .connected
         }
+        // The earlier answers may be those of another copy of this primary.
+        if link == .diverged, report.epoch == epoch { recovery = RecoveryPoint() }
         if SiteLink.bounds(answer.answer, at: view.record) {
             recovery.answered(sent: sent, revision: report.position.revision, durable: view.state.revision)
         }
