@@ -5,7 +5,7 @@ from homes import QUICK, Home, stored
 from sites import follow
 from weights import await_standby
 from whereabouts import places
-from world import eventually, same, test
+from world import eventually, expect, same, test
 
 
 @test
@@ -84,3 +84,40 @@ def a_move_keeps_what_another_cluster_holds(world):
     site("bucket", "check", "--all", says="m@1 is NOT erased")
     reader("bucket", "set", home.liar.url("new"))
     reader.holds(reader.state)
+
+
+@test
+def a_move_replaces_a_stale_copy_of_a_hold(world):
+    """The operator has copied the holds too. Then the reader imports another version."""
+    site, home, *_ = owner_of(world, "m@1", "n@1", settings=QUICK)
+    reader = fresh(world)
+    reader("bucket", "import", home.url, "n@1", "--key", home.key)
+    for _ in range(3):
+        holding(reader, home)
+    with home.liar.lock:
+        home.liar.change({name.replace("home/", "new/", 1): data for name, data in home.liar.objects.items()})
+    reader("bucket", "import", home.url, "m@1", "--key", home.key)
+    holding(reader, home)
+    moved = site("bucket", "set", home.liar.url("new")).text
+    site.delete("m@1")
+    said = site("bucket", "check", "--all").text
+    followed = reader("bucket", "set", home.liar.url("new"), status=None).text
+    expect("m@1 is NOT erased" in said and "Another cluster" in moved, (moved, said, followed))
+
+
+@test
+def a_move_by_an_heir_keeps_what_another_cluster_holds(world):
+    """The heir gets the new address before its take-over."""
+    site, home, *_ = owner_of(world, "m@1", "n@1", settings=QUICK)
+    place = names_only(site)
+    site.nodes[0].kill()
+    heir, reader = (attached(restored(world, place, site.state, settings=QUICK), home) for _ in range(2))
+    with home.liar.lock:
+        home.liar.change({name.replace("home/", "new/", 1): data
+                          for name, data in home.liar.objects.items() if "holds/" not in name})
+    moved = heir("bucket", "set", home.liar.url("new")).text
+    moved += heir("bucket", "take-over").text
+    heir.delete("m@1")
+    said = heir("bucket", "check", "--all").text
+    followed = reader("bucket", "set", home.liar.url("new"), status=None).text
+    expect("m@1 is NOT erased" in said, (moved, said, followed))

@@ -125,3 +125,43 @@ def the_first_status_of_a_restored_cluster_knows_that_its_backups_have_stopped(w
     """A script may end with that status."""
     site = fresh(world)
     expect(wake(restored(world, names_only(site), site.state)).condition("backup-stopped"), "there is no condition")
+
+
+@test
+def a_restored_erasure_does_not_undo_a_later_owners_plain_deletion(world):
+    """The second owner could still have undeleted the version."""
+    first, home, names = owner_of(world, "m@1")
+    place = names_only(first)
+    first.delete("m@1")
+    records_say(home, "erased")
+    first.back_up("--exclude", "*")
+    first.nodes[0].kill()
+    second = fresh(world)
+    second("bucket", "import", home.url, "m@1", "--key", home.key)
+    second("bucket", "take-over")
+    records_say(home, "listed")
+    second("model", "delete", "m@1")
+    records_say(home, "deleted")
+    second.nodes[0].kill()
+    third = attached(restored(world, place, first.state), home)
+    third("bucket", "take-over")
+    seldom("the holds had ended", lambda: not status(third)["holds"])
+    third("bucket", "check")
+    home.has_not_deleted(names)
+
+
+@test
+def a_check_names_a_deletion_that_a_second_recovery_has_inherited(world):
+    """The deletion is newer than every record, but the bucket has refused its record."""
+    site, home, _ = owner_of(world, "m@1", settings=QUICK)
+    site.nodes[0].kill()
+    wake(recovered(site))("bucket", "take-over")
+    site("bucket", "check")
+    home.liar.hook = lambda each: "denied" if each.method == "PUT" and "versions/" in each.name else None
+    site("model", "delete", "m@1")
+    site.nodes[0].kill()
+    home.liar.hook = None
+    wake(recovered(site))("bucket", "take-over")
+    said = site("bucket", "check").text
+    imported = fresh(world).json("bucket", "import", home.url, "--key", home.key)["imported"]
+    expect(not imported or "m@1" in said, (imported, said))

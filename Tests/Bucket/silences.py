@@ -219,3 +219,19 @@ def a_former_primary_does_not_count_its_old_backups(world):
     await_standby(old, new)
     old("site", "switchover")
     eventually("the backup did not count", lambda: in_backup() == "unknown")
+
+
+@test
+def a_standby_that_meets_another_history_has_no_recovery_point(world):
+    """It is pointed at a copy of its primary, whose write is older than the original's last answer."""
+    primary, standby = world.site(), world.site()
+    follow(standby, primary)
+    await_standby(primary, standby)
+    copy = wake(copied(primary))
+    copy.write("of the copy")
+    primary.write("of the original")
+    await_standby(primary, standby)
+    token = copy("site", "enroll").output.decode().strip()
+    standby("site", "follow", "--primary", copy.nodes[0].endpoint, "--token", token)
+    eventually("the standby had compared", lambda: standby.json("site", "status")["link"] == "diverged")
+    standby("site", "promote", "--force", "--accept-loss", 3600, status="failure", says="unknown")
