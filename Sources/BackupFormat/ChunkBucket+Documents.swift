@@ -63,7 +63,7 @@ extension ChunkBucket {
                     fits = false
                 }
             }
-            // All records may be damaged while the chunks are sound.
+            // Damaged records do not prove that the key is wrong, so the chunks are tried too.
             if objects.count >= Self.keyTries, prefix != "versions/" { break }
         }
         return fits

@@ -24,7 +24,7 @@ package struct RetentionClock: Sendable {
         return new.time
     }
 
-    /// The same, for backups that were made at these times. A jump before the node's start looks like a pause between
+    /// Returns the time for the retention of these backups. If the clock jumped before the start, a long pause lies between
     /// two backups. So on the node's first day, the longest recent pause does not count.
     package mutating func advance(to clocks: ClockReading, backups times: [UInt64]) -> UInt64 {
         let now = advance(to: clocks)

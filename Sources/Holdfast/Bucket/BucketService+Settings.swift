@@ -74,7 +74,7 @@ extension BucketService {
     /// A reader carries them too, because it may take the new place over.
     private func carryHolds(of old: BucketRecord, to bucket: ChunkBucket) async throws(HoldfastError) -> [String] {
         let (new, isThere) = (LeadersBucket(bucket: bucket, node: node), await answers(old))
-        let kept = "The old place keeps its objects, also those that you erase from now on."
+        let kept = "Nothing is deleted at the old address, even if you erase a version."
         let warning =
             "WARNING: Another cluster may still use the old place. Give it the new address within the grace period, "
             + "and before you empty the old place."

@@ -45,7 +45,7 @@ struct ModelReplay {
         }
     }
 
-    /// Returns why the primary does not take the version under its name, if so.
+    /// Returns the reason if the primary refuses the version's name, and otherwise nil.
     private func publish(_ model: ModelVersion, _ document: inout ReplayDocument) async throws -> String? {
         let reference = model.reference
         switch try await atPrimary(reference) {

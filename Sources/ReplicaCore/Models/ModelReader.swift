@@ -195,7 +195,7 @@ package enum ModelReader {
         }
         let listed = try list(at: ReadPoint(state), rows: rows).filter { $0.isKept(at: ReadPoint(state)) }
         if !kept.isEmpty {
-            // The version of an orphaned undelete may still be listed.
+            // After a rewind of an undelete, a version can be in both lists.
             let numbers = Set(listed.map(\.record.uploadNumber))
             kept.removeAll { $0.record.state == .undeleted && numbers.contains($0.record.uploadNumber) }
         }

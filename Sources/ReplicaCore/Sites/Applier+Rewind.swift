@@ -79,7 +79,7 @@ extension Applier {
         touched.insert(versions)
     }
 
-    /// The rows of a version that is no longer published or undeleted stay pinned by its orphan: a replay finds every chunk.
+    /// Pins the chunks of a version whose publish or undelete is undone, so that a replay finds them.
     private mutating func unpublish(_ key: Bytes, _ value: Bytes, _ group: inout ApplyGroup) {
         guard ModelName.decode(key) != nil else { return }
         do throws(DecodeError) {

@@ -41,7 +41,7 @@ public struct BucketPurge: Codable, Sendable, Hashable {
     public var heldObjects: UInt64
     /// The IDs of these clusters' holds.
     public var holds: [String]
-    /// Whether the bucket's versioning keeps the deleted bytes; nil if there are none.
+    /// Whether the bucket's versioning keeps copies of deleted objects. Nil if the purge deletes nothing.
     public var keepsOldVersions: Bool?
 }
 

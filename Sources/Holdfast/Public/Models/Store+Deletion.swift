@@ -53,7 +53,7 @@ extension Store {
 
     /// Deletes the versions that were published before `newest`, as `deleteModel` does, so that `count` versions are left
     /// up to and including it. Versions that an alias names stay as well, and so does the one that `latest` names.
-    /// An old version that has come back displaces no version with a later time or a higher number.
+    /// The newest versions by time and by number also stay, because an import can bring older ones back.
     ///
     /// - Returns: nil if there was nothing to delete.
     @discardableResult

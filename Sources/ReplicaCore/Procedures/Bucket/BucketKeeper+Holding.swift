@@ -121,7 +121,7 @@ extension BucketKeeper {
         return (holds, try await read(record) { try $0.ledger(in: $1) })
     }
 
-    /// Before a move, lets each other cluster hold everything at the new place. It replaces that hold when it follows.
+    /// Writes a hold on all objects at the new address for each other cluster. A cluster replaces it when it moves.
     /// Returns the number of these holds.
     ///
     /// - Parameter asksOldPlace: without it, only the holds of the last renewal are known.
@@ -133,7 +133,7 @@ extension BucketKeeper {
             let (holds, ledger) = try await holds(in: try await host.open(record), record)
             ids = holds.filter { !ledger.renewal.isOwn(id: $0, hold: $1) }.map(\.id)
         }
-        // A hold that is there already may be an outdated copy.
+        // This overwrites existing holds, because the operator may have copied old ones.
         let names = ids.map(BucketHold.name)
         for name in names.sorted() {
             try await new.put(BucketHold().encoded(), at: name)

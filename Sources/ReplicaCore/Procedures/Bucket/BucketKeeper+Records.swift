@@ -112,7 +112,7 @@ extension BucketKeeper {
         let (found, failure) = await stored.gather(window: settings.window) {
             version throws(Refusal) -> (name: String, isDamaged: Bool)? in
             guard let entry = records[bucket.key(of: version)]?.last else { return (version.fullName, false) }
-            // The owner may only have replaced it since the listing.
+            // A record is not damaged if the owner has replaced it since the listing.
             guard try await bucket.soundRecord(entry) == nil,
                 try await bucket.records(of: entry.key)[entry.key]?.last == entry
             else { return nil }
