@@ -50,6 +50,8 @@ final class RemoteNode: RequestTarget {
     private let check: @Sendable (PeerIdentity) -> TransportError?
     /// Runs when one end has not accepted who the other is, before the calls hear of it.
     private let onRefusal: @Sendable () -> Void
+    /// The commands under way, and whether the last of them closes the connections.
+    private let commands = Mutex((count: 0, isRetired: false))
 
     var name: String { "\(endpoint)" }
 
@@ -69,6 +71,25 @@ final class RemoteNode: RequestTarget {
     }
 
     func call(
+        _ kind: FrameKind, _ body: ByteBuffer, deadline: NIODeadline
+    ) async throws(CallFailure) -> ByteBuffer {
+        guard kind == .command || kind == .acting else { return try await send(kind, body, deadline: deadline) }
+        let isRetired = commands.withLock {
+            $0.count += $0.isRetired ? 0 : 1
+            return $0.isRetired
+        }
+        if isRetired { throw failure(Self.closed) }
+        defer {
+            let isLast = commands.withLock {
+                $0.count -= 1
+                return $0 == (0, true)
+            }
+            if isLast { close() }
+        }
+        return try await send(kind, body, deadline: deadline)
+    }
+
+    private func send(
         _ kind: FrameKind, _ body: ByteBuffer, deadline: NIODeadline
     ) async throws(CallFailure) -> ByteBuffer {
         let channel = try await channel(kind.purpose, deadline: deadline)
@@ -145,6 +166,16 @@ final class RemoteNode: RequestTarget {
         }
     }
 
+    /// Closes the connections as soon as no command waits for its answer, and sends no new one. Another site could not
+    /// tell what has become of a command that is cut off, because sessions do not cross sites.
+    func retire() {
+        let isIdle = commands.withLock {
+            $0.isRetired = true
+            return $0.count == 0
+        }
+        if isIdle { close() }
+    }
+
     /// Closes the bulk connection if no call uses it. The next call dials again.
     func closeIdleBulkLine() {
         guard case .open(let channel)? = lines[.bulk]?.mutex.withLock({ $0 }), channel.outstandingCount == 0 else {
@@ -170,7 +201,8 @@ final class RemoteNode: RequestTarget {
     private typealias AnswerContinuation = UnsafeContinuation<Result<Answer, TransportError>, Never>
     private typealias LineContinuation = CheckedContinuation<Result<RequestChannel, TransportError>, Never>
 
-    private static var isClosed: Result<RequestChannel, TransportError> { .failure(.notSent("the node is closed")) }
+    private static var closed: TransportError { .notSent("the node is closed") }
+    private static var isClosed: Result<RequestChannel, TransportError> { .failure(closed) }
 
     private func channel(_ purpose: Purpose, deadline: NIODeadline) async throws(CallFailure) -> RequestChannel {
         guard let line = lines[purpose] else {

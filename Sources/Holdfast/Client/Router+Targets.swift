@@ -108,7 +108,10 @@ extension Router {
         let dropped = state.withLock { state -> [any RequestTarget]? in
             guard !endpoints.isEmpty, let makeTarget = state.makeTarget else { return nil }
             let old = state.targets
-            var targets = old.filter { names.contains($0.name) || state.given.contains($0.name) }
+            // The members of the site that has sent this client on do not replace the primary.
+            let primary = standby == nil ? state.detour?.primary ?? [] : []
+            let kept = state.given.union(names).union(primary.contains(where: names.contains) ? [] : primary)
+            var targets = old.filter { kept.contains($0.name) }
             for (name, endpoint) in zip(names, endpoints) where !targets.contains(where: { $0.name == name }) {
                 targets.append(makeTarget(endpoint, state.history))
             }
@@ -129,7 +132,7 @@ extension Router {
             }
             return old.filter { place(of: $0) == nil }
         }
-        for target in dropped ?? [] { (target as? RemoteNode)?.close() }
+        for target in dropped ?? [] { (target as? RemoteNode)?.retire() }
         return dropped != nil
     }
 

@@ -4,6 +4,7 @@ import NIOCore
 import ReplicaCore
 import TestSupport
 import Testing
+import Transport
 
 @testable import Holdfast
 
@@ -78,15 +79,12 @@ extension ClusterTests {
                 try await here.put("a", "1")
                 try await caughtUp(here, there)
                 let client = here.withTimeout(milliseconds: 15_000)
-                let writer = Task {
-                    var done = 0
-                    while !Task.isCancelled {
-                        try await client.put("count", "\(done)")
-                        done += 1
-                    }
-                    return done
+                let goesOn = Shared(true)
+                defer { goesOn.withLock { $0 = false } }
+                let writers = (0..<8).map { _ in
+                    Task { while goesOn.withLock({ $0 }) { try await client.put("count", "1") } }
                 }
-                try await eventually("the writer writes") {
+                try await eventually("the writers write") {
                     try await client.text("count") != nil
                 }
                 try await here.switchOverSite()
@@ -94,12 +92,48 @@ extension ClusterTests {
                 // The answer to the first request may have been lost.
                 try await primary.store(1).switchOverSite()
                 let before = try await there.siteStatus().revision
-                try await eventually("the writer writes there") {
-                    try await there.siteStatus().revision > before + 5
-                }
-                writer.cancel()
-                _ = await writer.result
+                try await client.put("count", "2")
+                goesOn.withLock { $0 = false }
+                for writer in writers { try await writer.value }
+                #expect(try await there.siteStatus().revision > before)
                 #expect(try await there.siteStatus().epoch == 2)
+            }
+        }
+
+        @Test func `a late list of the old primary's members does not take the new primary from a client`() async throws
+        {
+            try await withSites { primary, _, here, _ in
+                let old = try here.router.pick(.any, in: here.router.history)
+                try await here.switchOverSite()
+                try await here.put("a", "1")
+                #expect(await here.router.learn(from: old))
+                try await primary.stop(1)
+                try await here.put("a", "2")
+                #expect(try await here.text("a") == "2")
+            }
+        }
+
+        @Test func `a write gets its answer although the client drops that node meanwhile`() async throws {
+            try await withSites { _, standby, _, there in
+                try await there.put("sent on", "to the primary")
+                let node = try there.router.pick(.leader, in: there.router.history)
+                let write = ByteBuffer(bytes: Envelope(session: 7, time: 0, command: .openSession).encoded())
+                let answers = Shared(0)
+                let writers = (0..<32).map { _ in
+                    Task { () -> CallFailure in
+                        while true {
+                            do throws(CallFailure) {
+                                _ = try await node.call(.command, write, deadline: .now() + .seconds(20))
+                                answers.withLock { $0 += 1 }
+                            } catch {
+                                return error
+                            }
+                        }
+                    }
+                }
+                try await eventually("the node answers") { answers.withLock { $0 > 100 } }
+                there.router.know(standby.members.values.compactMap { Endpoint($0) }, asPrimaryOf: node.name)
+                for writer in writers { #expect(await !writer.value.mayHaveHappened) }
             }
         }
 
