@@ -96,6 +96,7 @@ final class BackupService: Sendable {
                 for keeper in keepers { try await keeper.publish() }
                 try await pruneSecrets()
             }
+            await reporting { () throws(HoldfastError) in try await secrets.repair() }
         }
         let last = entries.withLock { exchange(&$0, with: [:]) }.values.compactMap(\.keeper)
         // A mount that hangs must not keep the node from stopping.

@@ -44,6 +44,11 @@ struct BackupInit: AsyncParsableCommand {
     @OptionGroup(title: "Global options")
     var global: GlobalOptions
 
+    /// An earlier run may have lost its output, so its key may never have been seen.
+    static let keptKeyAdvice =
+        "The key stays as it was. If you have not saved it, copy it now from the file backup-secrets in a node's "
+        + "directory. Without the key, everything there is lost with the nodes."
+
     private struct Document: Encodable {
         var url: String
         var name: String?
@@ -87,7 +92,10 @@ struct BackupInit: AsyncParsableCommand {
             ["The repository\(document.name.map { " '\($0)'" } ?? "") is ready."] + document.findings.map { "- " + $0 })
         if let schedule { Report.print(["", start(of: schedule)]) }
         if noEncryption { Report.print(["WARNING: The backups are not encrypted."]) }
-        guard let key = document.key else { return }
+        guard let key = document.key else {
+            if newKey != nil { Report.print(["", Self.keptKeyAdvice]) }
+            return
+        }
         Report.print([
             "", "This is the key. It is printed only now, and nobody can restore without it.", "", "  " + key, "",
             "Save it in a file, and keep a copy away from the cluster. Then try the copy:",

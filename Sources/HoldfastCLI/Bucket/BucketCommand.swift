@@ -67,6 +67,8 @@ struct BucketCommand: AsyncParsableCommand {
                     "", "This is the key. It is printed only now, and nobody can read the bucket without it.", "",
                     "  " + key, "", "Save it in a file, and keep a copy away from the cluster.",
                 ])
+            } else if key == nil {
+                Report.print(["", BackupInit.keptKeyAdvice])
             }
             Report.print(["", "See what the cluster does with it: holdfast bucket status"])
         }
@@ -154,8 +156,8 @@ struct BucketCommand: AsyncParsableCommand {
         private static let patience = Duration.seconds(20)
 
         func run() async throws {
-            let url = try await global.withStore(showing: "bucket leave") { store, _ in
-                let url = try await store.bucketStatus()?.url
+            let (url, wasOwn) = try await global.withStore(showing: "bucket leave") { store, _ in
+                let before = try await store.bucketStatus()
                 try await store.leaveBucket()
                 var (used, since) = ([UInt64?](), ContinuousClock.now)
                 while let status = try await store.bucketStatus() {
@@ -170,13 +172,17 @@ struct BucketCommand: AsyncParsableCommand {
                     }
                     try await Task.sleep(for: .milliseconds(250))
                 }
-                return url ?? ""
+                return (before?.url ?? "", before?.isOwn == true)
             }
             await warnOfBackups()
             if global.json { return StandardOutput.json(["url": url]) }
             Report.print([
                 "No node needs the bucket any more, and --cache-bytes no longer counts.",
-                "The objects are still in \(url). Delete them unless another cluster or a backup without models needs them.",
+                wasOwn
+                    ? "The objects are still in \(url). Delete them unless another cluster or a backup without models needs them."
+                    : "The objects in \(url) belong to another cluster, so leave them alone.",
+                "This cluster's hold stays there for the grace period. The bucket's owner can end it with 'holdfast bucket "
+                    + "purge --hold ID'.",
             ])
         }
 
