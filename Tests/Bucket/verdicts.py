@@ -265,3 +265,16 @@ def a_slow_bucket_makes_a_switchover_slower(world):
     home.liar.hook = None
     standby.token = primary.token
     standby.holds(primary.state)
+
+
+@test
+def an_undelete_warns_of_a_version_that_is_lost(world):
+    """It must still work, so that a push can repair the version."""
+    site, home = with_version(world, uneven())
+    site("model", "delete", "m@1")
+    same(site.json("model", "undelete", "m@1")["unavailable"], [], "these cannot be pulled")
+    site("model", "delete", "m@1")
+    drop_cache(site, site.nodes[0])
+    home.liar.change(dict.fromkeys(home.largest(1)))
+    site("bucket", "check", status=1)
+    site("model", "undelete", "m@1", says="WARNING: m@1 cannot be pulled")

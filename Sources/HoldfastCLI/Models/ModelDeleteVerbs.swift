@@ -1,5 +1,6 @@
 internal import ArgumentParser
 internal import Holdfast
+internal import Synchronization
 
 /// `model delete NAME[@VERSION] [--now] [--force]`.
 struct ModelDelete: AsyncParsableCommand {
@@ -48,6 +49,7 @@ struct ModelUndelete: AsyncParsableCommand {
     private struct Document: Encodable {
         var name: String
         var versions: [String]
+        var unavailable: [String]?
     }
 
     @OptionGroup
@@ -57,9 +59,36 @@ struct ModelUndelete: AsyncParsableCommand {
 
     func run() async throws {
         let reference = try model.reference()
-        let versions = try await global.withStore { try await $0.undeleteModel(reference) }
-        if global.json { return StandardOutput.json(Document(name: reference.name, versions: versions)) }
-        StandardOutput.line("Undeleted \(words(for: versions, of: reference.name)).")
+        let (versions, lost) = try await global.withStore { store in
+            let versions = try await store.undeleteModel(reference)
+            return (versions, await Self.unavailable(among: versions, of: reference.name, in: store))
+        }
+        if global.json {
+            StandardOutput.json(Document(name: reference.name, versions: versions, unavailable: lost))
+        } else {
+            StandardOutput.line("Undeleted \(words(for: versions, of: reference.name)).")
+        }
+        guard let lost, !lost.isEmpty else { return }
+        StandardError.text(
+            "WARNING: \(words(for: lost, of: reference.name)) cannot be pulled now. See: holdfast status")
+    }
+
+    /// The versions that no node can give. Nil if the cluster does not tell, which does not undo the undelete.
+    private static func unavailable(among versions: [String], of name: String, in store: Store) async -> [String]? {
+        let lost = Mutex<Set<String>>([])
+        let store = store.withTimeout(milliseconds: 5_000)
+        do {
+            try await forEach(versions, window: 16) { version in
+                let found = try await store.resolve(ModelReference(parsing: "\(name)@\(version)"))
+                if try await !store.copies(of: found).isAvailable { lost.withLock { _ = $0.insert(version) } }
+            }
+        } catch let error as HoldfastError where error.code == .incompatible {
+            return nil
+        } catch {
+            StandardError.text("WARNING: Nobody has checked that the bytes are still there. \(error)")
+            return nil
+        }
+        return lost.withLock { versions.filter($0.contains) }
     }
 }
 
