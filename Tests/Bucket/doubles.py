@@ -1,4 +1,4 @@
-"""Clusters of one node that the bucket can tell apart: originals, clones, restored and recovered ones."""
+"""Clusters that the bucket can tell apart: originals, clones, restored and recovered ones."""
 
 import os
 import pathlib
@@ -38,7 +38,9 @@ def fresh(world, settings=BRIEF):
 
 
 def wake(site):
-    site.start(site.nodes[0])
+    for node in site.nodes:
+        if not node.runs:
+            site.start(node)
     site("cluster", "status", "--wait", "ready")
     return site
 
@@ -55,7 +57,7 @@ def asleep(world, node, token, state, settings):
 
 
 def copied(site, settings=BRIEF):
-    """A copy of the directory, which does not run yet. The original stops for that."""
+    """A copy of the first node's directory, which does not run yet. That node stops for it."""
     node = site.nodes[0]
     copy, ran = Node(node.number, *free_ports(), site.path("copy")), node.runs
     node.kill()

@@ -2,7 +2,7 @@
 
 A cluster may lack a chunk only if all of this holds:
 
-1. No copy is left on its disk, in its bucket, at its other site, or in its own backups.
+1. No copy is left on its disks, in its bucket, at its other site, or in its own backups.
 2. It was not seen with the chunk, and acknowledged no push of it, after the last object went.
 3. The test has destroyed that object. Or another cluster has deleted it, and both of these hold:
    a. When the deleter last listed the holds, this cluster had written none for a whole grace period.
@@ -45,12 +45,16 @@ class Life:
     def __str__(self): return self.name
 
     @property
-    def node(self): return self.site.nodes[0]
+    def cached(self): return set().union(*(chunks_in(node.directory) for node in self.site.nodes))
 
     @property
     def versions(self): return self.site.written.models
 
     def has(self, chunks): self.seen |= dict.fromkeys(chunks, time.monotonic())
+
+    def kill(self):
+        for node in self.site.nodes:
+            node.kill()
 
 
 class Ledger:
@@ -80,7 +84,7 @@ class Ledger:
 
     def in_bucket(self, home): return {self.chunk_of(home, name) for name in home.names}
 
-    def at_hand(self, life): return chunks_in(life.node.directory) | self.in_bucket(life.home)
+    def at_hand(self, life): return life.cached | self.in_bucket(life.home)
 
     def within_reach(self, life):
         """The chunks of rule 1."""

@@ -19,7 +19,7 @@ SETTINGS = BRIEF | {"cacheBytes": 50_000, "bucketGraceMillisecondsMax": 1000 * G
 # A run has each of these steps, in an order that the seed chooses. A step first makes what it needs.
 STEPS = ("push", "push_again", "delete", "erase", "evict", "back_up_all", "back_up_names",
          "restore_all", "restore_names", "keep_image", "clone", "recover", "take_over", "take_over", "switch_over",
-         "replace", "lose_object", "lose_object", "fall_silent")
+         "replace", "lose_object", "lose_object", "fall_silent", "add_voters", "lose_leader")
 Backup = collections.namedtuple("Backup", "id place state home freed has_models chunks")
 
 
@@ -129,7 +129,7 @@ class Story:
         return self.running[-1]
 
     def start(self, life):
-        life.has(chunks_in(life.node.directory))
+        life.has(life.cached)
         wake(life.site)
         if life not in self.running:
             self.running.append(life)
@@ -142,15 +142,31 @@ class Story:
             self.pull_all(each)
         for each in lives:
             self.tell(f"{each} ends")
-            each.node.kill()
+            each.kill()
             self.running.remove(each)
 
     def writer(self): return self.random.choice([each for each in self.running if not each.is_standby])
 
     def single(self):
         """A cluster without a second site, on its first node. A later node's clone sees its original, and ends."""
-        lives = [each for each in self.running if not each.partner and each.node.number == 1]
+        lives = [each for each in self.running if not each.partner and [node.number for node in each.site.nodes] == [1]]
         return self.random.choice(lives or [self.restore_all()])
+
+    def several(self):
+        """A cluster of three voters."""
+        return self.random.choice([each for each in self.running if len(each.site.nodes) > 1] or [self.add_voters()])
+
+    def join(self, life, *options):
+        site = life.site
+        new = Node(max(node.number for node in site.nodes) + 1, *free_ports(), self.world.path("member"))
+        token = site("access", "token", "create", "--join").output.decode().strip()
+        new.start(site.program, environment=site.options["environment"], arguments=[
+            "--listen", new.endpoint, "--join", site.nodes[0].endpoint, "--join-token", token, *options])
+        # Each directory knows its address by now.
+        site.options["arguments"] = []
+        site.nodes.append(new)
+        new.number = eventually(f"{life} listed a new node.", lambda: next(
+            (each["id"] for each in site.status()["nodes"] if each["endpoint"] == new.endpoint), None))
 
     def owner(self):
         """A cluster that has stored everything, and believes that it owns its bucket."""
@@ -284,6 +300,8 @@ class Story:
         return self.restore(self.random.choice(known or [self.back_up_names()]))
 
     def image_of(self, parent, make=cloned):
+        if len(parent.site.nodes) > 1:
+            parent.site("cluster", "status", "--wait", "complete")
         life = self.life(make(parent.site, SETTINGS), parent.home, parent)
         self.tell(f"{life} is {make.__name__} from {parent}")
         return life
@@ -330,32 +348,44 @@ class Story:
         self.push(old.partner)
 
     def replace(self):
-        """The steps of ReplaceNode.md for the only node."""
-        life = self.single()
-        site, old = life.site, life.node
-        self.tell(f"{life} replaces its node")
+        """The steps of ReplaceNode.md, for the only node or for one of three."""
+        life = self.random.choice((self.single, self.several))()
+        old = self.random.choice(life.site.nodes)
+        self.tell(f"{life} replaces {old}")
         self.check(life)
-        new = Node(old.number + 1, *free_ports(), self.world.path("replacement"))
-        token = site("access", "token", "create", "--join").output.decode().strip()
-        site.options["arguments"] = ["--listen", new.endpoint]
-        site.nodes.insert(0, new)
-        new.start(site.program, environment=site.options["environment"], arguments=[
-            "--listen", new.endpoint, "--join", old.endpoint, "--join-token", token, "--replace", str(old.number)])
+        self.join(life, "--replace", str(old.number))
         eventually(f"the old node of {life} was removed.", lambda: old.ended)
-        site.nodes.remove(old)
-        new.number = site.status()["leader"]
-        site("cluster", "status", "--wait", "complete")
+        life.site.nodes.remove(old)
+        life.site("cluster", "status", "--wait", "complete")
         self.pull_all(life)
+
+    def add_voters(self):
+        life = self.random.choice([each for each in self.running if len(each.site.nodes) == 1] or [self.restore_all()])
+        self.tell(f"{life} gets two more voters")
+        self.join(life)
+        self.join(life)
+        seldom(f"{life} had three voters.", lambda: [
+            each["role"] for each in life.site.json("cluster", "members")["members"]] == ["voter"] * 3)
+        return life
+
+    def lose_leader(self):
+        """The others store and evict meanwhile, so the former leader comes back with old rows."""
+        life = self.several()
+        leader = life.site.leader()
+        self.tell(f"{life} loses its leader, {leader}")
+        leader.kill()
+        self.push(life.partner if life.is_standby else life)
+        wake(life.site)
 
     def lose_object(self):
         """A node with a copy stands still meanwhile. Otherwise nobody could tell whether it had evicted it before."""
         life = self.owner()
         version = self.random.choice([self.any_version(life), list(life.versions)[-1]])
         chunk = self.random.choice(sorted(self.chunks[version]))
-        keepers = [each for each in self.running if each.home is life.home and chunk in chunks_in(each.node.directory)]
+        keepers = [each for each in self.running if each.home is life.home and chunk in each.cached]
         self.tell(f"the bucket of {life} loses {chunk[:8]} of {version}")
         for each in keepers:
-            each.node.kill()
+            each.kill()
         self.ledger.destroy(life.home, chunk)
         for each in keepers:
             self.start(each)
@@ -368,7 +398,7 @@ class Story:
         pairs = [(each, version) for each in self.running
                  if each is not owner and each.home is owner.home and not each.partner
                  for version in each.versions
-                 if version in owner.versions and self.chunks[version] - chunks_in(each.node.directory)]
+                 if version in owner.versions and self.chunks[version] - each.cached]
         if pairs:
             return self.random.choice(pairs)
         while len(owner.versions) < 2:
@@ -383,7 +413,7 @@ class Story:
         other, version = self.dependant(owner)
         if is_silent:
             self.tell(f"{other} falls silent")
-            other.node.kill()
+            other.kill()
         if not self.send(owner, passing):
             self.take_over(owner)
         self.free(owner, version)
