@@ -207,6 +207,16 @@ package struct ChunkBucket: Sendable {
         try await vault.putUntilAnswered(name(of: claim), ByteBuffer(), replacing: true)
     }
 
+    /// Call it after the first claim in an empty place. If somebody with another key has come meanwhile, it takes the
+    /// claim back and throws. Each writes before it lists, so at least one of the two sees the other.
+    package func withdrawIfContested(_ claim: BucketClaim) async throws(HoldfastError) {
+        guard try await !vault.list("owners/").map(\.name).allSatisfy(vault.isSealed) else { return }
+        try await vault.delete([name(of: claim)])
+        throw HoldfastError(
+            .alreadyExists,
+            "Another cluster is taking this prefix, under another key. Give each cluster its own prefix.")
+    }
+
     /// Whether the place holds a repository of backups, or chunks.
     package var isInUse: Bool {
         get async throws(HoldfastError) {

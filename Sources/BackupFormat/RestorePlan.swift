@@ -210,7 +210,8 @@ extension Repository {
                 "The backups have only single files that were fetched for \(reference), and these are no version. "
                     + "Fetch the model again: holdfast model import hf://\(reference.name)")
         }
-        let hint = isOnlyListed ? " Some leave that model out. If a bucket has it, use 'holdfast bucket import'." : ""
+        let advice = "If a bucket has it, run 'holdfast bucket import' at an empty cluster, and pull it there."
+        let hint = isOnlyListed ? " Some leave that model out. \(advice)" : ""
         throw HoldfastError(
             .notFound,
             "No backup has \(reference).\(hint) See what a backup has with: holdfast backup show \(own[own.count - 1].id)"

@@ -287,3 +287,33 @@ def a_lost_deletion_erases_nothing(world):
     home.liar.hook = None
     site("bucket", "check", says="m@1 is erased")
     same(names & set(home.names), set(), "the objects that are left are")
+
+
+@test
+def a_repeated_check_warns_of_old_versions_of_objects(world):
+    """The first check has deleted the objects, and has failed before it could warn."""
+    site, home = owner_of(world, settings=QUICK)
+    home.liar.keeps_versions = True
+    home.store(site, "m@1")
+    site.delete("m@1")
+    home.liar.hook = lambda each: "denied" if each.method == "DELETE" and not home.names else None
+    site("bucket", "check", status="failure")
+    home.liar.hook = None
+    site("bucket", "check", says="keeps old versions")
+
+
+@test
+def a_purge_that_breaks_no_backup_ends_no_extension(world):
+    """The version was renamed, so the purge can delete none of its objects. Later, the new name goes too."""
+    site, home, names = owner_of(world, "old@1", settings=EXTENSIBLE)
+    new_repository(site, "main")
+    site("backup", "schedule", "set", "--keep-moments", 0)
+    site.back_up("--exclude", "*")
+    site("model", "copy", "old@1", "new@1")
+    stored(site)
+    site.delete("old@1")
+    site("bucket", "purge", "--yes", says="old@1 stays")
+    site("model", "delete", "new@1", "--now")
+    home.outlast_grace(site)
+    home.outlast_grace(site)
+    home.has_not_deleted(names)

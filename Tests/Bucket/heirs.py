@@ -165,3 +165,41 @@ def a_check_names_a_deletion_that_a_second_recovery_has_inherited(world):
     said = site("bucket", "check").text
     imported = fresh(world).json("bucket", "import", home.url, "--key", home.key)["imported"]
     expect(not imported or "m@1" in said, (imported, said))
+
+
+def restored_twice(world, first, home, *words):
+    """One restore undoes the deletion of m@1, and writes its only record. The next one has the deletion again."""
+    place = new_repository(first, "main")
+    first.back_up()
+    second = restored(world, place, first.state)
+    first.delete("m@1")
+    if words:
+        first(*words)
+    first.back_up()
+    first.nodes[0].kill()
+    attached(second, home)("bucket", "take-over")
+    records_say(home, "listed")
+    second.nodes[0].kill()
+    third = attached(restored(world, place, first.state), home)
+    third("bucket", "take-over")
+    return third
+
+
+@test
+def a_restored_erasure_does_not_undo_a_later_full_restore(world):
+    """The first owner has erased the version and its record."""
+    first, home, _ = owner_of(world, "m@1")
+    third = restored_twice(world, first, home, "bucket", "check")
+    names = home.names
+    seldom("the holds had ended", lambda: not status(third)["holds"])
+    third("bucket", "check", says="m@1 is NOT erased")
+    home.has_not_deleted(names)
+
+
+@test
+def a_restored_deletion_does_not_undo_the_restore_of_a_version_that_was_waiting(world):
+    """The first owner has never stored the version."""
+    first, home = owner_of(world, settings=BRIEF | {"bucketDelayMilliseconds": 600_000})
+    first.publish("m@1")
+    home.outlast_grace(restored_twice(world, first, home))
+    same(fresh(world).json("bucket", "import", home.url, "--key", home.key)["imported"], ["m@1"], "it has imported")

@@ -6,9 +6,10 @@ extension BackupService {
     /// It reads every repository, and throws if one of them does not tell.
     func backups(lacking versions: [StoredVersion]) async throws(HoldfastError) -> [[String]] {
         try await refresh()
-        guard let owner = timeline?.owner, !node.member.now.isStopped else {
+        guard let timeline, !node.member.now.isStopped else {
             throw HoldfastError(.unavailable, "This node is starting or stopping. Try again.")
         }
+        let owner = timeline.owner
         let leaps = try await node.answering { () throws(Refusal) in
             try await node.read { try Leaps.newest(at: ReadPoint(AppliedState(loading: $0)), rows: $0) }
         }
@@ -18,6 +19,11 @@ extension BackupService {
             try await keeper.requireRepository()
             let listed = try await keeper.repository.listed()
             let catalog = try await keeper.repository.catalog()
+            // A disk that was set back reuses revisions, so these tell nothing until the cluster has a new name.
+            try await keeper.compareHistory(with: catalog)
+            guard naming.withLock({ $0.taken?.timeline }) != timeline else {
+                throw HoldfastError(.unavailable, "The repository '\(name)' has another history of this cluster.")
+            }
             // The fault may pass, and nobody knows which versions such a backup lists.
             let unreadable = Set(listed).subtracting(catalog.backups.map(\.id)).sorted()
             let archives = settings.schedule.keepMomentsSeconds > 0 && settings.owner == owner

@@ -42,7 +42,9 @@ final class RestoreBucket: Sendable {
         try await BackupThreads.normal.run { try self.saveSecrets(in: directory.work) }
         if options.bucket?.key == nil, let key = location.key { options.onBucketKey?(key) }
         isResumed.store(!claims.isEmpty, ordering: .relaxed)
-        try await bucket.put(BucketClaim(era: 0, random: 0))
+        let first = BucketClaim(era: 0, random: 0)
+        try await bucket.put(first)
+        if claims.isEmpty { try await bucket.withdrawIfContested(first) }
     }
 
     /// Whether an earlier attempt has left a sound object of the chunk. That object gets the row.

@@ -182,7 +182,7 @@ extension BucketService {
                     + "Remove them with: holdfast bucket purge"
             )
         }
-        if erased.objects > 0, try await mayHaveOldVersions(record) {
+        if erased.hasRemovals, try await mayHaveOldVersions(record) {
             check.findings?.append(
                 "WARNING: The bucket keeps old versions of deleted objects. Their bytes are NOT erased until you or a "
                     + "lifecycle rule remove these.")

@@ -23,7 +23,7 @@ extension BucketService {
         }
         if !wish.isDryRun { try await propose(.purge((wish.names + wish.holds).joined(separator: " ")), of: record) }
         var purge = BucketPurge(try await sweep(asked, record))
-        if purge.objects > 0 { purge.keepsOldVersions = try await mayHaveOldVersions(record) }
+        if purge.hasRemovals { purge.keepsOldVersions = try await mayHaveOldVersions(record) }
         return purge
     }
 
@@ -67,6 +67,9 @@ extension BucketService {
 }
 
 extension BucketPurge {
+    /// An attempt that has failed halfway may have left only the record of a version.
+    var hasRemovals: Bool { objects > 0 || versions.contains { $0.staysBecause == nil } }
+
     init(_ sweep: BucketSweep) {
         let holds = sweep.holders.sorted().map(BucketHold.label)
         let versions = sweep.versions.values.map { version in
@@ -81,6 +84,8 @@ extension BucketPurge {
                     "The leader may still be storing parts of it. Try again in ten minutes."
                 } else if version.obstacles.contains(.unpublished) {
                     "An unfinished push, or an orphan of a failover, has its chunks too. Abort or drop that first."
+                } else if version.obstacles.contains(.backedUp) {
+                    "Other versions have all its chunks, and a backup relies on them."
                 } else {
                     version.obstacles.contains(.shared)
                         ? "It shares chunks with a version that only the bucket has." : nil

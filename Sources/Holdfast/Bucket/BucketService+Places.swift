@@ -53,7 +53,7 @@ extension BucketService {
             throw HoldfastError(
                 .preconditionFailed,
                 "\(url) lacks \(count) of the cluster's objects, or has them damaged. So the bucket stays where it is. "
-                    + "Copy them, and try again. If they are lost, add --force.")
+                    + "Copy them, and try again. If they are lost, run 'holdfast bucket set' with --force.")
         }
         return place
     }
@@ -110,7 +110,8 @@ extension BucketService {
         if fits == nil, fitsClaims {
             throw HoldfastError(
                 .preconditionFailed,
-                "\(location.url) shows no object to try this key on. Check its server. If all are lost, add --force.")
+                "\(location.url) shows no object to try this key on. Check its server. If all are lost, run "
+                    + "'holdfast bucket set' with --force.")
         }
         if old == nil, wish.needsRecords != true {
             throw HoldfastError(

@@ -48,6 +48,7 @@ extension BucketService {
             if standing == .owner { return (unclaimed, probe.findings + place.findings) }
             let claim = BucketClaim(era: max(place.era, old?.era ?? 0) + 1, random: random())
             try await mayLeaveKey(isKeyUnknown) { () throws(HoldfastError) in try await bucket.put(claim) }
+            if old == nil { try await bucket.withdrawIfContested(claim) }
             return (.set(url: location.url, secrets: secrets, claim: claim), probe.findings + place.findings)
         }
         var now: BucketStatus?
@@ -62,7 +63,14 @@ extension BucketService {
                     "The bucket stays where it is, because new chunks were stored there meanwhile. Stop the pushes, copy "
                         + "the new objects, and try again.")
             }
-            if case .set(_, _, .some) = command { _ = try await isCopied(adopting: true) }
+            if case .set(_, _, .some) = command {
+                if let old {
+                    _ = try await node.answering { () throws(ReplicaCore.Refusal) in
+                        try await keeper.dropCopiedTokens(old)
+                    }
+                }
+                _ = try await isCopied(adopting: true)
+            }
             try await propose(command, of: old)
             findings += try await findingsOfFirstLook(
                 hasMoved: old != nil && old?.url != location.url, isForced: wish.isForced == true)

@@ -115,7 +115,8 @@ extension BucketPurge {
     fileprivate func lines(isDone: Bool) -> [String] {
         var lines = versions.flatMap { version in
             let goes = version.staysBecause == nil || version.bytes > 0
-            return (goes ? ["\(version.name): \(Units.bytes(version.bytes)) \(isDone ? "deleted" : "would go")."] : [])
+            let what = version.bytes > 0 ? Units.bytes(version.bytes) : "no bytes of its own; record"
+            return (goes ? ["\(version.name): \(what) \(isDone ? "deleted" : "would go")."] : [])
                 + (version.staysBecause.map { ["\(goes ? "  The rest" : version.name) stays. \($0)"] } ?? [])
                 + version.backups.map { "  This breaks it in the backup \($0)." }
         }

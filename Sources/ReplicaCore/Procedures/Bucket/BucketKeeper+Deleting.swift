@@ -267,6 +267,9 @@ extension BucketKeeper {
             guard try await bucket.records().values.contains(where: { $0.last?.state.isFreed == true }) else { return }
         }
         try await look(&sweep, record, bucket)
+        for (key, version) in sweep.versions where sweep.reach == .all && !version.backups.isEmpty {
+            if version.hasKeptChunks, !version.losesObjects { sweep.versions[key]?.obstacles.insert(.backedUp) }
+        }
         guard !sweep.isDry, !sweep.holdsEverything else { return }
         if sweep.reach == .due { try await noteUnmarked(&sweep, record, bucket) }
         let gone = sweep.versions.values.filter { version in

@@ -1,5 +1,8 @@
 // Every cluster makes itself known in the bucket, because none can know whether it is a copy.
 extension BucketKeeper {
+    /// What the bucket shows of this cluster's hold.
+    private enum Presence { case newest, older, missing }
+
     /// What a leader remembers from one renewal to the next.
     private struct Holder {
         var place: [UInt64]
@@ -8,8 +11,8 @@ extension BucketKeeper {
         var url: String?
         var clock = GraceClock()
         var heldMilliseconds: UInt64 = 0
-        /// Whether this cluster's hold was missing at the last renewal.
-        var wasUnheld = false
+        /// What the last renewal has found.
+        var presence = Presence.newest
         /// The keys of the records that the bucket had, and when they were listed.
         var recorded: Set<UInt64> = []
         var listedAt: UInt64?
@@ -36,10 +39,10 @@ extension BucketKeeper {
     }
 
     private func renew(_ holder: inout Holder, term: UInt64, _ record: BucketRecord) async throws(Refusal) {
+        let isCopy = try await dropCopiedTokens(record)
         let bucket = try await host.open(record)
-        let isCopy = try await host.isCopy(of: record)
         var (holds, old) = try await holds(in: bucket, record)
-        // The tokens in a copied directory may be those of its original, which may be a copy too.
+        // This leader may have renewed before it knew of the copy.
         if isCopy == true {
             old.renewal.tokens.removeAll { token in holds.contains { $0.id != holder.id && $0.hold.token == token } }
         }
@@ -48,10 +51,13 @@ extension BucketKeeper {
         let step = holder.clock.step(
             uptime: milliseconds, server: bucket.serverMilliseconds, stepMax: settings.stepMillisecondsMax)
         let (own, others) = (holds.filter(old.renewal.isOwn), holds.filter { !old.renewal.isOwn(id: $0, hold: $1) })
-        // The owner deletes an expired hold, and then perhaps objects that these rows name.
-        let mayHaveLost = own.isEmpty && record.objects > 0 && !record.isLeaving
-        if mayHaveLost, !holder.wasUnheld { try await propose(.doubt([]), record) }
-        let wasUnheld = exchange(&holder.wasUnheld, with: own.isEmpty)
+        // The owner deletes an expired hold, and then perhaps objects that these rows name. An older hold shows a server
+        // that was set back, or a replica that was behind.
+        let presence: Presence =
+            own.isEmpty ? .missing : own.contains { $0.hold.token == old.renewal.tokens.first } ? .newest : .older
+        let mayHaveLost = presence != .newest && record.objects > 0 && !record.isLeaving
+        if mayHaveLost, presence != holder.presence { try await propose(.doubt([]), record) }
+        let wasUnheld = exchange(&holder.presence, with: presence) != .newest
         // A clone of a running machine has this ID too.
         if others.contains(where: { $0.id == holder.id }) { holder.id = host.random() }
 
@@ -99,6 +105,20 @@ extension BucketKeeper {
         }
     }
 
+    /// The tokens in a copied directory may be those of its original. This forgets them without asking the bucket, because
+    /// a new member or a take-over soon hides the copy. Returns `BucketServices.isCopy`.
+    package func dropCopiedTokens(_ record: BucketRecord) async throws(Refusal) -> Bool? {
+        let isCopy = try await host.isCopy(of: record)
+        guard isCopy == true, hasMarks else { return isCopy }
+        try await node.barrier(patience: .seconds(10))
+        let ledger = try await read(record) { try $0.ledger(in: $1) }
+        if ledger.renewal.term != node.ledTerm, !ledger.renewal.tokens.isEmpty {
+            let none = HoldRenewal(others: ledger.renewal.others)
+            guard try await propose(.hold(clock: ledger.clock, none), record) else { throw .bucketChanged }
+        }
+        return true
+    }
+
     /// The holds in the bucket, and a ledger that is newer than they are.
     func holds(in bucket: any OpenBucket, _ record: BucketRecord, tries: Int = 3) async throws(Refusal) -> (
         holds: [(id: UInt64, hold: BucketHold)], ledger: BucketLedger
@@ -128,18 +148,18 @@ extension BucketKeeper {
     package func carryHolds(to new: any OpenBucket, asksOldPlace: Bool, _ record: BucketRecord) async throws(Refusal)
         -> Int
     {
-        var ids = try await read(record) { try $0.ledger(in: $1).renewal.others.map(\.id) }
+        var others = try await read(record) { try $0.ledger(in: $1).renewal.others.map { ($0.id, BucketHold()) } }
         if asksOldPlace {
             let (holds, ledger) = try await holds(in: try await host.open(record), record)
-            ids = holds.filter { !ledger.renewal.isOwn(id: $0, hold: $1) }.map(\.id)
+            others = holds.filter { !ledger.renewal.isOwn(id: $0, hold: $1) }
+                .map { ($0, BucketHold(graceMilliseconds: $1.graceMilliseconds)) }
         }
         // This overwrites existing holds, because the operator may have copied old ones.
-        let names = ids.map(BucketHold.name)
-        for name in names.sorted() {
-            try await new.put(BucketHold().encoded(), at: name)
-            guard try await new.document(at: name) != nil else { throw .writeLost }
+        for (id, hold) in others {
+            try await new.put(hold.encoded(), at: BucketHold.name(id))
+            guard try await new.document(at: BucketHold.name(id)) != nil else { throw .writeLost }
         }
-        return names.count
+        return others.count
     }
 
     /// Returns when the bucket shows a hold of this cluster.

@@ -261,7 +261,7 @@ extension BucketKeeper {
         let isSamePush = recorded.record.upload == own.record.upload
         // Another owner may have undone it with an import or a restore. An expiry is as old as its deletion.
         let isInherited = own.modRevision <= record.inheritedThrough || own.record.state == .freed && state != .erased
-        if isInherited, era < record.era, old.histories.count > 1 || !isSamePush { return true }
+        if isInherited, era < record.era { return true }
         guard state != .erased, isSamePush, recorded.record.state == .undeleted else { return false }
         // Retiring gives the same state as an undelete, and leaves no entry in the model's log.
         if recorded.record.isRetired { return era != record.era }

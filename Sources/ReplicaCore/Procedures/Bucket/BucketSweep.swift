@@ -46,6 +46,8 @@ package struct BucketSweep: Sendable {
         case arriving
         /// A version that only the bucket has needs it.
         case shared
+        /// Kept versions have all its chunks. Once these are freed, only its record keeps the chunks for a backup.
+        case backedUp
         /// This owner has not marked it, so only an operator's check or purge removes it.
         case unmarked
     }

@@ -1,0 +1,58 @@
+"""Nobody can read a bucket or a repository without its key, so no key may vanish unnoticed."""
+
+import json
+import threading
+
+from doubles import fresh, new_repository, owner_of, reads_all_from_the_bucket
+from homes import QUICK
+from world import eventually, expect, same, test
+
+
+def keys(file): return {each["url"]: each["key"] for each in json.loads(file.read_text()).values()}
+
+
+@test
+def a_running_node_repairs_its_file_of_keys(world):
+    """It is removed, emptied, and gets a wrong letter. After a restart, the node still has the keys."""
+    site, _, _ = owner_of(world, "m@1", settings=QUICK)
+    new_repository(site, "main")
+    file = site.nodes[0].directory / "backup-secrets"
+    sound = keys(file)
+    for damage in (file.unlink, lambda: file.write_text("{}"),
+                   lambda: file.write_text(file.read_text().replace("SECRET-KEY-1", "SECRET-KEY-2"))):
+        damage()
+        eventually("the file was repaired", lambda: file.exists() and keys(file) == sound)
+    reads_all_from_the_bucket(site)
+    site.back_up()
+
+
+@test
+def a_repeated_set_up_says_where_the_key_is(world):
+    """The first run may have lost its output."""
+    site, home = owner_of(world, settings=QUICK)
+    site("bucket", "set", home.url, says="backup-secrets")
+    repository = f"file://{world.path('repository')}"
+    key = site.json("backup", "init", repository, "--paused")["key"]
+    site("backup", "init", repository, "--paused", says="backup-secrets")
+    same(sorted(keys(site.nodes[0].directory / "backup-secrets").values()), sorted([home.key.read_text().strip(), key]),
+         "the file has")
+
+
+@test
+def two_clusters_do_not_take_one_prefix_under_two_keys(world):
+    """Both have found it empty. A refused one leaves nothing there."""
+    liar, claiming, both = world.liar(), set(), threading.Event()
+    sites = [fresh(world), fresh(world)]
+    eventually("the feature versions rose", lambda: all(site.status()["featureVersion"] >= 5 for site in sites))
+
+    def meet(request):
+        if request.method == "PUT" and request.name.startswith("both/owners/"):
+            claiming.add(request.source)
+            if len(claiming) == 2:
+                both.set()
+            both.wait(20)
+    liar.hook = meet
+    ended = [each.end(None) for each in [site.begin("bucket", "set", liar.url("both")) for site in sites]]
+    refused = [each.text for each in ended if each.status]
+    expect(refused and all("its own prefix" in text for text in refused), [each.text for each in ended])
+    same(len({name.split(".")[1] for name in list(liar.objects) if "/owners/" in name}), 2 - len(refused), "owners")
