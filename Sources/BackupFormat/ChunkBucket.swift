@@ -207,10 +207,15 @@ package struct ChunkBucket: Sendable {
         try await vault.putUntilAnswered(name(of: claim), ByteBuffer(), replacing: true)
     }
 
+    /// The name of a claim that was made with another key, if there is one.
+    package func foreignClaim() async throws(HoldfastError) -> String? {
+        try await vault.list("owners/").map(\.name).first { !vault.isSealed(name: $0) }
+    }
+
     /// Call it after the first claim in an empty place. If somebody with another key has come meanwhile, it takes the
     /// claim back and throws. Each writes before it lists, so at least one of the two sees the other.
     package func withdrawIfContested(_ claim: BucketClaim) async throws(HoldfastError) {
-        guard try await !vault.list("owners/").map(\.name).allSatisfy(vault.isSealed) else { return }
+        guard try await foreignClaim() != nil else { return }
         try await vault.delete([name(of: claim)])
         throw HoldfastError(
             .alreadyExists,

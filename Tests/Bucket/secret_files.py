@@ -4,7 +4,7 @@ import json
 import threading
 
 from doubles import fresh, new_repository, owner_of, reads_all_from_the_bucket
-from homes import QUICK
+from homes import QUICK, Home
 from world import eventually, expect, same, test
 
 
@@ -56,3 +56,16 @@ def two_clusters_do_not_take_one_prefix_under_two_keys(world):
     refused = [each.text for each in ended if each.status]
     expect(refused and all("its own prefix" in text for text in refused), [each.text for each in ended])
     same(len({name.split(".")[1] for name in list(liar.objects) if "/owners/" in name}), 2 - len(refused), "owners")
+
+
+@test
+def a_purge_deletes_nothing_beside_a_claim_under_another_key(world):
+    """Release 0.2.0 could leave two clusters in one prefix. The other one has no hold and no records."""
+    site, home = owner_of(world, settings=QUICK)
+    other = fresh(world, QUICK)
+    elsewhere = Home(other, home.liar, "elsewhere")
+    elsewhere.store(other, "m@1")
+    home.liar.change({name.replace("elsewhere/", home.prefix): body for name, body in dict(home.liar.objects).items()
+                      if name.startswith(("elsewhere/chunks/", "elsewhere/owners/"))})
+    site("bucket", "purge", "--yes", status=2, says="another key")
+    same(len(home.names), len(elsewhere.names), "the number of objects is")

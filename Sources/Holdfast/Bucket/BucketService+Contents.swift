@@ -12,6 +12,13 @@ extension BucketService {
                 .preconditionFailed,
                 "This cluster only reads the bucket, so it deletes nothing. See: holdfast bucket status")
         }
+        // Release 0.2.0 let two clusters take one prefix at once. The other one's objects would look like leftovers.
+        if let name = try await link.open(record).foreignClaim() {
+            throw HoldfastError(
+                .preconditionFailed,
+                "A cluster with another key has claimed this prefix too, and a purge would delete its models. Let it "
+                    + "leave the bucket. Then delete its claim \(name), and try again.")
+        }
         var asked = BucketSweep(.all)
         (asked.names, asked.confirmed, asked.isDry) = (wish.names, wish.confirmed, wish.isDryRun)
         let holds = try await status()?.holds?.map(\.id) ?? []

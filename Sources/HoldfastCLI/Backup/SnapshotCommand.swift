@@ -216,7 +216,7 @@ struct SnapshotCommand: ParsableCommand {
             if !global.json { Report.print(SnapshotCommand.nextSteps(in: data)) }
             SnapshotCommand.warn(
                 summary.lackingModels,
-                "These versions are missing from the file. Nobody can pull them until you push them again"
+                "These versions are missing from the file. To pull them, push them again, or give the key of their bucket"
             )
         }
     }
