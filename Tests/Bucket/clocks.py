@@ -1,9 +1,9 @@
-"""What a leap of the leader's clock does to backups, which may have the last copy of a deleted model."""
+"""What a leap of the leader's clock does to backups and imports, which may have the last copy of a model."""
 
 import struct
 
 from doubles import fresh, wake
-from homes import QUICK
+from homes import QUICK, Home
 from world import eventually, expect, moment, now, same, test
 
 
@@ -64,3 +64,17 @@ def a_restore_asks_for_a_revision_if_a_wrong_clock_makes_its_moment_ambiguous(wo
     world(*words, "--at", moment(wanted), status="failure", says=f"--revision {revision - 2} or --revision")
     world(*words, "--revision", revision)
     same(sorted(world.keys("--local", directory)), ["after", "ahead", "before"], "the keys are")
+
+
+@test
+def an_import_keeps_the_order_of_versions_with_wrong_times(world):
+    """The first one is dated ten minutes ahead. It must not count as the newest."""
+    site, _, leap = with_clock(world)
+    home = Home(site)
+    leap(600)
+    site.publish("m@a")
+    leap(0)
+    for version in ("m@b", "m@c"):
+        home.store(site, version)
+    same(fresh(world).json("bucket", "import", home.url, "--key", home.key)["imported"], ["m@a", "m@b", "m@c"],
+         "it has imported")

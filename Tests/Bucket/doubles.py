@@ -129,18 +129,27 @@ def reads_all_from_the_bucket(site):
     site.holds(site.state)
 
 
-def in_terminal(site, answer, *words):
-    """Runs a command for a person who types this answer. Returns its status, and what the person has seen."""
-    screen, terminal = pty.openpty()
-    try:
-        os.write(screen, answer.encode() + b"\n")
-        done = subprocess.run([site.program, *map(str, words), "--endpoint", site.nodes[0].endpoint], stdin=terminal,
-                              stdout=terminal, stderr=terminal, env=site.world.environment | site.environment,
-                              timeout=90)
-        seen = b""
+def in_terminal(site, answer, *words, meanwhile=None):
+    """Runs a command for a person who types this answer. Returns its status, and what the person has seen.
+
+    `meanwhile` runs while the command warns that this cannot be undone.
+    """
+    (screen, terminal), seen = pty.openpty(), bytearray()
+
+    def shown():
         while select.select([screen], [], [], 0)[0]:
-            seen += os.read(screen, 4096)
-        return done.returncode, " ".join(seen.decode().split())
+            seen.extend(os.read(screen, 4096))
+        return " ".join(seen.decode().split())
+    try:
+        process = subprocess.Popen([site.program, *map(str, words), "--endpoint", site.nodes[0].endpoint],
+                                   stdin=terminal, stdout=terminal, stderr=terminal,
+                                   env=site.world.environment | site.environment)
+        site.world.commands.append(process)
+        if meanwhile:
+            eventually("the command had asked", lambda: "cannot undo" in shown())
+            meanwhile()
+        os.write(screen, answer.encode() + b"\n")
+        return process.wait(90), shown()
     finally:
         os.close(screen)
         os.close(terminal)

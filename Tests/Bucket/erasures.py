@@ -303,8 +303,8 @@ def a_repeated_check_warns_of_old_versions_of_objects(world):
 
 
 @test
-def a_purge_that_breaks_no_backup_ends_no_extension(world):
-    """The version was renamed, so the purge can delete none of its objects. Later, the new name goes too."""
+def a_purge_or_a_check_that_breaks_no_backup_ends_no_extension(world):
+    """The version was renamed, so neither can delete any of its objects. Later, the new name goes too."""
     site, home, names = owner_of(world, "old@1", settings=EXTENSIBLE)
     new_repository(site, "main")
     site("backup", "schedule", "set", "--keep-moments", 0)
@@ -313,6 +313,7 @@ def a_purge_that_breaks_no_backup_ends_no_extension(world):
     stored(site)
     site.delete("old@1")
     site("bucket", "purge", "--yes", says="old@1 stays")
+    site("bucket", "check", says="old@1 is NOT erased")
     site("model", "delete", "new@1", "--now")
     home.outlast_grace(site)
     home.outlast_grace(site)

@@ -208,3 +208,23 @@ def a_purge_spares_what_is_held_or_undeleted_unless_it_is_named(world):
     heir("bucket", "purge", "named", "--yes", says="named@1")
     same(set(home.names) & (named | other), other, "the objects are")
     reads_all_from_the_bucket(heir)
+
+
+@test
+def a_purge_deletes_nothing_that_its_question_said_would_stay(world):
+    """The reader lets go of the version while the question is on the screen."""
+    site, home, names = owner_of(world, "m@1", settings=QUICK)
+    reader = fresh(world, QUICK)
+    reader("bucket", "import", home.url, "--key", home.key)
+    site.delete("m@1")
+    seldom("only the version was held", lambda: "m@1 stays" in site("bucket", "purge", "--dry-run").text)
+    junk = home.store(site, "junk@1")
+    site.delete("junk@1")
+    seldom("the other one could go", lambda: "junk@1: " in site("bucket", "purge", "--dry-run").text)
+
+    def let_go():
+        reader("model", "delete", "m@1", "--now")
+        seldom("the hold had ended", lambda: "m@1: " in site("bucket", "purge", "--dry-run").text)
+    same(in_terminal(site, "yes", "bucket", "purge", meanwhile=let_go)[0], 0, "the status is")
+    home.loses(junk)
+    home.has_not_deleted(names)

@@ -13,9 +13,8 @@ def records_say(home, *ends):
     eventually(f"the records said {ends}", lambda: sorted(each.split(".")[-1] for each in records(home)) == list(ends))
 
 
-@test
-def a_restored_deletion_does_not_undo_a_later_import(world):
-    """The import has undone the deletion, as the guide advises. Then that cluster is lost too."""
+def after_an_import(world):
+    """An import has undone a deletion, as the guide advises. That cluster is lost too, and a backup is restored."""
     first, home, names = owner_of(world, "m@1")
     place = names_only(first)
     first.delete("m@1")
@@ -27,13 +26,30 @@ def a_restored_deletion_does_not_undo_a_later_import(world):
     second("bucket", "take-over")
     records_say(home, "listed")
     second.nodes[0].kill()
-    third = attached(restored(world, place, first.state), home)
+    return attached(restored(world, place, first.state), home), home, names
+
+
+@test
+def a_restored_deletion_does_not_undo_a_later_import(world):
+    """Only a purge that names the version removes it."""
+    third, home, names = after_an_import(world)
     third("bucket", "take-over")
     seldom("the holds had ended", lambda: not status(third)["holds"])
     third("bucket", "check", says="m@1 is NOT erased")
     home.has_not_deleted(names)
     third("bucket", "purge", "m@1", "--yes")
     home.loses(names)
+
+
+@test
+def a_restored_deletion_replaces_no_record_that_fails_for_a_while(world):
+    """The server answers 500 for that one object during the take-over, and then gives it again."""
+    third, home, _ = after_an_import(world)
+    home.liar.hook = lambda each: "internal" if each.method == "GET" and each.name.endswith(".listed") else None
+    third("bucket", "take-over")
+    third("bucket", "check", status=1, says="NOT erased")
+    home.liar.hook = None
+    fresh(world)("bucket", "import", home.url, "--key", home.key, says="Imported m@1")
 
 
 @test

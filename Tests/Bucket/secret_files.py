@@ -1,10 +1,12 @@
 """Nobody can read a bucket or a repository without its key, so no key may vanish unnoticed."""
 
 import json
+import re
 import threading
 
-from doubles import fresh, new_repository, owner_of, reads_all_from_the_bucket
-from homes import QUICK, Home
+from conditions import condition, no_condition
+from doubles import fresh, new_repository, owner_of, reads_all_from_the_bucket, wake
+from homes import QUICK, Home, status
 from world import eventually, expect, same, test
 
 
@@ -24,6 +26,45 @@ def a_running_node_repairs_its_file_of_keys(world):
         eventually("the file was repaired", lambda: file.exists() and keys(file) == sound)
     reads_all_from_the_bucket(site)
     site.back_up()
+
+
+@test
+def a_node_repairs_a_file_of_keys_that_is_lost_just_after_its_start(world):
+    """It has no repository, so only the bucket needs the file."""
+    site, _, _ = owner_of(world, "m@1", settings=QUICK)
+    reads_all_from_the_bucket(site)
+    file = site.nodes[0].directory / "backup-secrets"
+    file.unlink()
+    eventually("the file was repaired", file.exists)
+
+
+@test
+def a_damaged_key_never_replaces_a_sound_one(world):
+    """The node starts with a wrong letter in the file, and the operator puts a saved file back."""
+    site, home, _ = owner_of(world, "m@1", settings=QUICK)
+    new_repository(site, "main")
+    file, key = site.nodes[0].directory / "backup-secrets", home.key.read_text().strip()
+    site.nodes[0].kill()
+    sound = file.read_text()
+    file.write_text(sound.replace(key, key.replace("KEY-1", "KEY-2")))
+    condition(wake(site), "bucket-unavailable")
+    file.write_text(sound)
+    no_condition(site, "bucket-unavailable")
+    file.unlink()
+    eventually("the file was repaired", file.exists)
+    same(keys(file)[home.url], key, "the key is")
+
+
+@test
+def a_failed_first_set_prints_the_key_of_its_claim(world):
+    """The listing after the claim fails."""
+    liar, site = world.liar(), fresh(world)
+    liar.hook = lambda each: "denied" if each.prefix == "home/owners/" and any(
+        "/owners/" in name for name in list(liar.objects)) else None
+    key = re.search(r"AGE-SECRET-KEY-\w+", site("bucket", "set", liar.url("home"), status="failure").text)
+    liar.hook = None
+    expect(key, "the command has printed no key")
+    site("bucket", "set", liar.url("home"), "--key", world.key_file(key[0]))
 
 
 @test
@@ -69,3 +110,14 @@ def a_purge_deletes_nothing_beside_a_claim_under_another_key(world):
                       if name.startswith(("elsewhere/chunks/", "elsewhere/owners/"))})
     site("bucket", "purge", "--yes", status=2, says="another key")
     same(len(home.names), len(elsewhere.names), "the number of objects is")
+
+
+@test
+def the_bucket_does_not_move_into_a_prefix_with_another_key(world):
+    """The operator has copied it to the prefix of the other site."""
+    site, home, _ = owner_of(world, "m@1", settings=QUICK)
+    theirs = Home(fresh(world, QUICK), home.liar, "other")
+    home.liar.change({name.replace(home.prefix, theirs.prefix): body for name, body in dict(home.liar.objects).items()
+                      if name.startswith(home.prefix) and "/holds/" not in name})
+    site("bucket", "set", theirs.url, status="failure", says="another key")
+    same(status(site)["url"], home.url, "the bucket is")

@@ -1,55 +1,20 @@
 internal import NIOCore
 internal import ReplicaCore
-internal import Storage
-internal import Synchronization
 
-/// The keys and credentials of a cluster's repositories and of its bucket, in one file of mode 0600. They are not in the log, so no
+/// The keys and credentials of a cluster's repositories and of its bucket. They are not in the log, so no
 /// snapshot and no backup has them. Members give them only to each other, and to the other site.
-final class BackupSecrets: Sendable {
+struct BackupSecrets: Sendable {
     private let node: NodeServices
     private let peers: Peers
-    /// What the file should have. The lock is held while the file is read or written, so only `BackupThreads` take it.
-    private let known = Mutex<[String: BackupLocation]>([:])
-    private var path: String { node.directory.layout.backupSecrets }
 
     init(node: NodeServices, peers: Peers) { (self.node, self.peers) = (node, peers) }
 
     /// Those that this node has, by the IDs that the settings name.
-    func all() async throws(HoldfastError) -> [String: BackupLocation] {
-        try await BackupThreads.normal.run { [self] in
-            try known.withLock { known in
-                known.merge(try Self.read(path)) { own, _ in own }
-                return known
-            }
-        }
-    }
-
-    /// Writes the file again if it is lost or damaged. A restart would otherwise lose keys that the node still uses.
-    func repair() async throws(HoldfastError) {
-        let isSound = try await BackupThreads.normal.run { [self] in
-            try known.withLock { known in
-                let stored = known.isEmpty ? [:] : try Self.read(path)
-                return known.allSatisfy { stored[$0]?.url == $1.url && stored[$0]?.key == $1.key }
-            }
-        }
-        guard !isSound else { return }
-        try await change { _ in }
-        node.log(.warning, "This node has repaired its file of keys.", ["path": path])
-    }
+    func all() async throws(HoldfastError) -> [String: BackupLocation] { try await node.secretsFile.all() }
 
     /// Changes the file, durably.
     func change(_ body: @escaping @Sendable (inout [String: BackupLocation]) -> Void) async throws(HoldfastError) {
-        try await BackupThreads.normal.run { [self] in
-            try known.withLock { known in
-                var all = known
-                try PrivateFile.replace(path) {
-                    all.merge(try Self.read(path)) { own, _ in own }
-                    body(&all)
-                    return Array(buffer: try JSONForm.encode(all))
-                }
-                known = all
-            }
-        }
+        try await node.secretsFile.change(body)
     }
 
     /// Asks the other members, and at a standby the primary. Keeps and returns what one of them has.
@@ -94,11 +59,5 @@ final class BackupSecrets: Sendable {
             if answer == nil { haveAllAnswered = false }
         }
         return (nil, haveAllAnswered)
-    }
-
-    /// A damaged file counts as empty: the other members have the same. Blocks.
-    static func read(_ path: String) throws -> [String: BackupLocation] {
-        guard let bytes = try PrivateFile.read(path) else { return [:] }
-        return (try? JSONForm.decode([String: BackupLocation].self, from: ByteBuffer(bytes: bytes))) ?? [:]
     }
 }

@@ -6,10 +6,9 @@ extension BackupService {
     /// It reads every repository, and throws if one of them does not tell.
     func backups(lacking versions: [StoredVersion]) async throws(HoldfastError) -> [[String]] {
         try await refresh()
-        guard let timeline, !node.member.now.isStopped else {
+        guard let owner = timeline?.owner, !node.member.now.isStopped else {
             throw HoldfastError(.unavailable, "This node is starting or stopping. Try again.")
         }
-        let owner = timeline.owner
         let leaps = try await node.answering { () throws(Refusal) in
             try await node.read { try Leaps.newest(at: ReadPoint(AppliedState(loading: $0)), rows: $0) }
         }
@@ -19,11 +18,6 @@ extension BackupService {
             try await keeper.requireRepository()
             let listed = try await keeper.repository.listed()
             let catalog = try await keeper.repository.catalog()
-            // A disk that was set back reuses revisions, so these tell nothing until the cluster has a new name.
-            try await keeper.compareHistory(with: catalog)
-            guard naming.withLock({ $0.taken?.timeline }) != timeline else {
-                throw HoldfastError(.unavailable, "The repository '\(name)' has another history of this cluster.")
-            }
             // The fault may pass, and nobody knows which versions such a backup lists.
             let unreadable = Set(listed).subtracting(catalog.backups.map(\.id)).sorted()
             let archives = settings.schedule.keepMomentsSeconds > 0 && settings.owner == owner
@@ -33,7 +27,8 @@ extension BackupService {
                     versions.map { catalog.backups(mayLack: $0, besideHistoryOf: owner, leaps: leaps).map(\.id) }
                 )
             }
-            let listing = try await foreignBackups(listing: versions, besides: foreign, in: catalog, owner, keeper)
+            let counted = zip(lacking, foreign).map { $0.filter { $0.timeline.owner == owner }.map(\.id) + $1 }
+            let listing = try await backups(listing: versions, besides: counted, in: catalog, owner, keeper)
             let kin = [owner, settings.owner] + (settings.succeeds?.owners ?? [])
             for (place, version) in versions.enumerated() {
                 // Clusters that no settings name may share the history before a restore.
@@ -48,21 +43,27 @@ extension BackupService {
         return labels
     }
 
-    /// For each version, the backups of other clusters whose tables of contents list it without its bytes. Times cannot
-    /// rule them out: such a cluster has its own clock, and may list a version that this one has deleted.
+    /// For each version, the backups whose tables of contents list it without its bytes. Neither times nor revisions can
+    /// rule these out. Another cluster has its own, and so had this one if its disks were set back.
     ///
     /// - Parameter known: for each version, the backups that count already.
-    private func foreignBackups(
+    private func backups(
         listing versions: [StoredVersion], besides known: [[String]], in catalog: Catalog, _ owner: Lineage,
         _ keeper: BackupKeeper
     ) async throws(HoldfastError) -> [[String]] {
         var found = versions.map { _ in [String]() }
-        for backup in catalog.backups where backup.timeline.owner != owner {
+        for backup in catalog.backups {
             var places = versions.indices.filter { backup.leavesOut(versions[$0]) && !known[$0].contains(backup.id) }
             guard !places.isEmpty else { continue }
             do throws(HoldfastError) {
-                let listed = Set(try await keeper.repository.contents(of: backup).versions.map(\.root))
-                places.removeAll { !listed.contains(versions[$0].record.root) }
+                let listed = Dictionary(grouping: try await keeper.repository.contents(of: backup).versions, by: \.root)
+                // In this cluster's history, the same content under another name has its own record.
+                places.removeAll { place in
+                    let version = versions[place]
+                    return listed[version.record.root]?.contains {
+                        backup.timeline.owner != owner || ($0.name, $0.version) == (version.name, version.version)
+                    } != true
+                }
             } catch {
                 // The fault may pass, so such a backup counts for all.
                 guard error.isDamage else { throw error }

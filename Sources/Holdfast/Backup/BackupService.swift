@@ -96,7 +96,11 @@ final class BackupService: Sendable {
                 for keeper in keepers { try await keeper.publish() }
                 try await pruneSecrets()
             }
-            await reporting { () throws(HoldfastError) in try await secrets.repair() }
+            await reporting { () throws(HoldfastError) in
+                if try await node.secretsFile.repair() {
+                    node.log(.warning, "This node has repaired its file of keys.", [:])
+                }
+            }
         }
         let last = entries.withLock { exchange(&$0, with: [:]) }.values.compactMap(\.keeper)
         // A mount that hangs must not keep the node from stopping.

@@ -22,7 +22,7 @@ final class RestoreBucket: Sendable {
 
     /// Without a key, it takes that of an earlier attempt in the directory, or a new one. Blocks.
     init(_ wish: BackupLocation, in directory: RestoreDirectory) throws {
-        let earlier = try BackupSecrets.read(directory.work.backupSecrets).first
+        let earlier = try SecretsFile.read(directory.work.backupSecrets).first
         location = BackupLocation(
             url: try ChunkBucket.address(wish.url).description,
             key: wish.key ?? earlier?.value.key ?? BackupLocation.newKey(), credentials: wish.credentials)
@@ -44,7 +44,7 @@ final class RestoreBucket: Sendable {
         isResumed.store(!claims.isEmpty, ordering: .relaxed)
         let first = BucketClaim(era: 0, random: 0)
         try await bucket.put(first)
-        if claims.isEmpty { try await bucket.withdrawIfContested(first) }
+        try await bucket.withdrawIfContested(first)
     }
 
     /// Whether an earlier attempt has left a sound object of the chunk. That object gets the row.

@@ -23,13 +23,12 @@ final class BucketLink: BucketPlane {
     /// A probe may take this much longer than the last one.
     private static let probeWait = TimeAmount.seconds(6)
 
-    /// The file of `BackupSecrets`.
-    private let secretsPath: String
+    private let secretsFile: SecretsFile
     private let state = Mutex(State())
     /// Slow listings must not take the probes' connections.
     private let listings = ByteBudget(bytes: 8)
 
-    init(secretsPath: String) { self.secretsPath = secretsPath }
+    init(secretsFile: SecretsFile) { self.secretsFile = secretsFile }
 
     /// Why this node cannot read the bucket; nil if nothing is known against it.
     var trouble: String? { state.withLock { $0.trouble?.reason } }
@@ -66,10 +65,7 @@ final class BucketLink: BucketPlane {
     /// The bucket of a record, for background work; nil while this node lacks its key.
     func opened(_ record: BucketRecord) async throws(HoldfastError) -> ChunkBucket? {
         if let known = state.withLock({ $0.opened }), known.secrets == record.secrets { return known.patient }
-        let location = try await BackupThreads.normal.run { [secretsPath] in
-            try BackupSecrets.read(secretsPath)[record.secrets.hex]
-        }
-        guard let location else { return nil }
+        guard let location = try await secretsFile.all()[record.secrets.hex] else { return nil }
         let bucket = try ChunkBucket(location)
         await replace(with: (record.secrets, bucket, try ChunkBucket(location, isAwaited: true)))
         return bucket

@@ -82,7 +82,8 @@ extension BucketPurge {
         let versions = sweep.versions.values.map { version in
             let reason: String? =
                 if !version.isChosen {
-                    version.stored.record.isDeleted ? "It was deleted after the question." : "Nobody has deleted it."
+                    version.stored.record.isDeleted
+                        ? "The question did not list it. Purge again." : "Nobody has deleted it."
                 } else if version.obstacles.contains(.held) {
                     "Another cluster holds it: \(holds.joined(separator: ", "))."
                 } else if version.obstacles.contains(.inUse) {

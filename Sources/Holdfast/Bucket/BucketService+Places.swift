@@ -42,6 +42,11 @@ extension BucketService {
         guard highest != nil || hasObjects, !(old.isOwn && place.isForeign) || wish.isForced == true else {
             throw Self.hasAnother(old)
         }
+        if !place.isForeign, let name = try await bucket.foreignClaim() {
+            throw HoldfastError(
+                .alreadyExists,
+                "\(url) also has the claim \(name) of a cluster with another key. Choose another prefix.")
+        }
         var count = try await node.answering { () throws(Refusal) in try await keeper.lacking(in: opened, old) }
         if count == 0, !place.isForeign, let others = await objectsLeftBehind(by: opened, old) {
             count = others

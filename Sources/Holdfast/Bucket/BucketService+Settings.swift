@@ -47,8 +47,10 @@ extension BucketService {
             }
             if standing == .owner { return (unclaimed, probe.findings + place.findings) }
             let claim = BucketClaim(era: max(place.era, old?.era ?? 0) + 1, random: random())
-            try await mayLeaveKey(isKeyUnknown) { () throws(HoldfastError) in try await bucket.put(claim) }
-            if old == nil { try await bucket.withdrawIfContested(claim) }
+            try await mayLeaveKey(isKeyUnknown) { () throws(HoldfastError) in
+                try await bucket.put(claim)
+                if old == nil { try await bucket.withdrawIfContested(claim) }
+            }
             return (.set(url: location.url, secrets: secrets, claim: claim), probe.findings + place.findings)
         }
         var now: BucketStatus?
@@ -64,11 +66,7 @@ extension BucketService {
                         + "the new objects, and try again.")
             }
             if case .set(_, _, .some) = command {
-                if let old {
-                    _ = try await node.answering { () throws(ReplicaCore.Refusal) in
-                        try await keeper.dropCopiedTokens(old)
-                    }
-                }
+                if old != nil { _ = try await settleOrigin() }
                 _ = try await isCopied(adopting: true)
             }
             try await propose(command, of: old)

@@ -37,6 +37,8 @@ final class BucketService: Sendable {
     let jobs = BackupJobs()
     /// Held while somebody sets or leaves the bucket.
     let changing = ByteBudget(bytes: 1)
+    /// Held while a copy forgets its original's tokens.
+    private let forgetting = ByteBudget(bytes: 1)
     let state = Mutex(State())
 
     init(
@@ -76,9 +78,11 @@ final class BucketService: Sendable {
             }
             guard let record else { continue }
             do throws(HoldfastError) {
+                // The leader asks for this, and a silent bucket holds up the probe.
+                _ = try await isCopied()
                 try await fetchSecrets(of: record)
                 await link.probe(record)
-                _ = try await record.isOwn ? settleOrigin() : isCopied()
+                if record.isOwn { _ = try await settleOrigin() }
             } catch {
                 node.log(.debug, "This node could not look after the bucket.", ["reason": error.message])
             }
@@ -143,8 +147,14 @@ final class BucketService: Sendable {
     }
 
     /// Whether a quorum runs on copies; nil if too few answer. If one member is an original, this node has only moved.
+    /// A new member looks like an original too, so the leader first makes that guess harmless.
     func settleOrigin() async throws(HoldfastError) -> Bool? {
         guard try await isCopied() else { return false }
+        if let record = node.state.bucket {
+            try await forgetting.take(1)
+            defer { forgetting.give(1) }
+            try await node.answering { () throws(ReplicaCore.Refusal) in try await keeper.forgetEarlierTokens(record) }
+        }
         let said = await reports().compactMapValues(\.isCopy)
         if said.values.contains(false) { return try await isCopied(adopting: true) }
         return node.state.members.isQuorum(Array(said.keys)) ? true : nil

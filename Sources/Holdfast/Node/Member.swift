@@ -211,7 +211,8 @@ final class Member: Sendable {
         router.know(state.now.others(than: identity.node))
         let commands = MemberCommands(
             identity: identity, state: state, rows: stores.rows, replica: replica, router: router)
-        let link = BucketLink(secretsPath: stores.directory.layout.backupSecrets)
+        let secretsFile = SecretsFile(path: stores.directory.layout.backupSecrets)
+        let link = BucketLink(secretsFile: secretsFile)
         chunks = NodeChunks(
             store: stores.chunks, commands: commands, peers: PeerChunks(peers: peers),
             options: ChunkOptions(configuration, space, in: stores.directory, state, peers, link), logger: logger)
@@ -247,7 +248,7 @@ final class Member: Sendable {
             lastCopies: LastCopies(chunks))
         services = NodeServices(
             directory: stores.directory, keyring: stores.keyring, replica: replica, member: state, commands: commands,
-            chunks: chunks,
+            chunks: chunks, secretsFile: secretsFile,
             looks: looks, connections: SiteConnections(state: state, loops: loops, settings: settings, logger: logger),
             logger: logger
         )

@@ -15,6 +15,7 @@ struct NodeServices: SiteServices {
     let member: MemberState
     let commands: any CommandPlane
     let chunks: NodeChunks
+    let secretsFile: SecretsFile
     let looks: DiskLooks
     let connections: SiteConnections
     let logger: Logger

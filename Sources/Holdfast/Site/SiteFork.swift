@@ -90,7 +90,7 @@ struct SiteFork: Sendable {
         // The fork reads evicted chunks from the bucket. It does not own it, so it changes nothing there.
         if let secrets = chunks.keeper.commands.bucket?.secrets.hex {
             try await BackupThreads.normal.run { [directory, path] in
-                let own = try BackupSecrets.read(directory.layout.backupSecrets).filter { $0.key == secrets }
+                let own = try SecretsFile.read(directory.layout.backupSecrets).filter { $0.key == secrets }
                 try PrivateFile.replace(DataLayout(path).backupSecrets) { Array(buffer: try JSONForm.encode(own)) }
             }
         }

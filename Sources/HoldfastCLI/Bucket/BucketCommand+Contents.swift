@@ -37,7 +37,7 @@ extension BucketCommand {
                     throw HoldfastError(
                         .preconditionFailed, "Nothing was deleted. To go on without the question, add --yes.")
                 }
-                (wish.isDryRun, wish.confirmed) = (false, purge.versions.filter(\.isChosen).map(\.name))
+                (wish.isDryRun, wish.confirmed) = (false, purge.versions.filter(\.goes).map(\.name))
                 purge = try await ask(wish)
             }
             if global.json { StandardOutput.json(purge) } else { Report.print(purge.lines(isDone: !dryRun)) }
@@ -111,10 +111,15 @@ extension BucketCommand {
     }
 }
 
+extension BucketPurge.Version {
+    /// Whether the list says that it goes. What keeps another one may end while the question is open.
+    fileprivate var goes: Bool { staysBecause == nil || bytes > 0 }
+}
+
 extension BucketPurge {
     fileprivate func lines(isDone: Bool) -> [String] {
         var lines = versions.flatMap { version in
-            let goes = version.staysBecause == nil || version.bytes > 0
+            let goes = version.goes
             let what = version.bytes > 0 ? Units.bytes(version.bytes) : "no bytes of its own; record"
             return (goes ? ["\(version.name): \(what) \(isDone ? "deleted" : "would go")."] : [])
                 + (version.staysBecause.map { ["\(goes ? "  The rest" : version.name) stays. \($0)"] } ?? [])

@@ -267,7 +267,7 @@ extension BucketKeeper {
             guard try await bucket.records().values.contains(where: { $0.last?.state.isFreed == true }) else { return }
         }
         try await look(&sweep, record, bucket)
-        for (key, version) in sweep.versions where sweep.reach == .all && !version.backups.isEmpty {
+        for (key, version) in sweep.versions where sweep.reach != .due && !version.backups.isEmpty {
             if version.hasKeptChunks, !version.losesObjects { sweep.versions[key]?.obstacles.insert(.backedUp) }
         }
         guard !sweep.isDry, !sweep.holdsEverything else { return }

@@ -39,15 +39,12 @@ extension BucketKeeper {
     }
 
     private func renew(_ holder: inout Holder, term: UInt64, _ record: BucketRecord) async throws(Refusal) {
-        let isCopy = try await dropCopiedTokens(record)
+        // In a copied directory, this forgets the original's tokens.
+        _ = try await host.isCopy(of: record)
         let bucket = try await host.open(record)
-        var (holds, old) = try await holds(in: bucket, record)
-        // This leader may have renewed before it knew of the copy.
-        if isCopy == true {
-            old.renewal.tokens.removeAll { token in holds.contains { $0.id != holder.id && $0.hold.token == token } }
-        }
+        let (listed, old) = try await holds(in: bucket, record)
         // This leader's own hold may be damaged, or may have been copied to a new address long ago.
-        holds.removeAll { $0.id == holder.id && ($0.hold.token == 0 || holder.url != record.url) }
+        let holds = listed.filter { $0.id != holder.id || $0.hold.token != 0 && holder.url == record.url }
         let step = holder.clock.step(
             uptime: milliseconds, server: bucket.serverMilliseconds, stepMax: settings.stepMillisecondsMax)
         let (own, others) = (holds.filter(old.renewal.isOwn), holds.filter { !old.renewal.isOwn(id: $0, hold: $1) })
@@ -89,7 +86,7 @@ extension BucketKeeper {
         // The last leader's hold may be that of the original, which would rewrite it soon. Until that is clear, it
         // stays, and so nothing is deleted.
         if own.contains(where: { $0.id == holder.id }) { holder.heldMilliseconds += step }
-        let former = own.filter { $0.id != holder.id && isCopy != nil }
+        let former = own.filter { $0.id != holder.id }
         let waited = former.max { $0.hold.silenceMilliseconds < $1.hold.silenceMilliseconds }
         var stale = former.filter { $0.id != waited?.id || holder.heldMilliseconds >= $0.hold.silenceMilliseconds }
         // The put may be lost, and the cluster must never be without its newest hold.
@@ -105,18 +102,15 @@ extension BucketKeeper {
         }
     }
 
-    /// The tokens in a copied directory may be those of its original. This forgets them without asking the bucket, because
-    /// a new member or a take-over soon hides the copy. Returns `BucketServices.isCopy`.
-    package func dropCopiedTokens(_ record: BucketRecord) async throws(Refusal) -> Bool? {
-        let isCopy = try await host.isCopy(of: record)
-        guard isCopy == true, hasMarks else { return isCopy }
+    /// Forgets the tokens of earlier leaders, which may be those of a copied directory's original. It does not ask the
+    /// bucket, because a new member or a take-over soon hides the copy. Calls must not overlap.
+    package func forgetEarlierTokens(_ record: BucketRecord) async throws(Refusal) {
+        guard hasMarks, let term = node.ledTerm else { return }
         try await node.barrier(patience: .seconds(10))
         let ledger = try await read(record) { try $0.ledger(in: $1) }
-        if ledger.renewal.term != node.ledTerm, !ledger.renewal.tokens.isEmpty {
-            let none = HoldRenewal(others: ledger.renewal.others)
-            guard try await propose(.hold(clock: ledger.clock, none), record) else { throw .bucketChanged }
-        }
-        return true
+        guard ledger.renewal.term < term, !ledger.renewal.tokens.isEmpty else { return }
+        let none = HoldRenewal(others: ledger.renewal.others)
+        guard try await propose(.hold(clock: ledger.clock, none), record) else { throw .bucketChanged }
     }
 
     /// The holds in the bucket, and a ledger that is newer than they are.

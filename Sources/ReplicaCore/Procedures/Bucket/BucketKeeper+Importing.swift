@@ -52,7 +52,12 @@ extension BucketKeeper {
             }
             outcome.passedOver += found.filter(loses).map(\.version.fullName)
             found.removeAll(where: loses)
-            let wanted = found.filter(isWanted)
+            var wanted = found.filter(isWanted)
+            // The order decides what `latest` is and what `--keep` frees. A clock may have been wrong, but only the
+            // revisions of one owner can be compared.
+            if Set(wanted.map(\.histories.last)).count == 1 {
+                wanted.sort { $0.version.publishedRevision < $1.version.publishedRevision }
+            }
             let labels = Set(wanted.map(\.version.version))
             if let reason = conflict(among: found.filter { labels.contains($0.version.version) }) ?? rivalry(in: wanted)
             {
@@ -115,7 +120,9 @@ extension BucketKeeper {
         }
         let (name, label, old) = (recorded.version.name, recorded.version.version, recorded.version.record)
         if let own = try await read(record, { try ModelReader.version(name, label, at: .max, rows: $1) }) {
-            guard own.record.root == old.root else { throw .hasOtherContent(name, label) }
+            guard own.record.root == old.root else {
+                throw Refusal(.alreadyExists, "This cluster has it with other content. Import it into another cluster.")
+            }
             guard own.record.isDeleted else { return false }
             let advice = own.record.state == .freed ? "Import it into another cluster." : "Undelete it."
             throw Refusal(.alreadyExists, "This cluster has deleted it. \(advice)")

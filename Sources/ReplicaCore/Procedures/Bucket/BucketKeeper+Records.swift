@@ -92,9 +92,9 @@ extension BucketKeeper {
                 let (id, number) = (version.record.upload, version.record.uploadNumber)
                 guard isKept, try await read(record, { try $0.hasWhole(id, number: number, in: $1) }) else { continue }
             }
-            try await writeRecord(
+            let isCurrent = try await writeRecord(
                 of: version, record, bucket, isForced: isDamaged || isStale, damaged: isDamaged ? entries.last : nil)
-            if isDamaged { repaired.append(version.fullName) }
+            if isDamaged, isCurrent { repaired.append(version.fullName) }
         }
         try await withdrawUndone(records, besides: versions, record, bucket)
         return repaired
@@ -193,10 +193,12 @@ extension BucketKeeper {
     /// Brings the record of one version up to date, and deletes its older ones.
     ///
     /// - Parameter damaged: a record that need not be read again.
+    /// - Returns: false if it has left a record that may know more than the rows.
+    @discardableResult
     func writeRecord(
         of known: StoredVersion, _ record: BucketRecord, _ bucket: any OpenBucket, isForced: Bool = false,
         damaged: RecordedVersion.Entry? = nil
-    ) async throws(Refusal) {
+    ) async throws(Refusal) -> Bool {
         let key = bucket.key(of: known)
         var entries = try await bucket.records(of: key)[key] ?? []
         // After the listing, so that a higher name never has an older state.
@@ -216,20 +218,27 @@ extension BucketKeeper {
             }
             return (new, try version.recordedState(in: rows))
         }
-        guard case (var new, let state)? = found else { return }
+        guard case (var new, let state)? = found else { return false }
         if isForced || entries.last.map({ says($0, state, record) }) != true {
-            if let last = entries.last, last != damaged, let old = try await bucket.soundRecord(last) {
+            var old: RecordedVersion?
+            if let last = entries.last {
+                if last != damaged { old = try await bucket.soundRecord(last) }
                 if state != .listed && last.state == .listed || state == .erased && !last.state.isErased,
                     try await isOutdated(deletionOf: new.version, as: state, beside: old, era: last.era, record)
                 {
-                    return
+                    return false
                 }
+            }
+            if let old {
                 new.histories = old.histories.filter { $0 != record.claim } + [record.claim]
                 if old.hasAllChunks { new.rows = old.rows }
             } else if !entries.isEmpty || !new.hasAllChunks, try await bucket.records(of: key)[key] ?? [] != entries {
                 // Another task has written the record, and may have forgotten the chunks. This one would replace that
                 // record by one without them.
                 return try await writeRecord(of: known, record, bucket, isForced: isForced, damaged: damaged)
+            } else if !entries.isEmpty, !new.hasAllChunks {
+                // The fault may pass, and only that record has the chunks. It stops all deleting meanwhile.
+                return false
             }
             let entry = RecordedVersion.Entry(
                 key: key, era: max(record.era, entries.last?.era ?? 0), sequence: (entries.last?.sequence ?? 0) + 1,
@@ -237,7 +246,7 @@ extension BucketKeeper {
             try await bucket.put(new.encoded(), at: entry.name)
             guard try await bucket.soundRecord(entry) != nil else {
                 // Another task may have replaced it already.
-                if try await bucket.records(of: key)[key]?.contains(where: { $0 > entry }) == true { return }
+                if try await bucket.records(of: key)[key]?.contains(where: { $0 > entry }) == true { return true }
                 throw .writeLost
             }
             entries.append(entry)
@@ -248,21 +257,22 @@ extension BucketKeeper {
         if let now = try await version(of: known.record.upload, number: known.record.uploadNumber, record),
             now.modRevision != written
         {
-            try await writeRecord(of: now, record, bucket)
+            return try await writeRecord(of: now, record, bucket)
         }
+        return true
     }
 
     /// Whether a deletion in these rows may be older than a record that keeps more, as after a restore.
     private func isOutdated(
-        deletionOf own: StoredVersion, as state: RecordedVersion.Entry.State, beside old: RecordedVersion, era: UInt64,
+        deletionOf own: StoredVersion, as state: RecordedVersion.Entry.State, beside old: RecordedVersion?, era: UInt64,
         _ record: BucketRecord
     ) async throws(Refusal) -> Bool {
-        let recorded = old.version
-        let isSamePush = recorded.record.upload == own.record.upload
         // Another owner may have undone it with an import or a restore. An expiry is as old as its deletion.
         let isInherited = own.modRevision <= record.inheritedThrough || own.record.state == .freed && state != .erased
         if isInherited, era < record.era { return true }
-        guard state != .erased, isSamePush, recorded.record.state == .undeleted else { return false }
+        guard state != .erased, let recorded = old?.version, recorded.record.upload == own.record.upload,
+            recorded.record.state == .undeleted
+        else { return false }
         // Retiring gives the same state as an undelete, and leaves no entry in the model's log.
         if recorded.record.isRetired { return era != record.era }
         let key = ModelLog.key(recorded.name, ModelLog.Place(revision: recorded.modRevision, subject: recorded.version))

@@ -12,6 +12,7 @@ package protocol BucketServices: Sendable {
     /// Whether a reader at this node needs the chunk, whatever the rows say.
     func isHeld(_ chunk: ChunkID) -> Bool
     /// Whether this cluster runs on copies of another one's directories; nil if that is not known yet.
+    /// If this node does, it calls `BucketKeeper.forgetEarlierTokens` first.
     func isCopy(of record: BucketRecord) async throws(Refusal) -> Bool?
     /// Whether a member has had every chunk on its disk since this `BucketRecord.leaving` began.
     func hasEverything(_ member: UInt64, leaving: [UInt64]) async -> Bool
