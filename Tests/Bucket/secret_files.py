@@ -5,7 +5,7 @@ import re
 import threading
 
 from conditions import condition, no_condition
-from doubles import fresh, new_repository, owner_of, reads_all_from_the_bucket, wake
+from doubles import apart, fresh, new_repository, owner_of, reads_all_from_the_bucket, wake
 from homes import QUICK, Home, status
 from world import eventually, expect, same, test
 
@@ -121,3 +121,18 @@ def the_bucket_does_not_move_into_a_prefix_with_another_key(world):
                       if name.startswith(home.prefix) and "/holds/" not in name})
     site("bucket", "set", theirs.url, status="failure", says="another key")
     same(status(site)["url"], home.url, "the bucket is")
+
+
+@test
+def a_member_with_the_wrong_key_of_a_repository_fetches_the_right_one(world):
+    """Somebody has mended its file by hand, with the key of the bucket."""
+    site = world.site(3, environment=apart(world, QUICK))
+    home, place, node = Home(site), new_repository(site, "main"), site.nodes[2]
+    file = node.directory / "backup-secrets"
+    eventually("it had both keys", lambda: file.exists() and len(keys(file)) == 2)
+    node.kill()
+    sound = keys(file)
+    file.write_text(file.read_text().replace(place.key.read_text().strip(), home.key.read_text().strip()))
+    expect(keys(file) != sound, "the file is unchanged")
+    wake(site)("cluster", "status", "--wait", "complete")
+    same(keys(file), sound, "the keys are")

@@ -37,7 +37,7 @@ extension BackupService {
         }
         let isSame = old?.id == opened.id && old?.owner == owner
         var new = RepositorySettings(
-            url: location.url, id: opened.id, secrets: Identifier(.random(in: 1 ... .max), .random(in: 0 ... .max)),
+            url: location.url, id: opened.id, secrets: SecretsFile.newID(for: location.key),
             owner: owner, deletes: opened.deletes, added: (isSame ? old?.added : nil) ?? WallClock.milliseconds,
             schedule: old?.schedule ?? BackupSchedule(), succeeds: old?.succession(of: owner))
         if wish.isPaused { new.schedule.isPaused = true }

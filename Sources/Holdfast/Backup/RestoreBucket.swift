@@ -26,7 +26,10 @@ final class RestoreBucket: Sendable {
         location = BackupLocation(
             url: try ChunkBucket.address(wish.url).description,
             key: wish.key ?? earlier?.value.key ?? BackupLocation.newKey(), credentials: wish.credentials)
-        secrets = try earlier.flatMap { Identifier(hex: $0.key) } ?? Identifier.random()
+        let key = location.key
+        secrets =
+            earlier.flatMap { Identifier(hex: $0.key) }.flatMap { SecretsFile.fits(key, $0) ? $0 : nil }
+            ?? SecretsFile.newID(for: key)
         bucket = ChunkBucket(try location.vault(threads: .normal).0)
     }
 

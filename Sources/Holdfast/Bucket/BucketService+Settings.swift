@@ -25,7 +25,7 @@ extension BucketService {
                     + "cluster, or leave that bucket first: holdfast bucket leave")
         }
         let isKeyUnknown = wish.isKeyNew && location.key == wish.location.key
-        let secrets = Identifier(random() | 1, random())
+        let secrets = SecretsFile.newID(for: location.key)
         var (command, findings) = try await location.withVaults { (vault, other, address) throws(HoldfastError) in
             let bucket = ChunkBucket(vault)
             var place = try await examine(bucket, at: location, for: old, wish)
