@@ -138,3 +138,16 @@ def the_plan_shows_the_traffic_of_the_scrub(world):
     Home(site)
     same(traffic(site, "--size", "10TB"), 0, "without a scrub, the traffic is")
     site("plan", says="scrub downloads 0 B a month")
+
+
+@test
+def the_status_knows_its_own_site_while_the_other_is_down(world):
+    """The node waits for the other site, and the command must wait longer than that."""
+    site, standby = world.site(settings=QUICK), world.site()
+    follow(standby, site)
+    Home(site).store(site, "m@1")
+    await_standby(site, standby)
+    standby.nodes[0].kill()
+    expect("whole on 1 of 1" in shows(site, "bucket", "1 of 1 version")["models"], overview(site))
+    same({kind: state for kind, (state, _) in places(site, "m@1").items()},
+         {"node": "whole", "bucket": "whole", "site": "unknown"}, "it is")

@@ -15,6 +15,11 @@ enum CopiesRequests {
     /// What does your site have, if it has this history?
     static let site = Request("site.copies", SiteCopiesQuestion.self, answers: CopiesReport.self, for: .otherSite)
 
+    /// How long a node waits for the other site, which may wait a second for its own members.
+    static let sitePatience = TimeAmount.milliseconds(2_500)
+    /// A caller must wait longer than that, or it learns nothing while the other site is down.
+    static let attempt = sitePatience + .milliseconds(1_500)
+
     static var handlers: [Handler] {
         [
             .task(version) { (asked, call) async throws(HoldfastError) in
@@ -166,9 +171,9 @@ extension NodeParts {
     private func copies(at peer: SitePeer?) async -> CopiesReport? {
         guard let peer else { return nil }
         do throws(HoldfastError) {
-            // The other site may wait a second for its own members.
             let said = try await services.connections.router(to: peer).call(
-                CopiesRequests.site, SiteCopiesQuestion(position: position), deadline: .now() + NodeReport.patience * 3)
+                CopiesRequests.site, SiteCopiesQuestion(position: position),
+                deadline: .now() + CopiesRequests.sitePatience)
             try await requireHistory(of: said.position)
             if state.now.site.role == .primary, said.position?.revision ?? 0 > position.revision {
                 // This node may only be behind its leader.

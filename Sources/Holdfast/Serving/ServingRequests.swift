@@ -114,15 +114,16 @@ struct HeardReport: Codable, Sendable {
 extension Router {
     /// Sends a request that the last release does not know. During an upgrade, any node that knows it may answer.
     func callNewerNode<Input, Answer>(
-        _ request: Request<Input, Answer>, _ input: Input, deadline: NIODeadline
+        _ request: Request<Input, Answer>, _ input: Input, deadline: NIODeadline,
+        attempt: TimeAmount = .milliseconds(attemptMilliseconds)
     ) async throws(HoldfastError) -> Answer {
         do throws(HoldfastError) {
-            return try await call(request, input, deadline: deadline)
+            return try await call(request, input, deadline: deadline, attempt: attempt)
         } catch {
             guard error.code == .incompatible, credential == nil, learns else { throw error }
             await learn(from: try pick(.any, in: history))
             for target in state.withLock({ $0.targets }) {
-                let end = min(deadline, .now() + .milliseconds(Self.attemptMilliseconds))
+                let end = min(deadline, .now() + attempt)
                 // If none answers, the first error says most.
                 if let answer = try? await target.call(request, input, deadline: end) { return answer }
             }

@@ -18,7 +18,8 @@ extension Store {
         async let vitals = brief.part { (store) async throws(HoldfastError) in try await store.vitals() }
         async let automation = brief.part { (store) async throws(HoldfastError) in try await store.automation() }
         let holdings = await brief.part { (store) async throws(HoldfastError) in
-            try await store.router.callNewerNode(OverviewRequests.holdings, Nothing(), deadline: store.deadline)
+            try await store.router.callNewerNode(
+                OverviewRequests.holdings, Nothing(), deadline: store.deadline, attempt: CopiesRequests.attempt)
         }
         // Refusals count against a token, and may suspend it.
         let serving = await brief.part { (store) async throws(HoldfastError) -> ServingStatus? in
