@@ -2,7 +2,7 @@
 
 import struct
 
-from doubles import fresh, wake
+from doubles import attached, fresh, restored, wake
 from homes import QUICK, Home
 from world import eventually, expect, moment, now, same, test
 
@@ -68,13 +68,18 @@ def a_restore_asks_for_a_revision_if_a_wrong_clock_makes_its_moment_ambiguous(wo
 
 @test
 def an_import_keeps_the_order_of_versions_with_wrong_times(world):
-    """The first one is dated ten minutes ahead. It must not count as the newest."""
-    site, _, leap = with_clock(world)
+    """One is dated ten minutes ahead, and must not count as the newest. An heir has rewritten an older record."""
+    site, place, leap = with_clock(world)
     home = Home(site)
+    home.store(site, "m@old")
+    site.back_up("--exclude", "*")
+    heir = restored(world, place, site.state, settings=QUICK)
     leap(600)
     site.publish("m@a")
     leap(0)
     for version in ("m@b", "m@c"):
         home.store(site, version)
-    same(fresh(world).json("bucket", "import", home.url, "--key", home.key)["imported"], ["m@a", "m@b", "m@c"],
-         "it has imported")
+    site.nodes[0].kill()
+    attached(heir, home)("bucket", "take-over")
+    heir("bucket", "check")
+    same(heir.json("bucket", "import", home.url, "--key", home.key)["imported"], ["m@a", "m@b", "m@c"], "it has got")

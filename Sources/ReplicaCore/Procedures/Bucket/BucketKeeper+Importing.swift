@@ -55,8 +55,11 @@ extension BucketKeeper {
             var wanted = found.filter(isWanted)
             // The order decides what `latest` is and what `--keep` frees. A clock may have been wrong, but only the
             // revisions of one owner can be compared.
-            if Set(wanted.map(\.histories.last)).count == 1 {
-                wanted.sort { $0.version.publishedRevision < $1.version.publishedRevision }
+            for places in Dictionary(grouping: wanted.indices, by: { wanted[$0].histories.last }).values {
+                let own = places.map { wanted[$0] }.sorted {
+                    $0.version.publishedRevision < $1.version.publishedRevision
+                }
+                for (place, each) in zip(places, own) { wanted[place] = each }
             }
             let labels = Set(wanted.map(\.version.version))
             if let reason = conflict(among: found.filter { labels.contains($0.version.version) }) ?? rivalry(in: wanted)

@@ -25,6 +25,8 @@ extension BucketKeeper {
                     node.log(.warning, "The leader has repaired a damaged record in the bucket.", ["version": name])
                 }
             } catch {
+                // The put may have left a damaged record, whose name looks right.
+                if error == .writeLost { verifiedCalls = .max }
                 if failures > 0, error.isAboutBucket { host.noteRecording(error) }
                 throw error
             }
@@ -173,11 +175,7 @@ extension BucketKeeper {
             try await confirm(record, bucket)
             var new = entry
             (new.sequence, new.state) = (entry.sequence + 1, .deleted)
-            try await bucket.put(old.encoded(), at: new.name)
-            guard try await bucket.soundRecord(new) == nil else { continue }
-            // A damaged record would hide the older one from the next attempt.
-            try await bucket.delete([new.name])
-            throw .writeLost
+            _ = try await bucket.putRecord(old.encoded(), as: new)
         }
         return unread
     }
@@ -219,19 +217,17 @@ extension BucketKeeper {
             return (new, try version.recordedState(in: rows))
         }
         guard case (var new, let state)? = found else { return false }
-        if isForced || entries.last.map({ says($0, state, record) }) != true {
-            var old: RecordedVersion?
-            if let last = entries.last {
-                if last != damaged { old = try await bucket.soundRecord(last) }
-                if state != .listed && last.state == .listed || state == .erased && !last.state.isErased,
-                    try await isOutdated(deletionOf: new.version, as: state, beside: old, era: last.era, record)
-                {
-                    return false
-                }
+        // A name is not enough, because the put of that record may have failed its read-back.
+        var old: RecordedVersion?
+        if let last = entries.last, last != damaged { old = try await bucket.soundRecord(last) }
+        if isForced || old == nil || entries.last.map({ says($0, state, record) }) != true {
+            var sound = old
+            for entry in entries.dropLast().reversed() where sound == nil {
+                sound = try await bucket.soundRecord(entry)
             }
-            if let old {
-                new.histories = old.histories.filter { $0 != record.claim } + [record.claim]
-                if old.hasAllChunks { new.rows = old.rows }
+            if let sound {
+                new.histories = sound.histories.filter { $0 != record.claim } + [record.claim]
+                if sound.hasAllChunks { new.rows = sound.rows }
             } else if !entries.isEmpty || !new.hasAllChunks, try await bucket.records(of: key)[key] ?? [] != entries {
                 // Another task has written the record, and may have forgotten the chunks. This one would replace that
                 // record by one without them.
@@ -240,15 +236,16 @@ extension BucketKeeper {
                 // The fault may pass, and only that record has the chunks. It stops all deleting meanwhile.
                 return false
             }
+            if let last = entries.last,
+                state != .listed && last.state == .listed || state == .erased && !last.state.isErased,
+                try await isOutdated(deletionOf: new.version, as: state, beside: old, era: last.era, record)
+            {
+                return false
+            }
             let entry = RecordedVersion.Entry(
                 key: key, era: max(record.era, entries.last?.era ?? 0), sequence: (entries.last?.sequence ?? 0) + 1,
-                state: state)
-            try await bucket.put(new.encoded(), at: entry.name)
-            guard try await bucket.soundRecord(entry) != nil else {
-                // Another task may have replaced it already.
-                if try await bucket.records(of: key)[key]?.contains(where: { $0 > entry }) == true { return true }
-                throw .writeLost
-            }
+                state: state.isFreed && entries.last?.state == .removing ? .removing : state)
+            guard try await bucket.putRecord(new.encoded(), as: entry) else { return true }
             entries.append(entry)
         }
         if entries.count > 1 { try await bucket.delete(entries.dropLast().map(\.name)) }
@@ -270,9 +267,10 @@ extension BucketKeeper {
         // Another owner may have undone it with an import or a restore. An expiry is as old as its deletion.
         let isInherited = own.modRevision <= record.inheritedThrough || own.record.state == .freed && state != .erased
         if isInherited, era < record.era { return true }
-        guard state != .erased, let recorded = old?.version, recorded.record.upload == own.record.upload,
-            recorded.record.state == .undeleted
-        else { return false }
+        guard state != .erased else { return false }
+        // A record that cannot be read may be that of an undelete.
+        guard let recorded = old?.version else { return true }
+        guard recorded.record.upload == own.record.upload, recorded.record.state == .undeleted else { return false }
         // Retiring gives the same state as an undelete, and leaves no entry in the model's log.
         if recorded.record.isRetired { return era != record.era }
         let key = ModelLog.key(recorded.name, ModelLog.Place(revision: recorded.modRevision, subject: recorded.version))
@@ -308,6 +306,14 @@ extension OpenBucket {
         } catch {
             throw Refusal(.corrupted, "This release cannot read \(name) in the bucket.")
         }
+    }
+
+    /// Writes a record and reads it back. Returns false if another task has replaced it already.
+    func putRecord(_ document: [UInt8], as entry: RecordedVersion.Entry) async throws(Refusal) -> Bool {
+        try await put(document, at: entry.name)
+        if try await soundRecord(entry) != nil { return true }
+        if try await records(of: entry.key)[entry.key]?.contains(where: { $0 > entry }) == true { return false }
+        throw .writeLost
     }
 
     /// Nil if it is missing or damaged.

@@ -1,0 +1,75 @@
+"""A record that the bucket stores wrongly, or that fails for a while."""
+
+import shutil
+
+from doubles import fresh, owner_of, wake
+from heirs import records_say
+from histories import UNNEEDED
+from homes import QUICK
+from world import eventually, same, test
+
+
+def spoil_next_record(home):
+    """The bucket confirms the puts of one record, and stores it with a wrong bit. Returns a list for its name."""
+    spoiled = []
+
+    def hook(request):
+        if request.method == "PUT" and "versions/" in request.name and spoiled in ([], [request.name]):
+            spoiled[:] = [request.name]
+            return "flip"
+    home.liar.hook = hook
+    return spoiled
+
+
+def is_replaced(home, spoiled):
+    eventually("the damaged record was gone", lambda: spoiled and spoiled[0] not in home.liar.objects
+               and any("versions/" in name for name in list(home.liar.objects)))
+
+
+def imports(world, home, *names):
+    found = fresh(world).json("bucket", "import", home.url, *names, "--key", home.key)
+    same(found["imported"], ["m@1"], "it has imported")
+
+
+@test
+def a_first_record_that_fails_its_read_back_is_written_again(world):
+    """Its name looks right."""
+    site, home = owner_of(world, settings=QUICK)
+    site("bucket", "check")
+    spoiled = spoil_next_record(home)
+    home.store(site, "m@1")
+    is_replaced(home, spoiled)
+    imports(world, home)
+
+
+@test
+def a_record_that_fails_its_read_back_does_not_replace_the_sound_one(world):
+    """It is that of an erasure. Only a record leads an import to the objects."""
+    site, home, _ = owner_of(world, "m@1", settings=QUICK)
+    site("bucket", "check")
+    spoiled = spoil_next_record(home)
+    site.delete("m@1")
+    is_replaced(home, spoiled)
+    records_say(home, "erased")
+    imports(world, home, "m@1")
+
+
+@test
+def a_set_back_deletion_replaces_no_undelete_whose_record_fails_for_a_while(world):
+    """The disk goes back to before the undelete. The server answers 500 for that one object meanwhile."""
+    site, home, _ = owner_of(world, "m@1", settings=QUICK)
+    node, image = site.nodes[0], site.path("image")
+    site("model", "delete", "m@1")
+    records_say(home, "deleted")
+    node.kill()
+    shutil.copytree(node.directory, image, ignore=UNNEEDED)
+    wake(site)("model", "undelete", "m@1")
+    records_say(home, "listed")
+    node.kill()
+    (image / "bucket-origin").unlink()
+    shutil.rmtree(node.directory)
+    image.rename(node.directory)
+    home.liar.hook = lambda each: "internal" if each.method == "GET" and each.name.endswith(".listed") else None
+    wake(site)("bucket", "check", status=None)
+    home.liar.hook = None
+    imports(world, home)
