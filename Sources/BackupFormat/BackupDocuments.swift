@@ -185,7 +185,7 @@ package struct BackupProof: Codable, Sendable {
     var milliseconds: UInt64
     package var passed: [String]
     /// What is wrong, by backup.
-    var failed: [String: String]
+    package var failed: [String: String]
     /// The last object that a sample has read.
     package var cursor: String?
     /// True if moments that the archive should have cannot be restored.

@@ -74,7 +74,7 @@ package final class Repository: Sendable {
             throw HoldfastError(
                 .unauthenticated,
                 "This key does not open \(place). Name the key that was printed when the repository was made: "
-                    + "--key FILE")
+                    + "--key FILE. If it is that key, the file 'repository' there is damaged.")
         }
         return Repository(vault, id: head.id, isPacked: head.format == RepositoryHead.packedFormat)
     }

@@ -136,3 +136,39 @@ def a_member_with_the_wrong_key_of_a_repository_fetches_the_right_one(world):
     expect(keys(file) != sound, "the file is unchanged")
     wake(site)("cluster", "status", "--wait", "complete")
     same(keys(file), sound, "the keys are")
+
+
+@test
+def no_schedule_resumes_without_its_key(world):
+    """The only node has lost the file while it was down."""
+    site = fresh(world, QUICK)
+    new_repository(site, "main")
+    site.nodes[0].kill()
+    (site.nodes[0].directory / "backup-secrets").unlink()
+    wake(site)("backup", "schedule", "resume", status=2, says="does not have the key")
+    expect("lacks the key" in site.condition("backup-stopped"), "the status does not name the key")
+
+
+@test
+def a_wrong_address_in_the_file_of_keys_does_no_harm(world):
+    """The log has the right ones."""
+    site, _, _ = owner_of(world, "m@1", settings=QUICK)
+    new_repository(site, "main")
+    file = site.nodes[0].directory / "backup-secrets"
+    site.nodes[0].kill()
+    file.write_text(json.dumps({name: each | {"url": each["url"].replace("e", "o")}
+                                for name, each in json.loads(file.read_text()).items()}))
+    reads_all_from_the_bucket(site)
+    site.back_up()
+
+
+@test
+def a_node_erases_no_key_while_it_lacks_that_of_a_repository(world):
+    """The ID of that entry has a wrong digit. So it looks unused, but it is the only copy."""
+    site = fresh(world, QUICK | {"logLevel": "debug"})
+    place, file = new_repository(site, "main"), site.nodes[0].directory / "backup-secrets"
+    site.nodes[0].kill()
+    file.write_text(json.dumps({"0" + name[1:]: each for name, each in json.loads(file.read_text()).items()}))
+    wake(site)
+    eventually("the node had put off the pruning", lambda: "keeps its unused keys" in site.nodes[0].log.read_text())
+    expect(place.key.read_text().strip() in file.read_text(), "the key is gone")

@@ -16,7 +16,7 @@ extension BackupService {
         location.url = address.description
         let name = try choose(asked, for: location.url)
         let old = settings[name]
-        let warnings = try compareWithBucket(address, isKnown: old?.url == location.url)
+        var warnings = try compareWithBucket(address, isKnown: old?.url == location.url)
         if wish.isKeyNew, let old, old.url == location.url, let known = try await secrets.all()[old.secrets.hex] {
             location.key = known.key
         }
@@ -41,6 +41,7 @@ extension BackupService {
             owner: owner, deletes: opened.deletes, added: (isSame ? old?.added : nil) ?? WallClock.milliseconds,
             schedule: old?.schedule ?? BackupSchedule(), succeeds: old?.succession(of: owner))
         if wish.isPaused { new.schedule.isPaused = true }
+        if isSame, old?.url != new.url { warnings += try await findingsOfMove(of: name, to: location, as: new) }
         // The secrets are durable before any settings name them.
         pruneAt.withLock { $0 = .now() + .seconds(30) }
         do throws(HoldfastError) {
@@ -206,8 +207,8 @@ extension BackupService {
                 !anyway.contains($0)
             }
         }
+        if wish.resumes { _ = try keeper(of: name) }
         if wish.resumes, new.owner != timeline.owner {
-            _ = try keeper(of: name)
             new.succeeds = new.succession(of: timeline.owner)
             (new.owner, new.added) = (timeline.owner, WallClock.milliseconds)
         }
@@ -265,7 +266,8 @@ extension BackupRepository {
         guard isOwn else {
             add(
                 .backupStopped,
-                "This cluster was restored, recovered or copied, so it writes no backups to '\(name)'. See how to start them.",
+                "This cluster writes no backups to '\(name)'. It was restored, recovered or copied, or it lacks the key. "
+                    + "See how to start them.",
                 "holdfast backup schedule show")
             return found
         }

@@ -210,7 +210,8 @@ final class BackupService: Sendable {
     {
         var location = try await secrets.all()[settings.secrets.hex]
         if location == nil, settings.owner == timeline?.owner { location = try await secrets.fetch(settings.secrets) }
-        guard let location else { return nil }
+        guard var location else { return nil }
+        location.url = settings.url
         let repository = Repository(
             try location.vault(threads: await .gentle { [node] in node.state.applied.revision }).0, id: settings.id)
         return BackupKeeper(name: name, repository, settings, service: self)
@@ -223,11 +224,12 @@ final class BackupService: Sendable {
         // After a crash the rows may be older than the settings that these secrets belong to.
         try await node.replica.barrier(deadline: .now() + .seconds(1))
         try await refresh()
-        let (stored, used) = (
-            try await secrets.all().keys, entries.withLock { Set($0.values.map(\.settings.secrets.hex)) }
-        )
-        // Until this node has the bucket's newest secrets, older ones may be the only copy of its key.
-        if let own = node.state.bucket?.secrets.hex, !stored.contains(own) {
+        let stored = try await secrets.all().keys
+        var used = entries.withLock { Set($0.values.map(\.settings.secrets.hex)) }
+        if let own = node.state.bucket?.secrets.hex { used.insert(own) }
+        // Until this node has every secret that is in use, another entry may be the only copy of such a key.
+        guard used.isSubset(of: stored) else {
+            node.log(.debug, "This node keeps its unused keys while it lacks one.", [:])
             return pruneAt.withLock { if $0 == due { $0 = .now() + .seconds(60) } }
         }
         guard pruneAt.withLock({ $0 == due && exchange(&$0, with: nil) != nil }) else { return }

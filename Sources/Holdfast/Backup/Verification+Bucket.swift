@@ -10,8 +10,9 @@ extension Verification {
     /// its key. Throws `corrupted` for a version that is neither there nor waits to be stored.
     func findInBucket(_ labels: Set<String>, of copy: HoldfastNode) async throws(HoldfastError) -> Int? {
         guard !labels.isEmpty, let cluster, let restored = copy.chunks?.keeper, let record = cluster.node.state.bucket,
-            let location = try await cluster.secrets.all()[record.secrets.hex]
+            var location = try await cluster.secrets.all()[record.secrets.hex]
         else { return nil }
+        location.url = record.url
         // At a cluster that stores nothing, no chunk waits.
         let stores = record.takesChunks
         let live = cluster.node.chunks.keeper

@@ -65,7 +65,9 @@ final class BucketLink: BucketPlane {
     /// The bucket of a record, for background work; nil while this node lacks its key.
     func opened(_ record: BucketRecord) async throws(HoldfastError) -> ChunkBucket? {
         if let known = state.withLock({ $0.opened }), known.secrets == record.secrets { return known.patient }
-        guard let location = try await secretsFile.all()[record.secrets.hex] else { return nil }
+        guard var location = try await secretsFile.all()[record.secrets.hex] else { return nil }
+        // Nothing checks the address in the file.
+        location.url = record.url
         let bucket = try ChunkBucket(location)
         await replace(with: (record.secrets, bucket, try ChunkBucket(location, isAwaited: true)))
         return bucket

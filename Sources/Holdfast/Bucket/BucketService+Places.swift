@@ -37,10 +37,18 @@ extension BucketService {
             place.isForeign = hasObjects || highest.map { $0.progress > 0 || isHeld } == true
             return place
         }
+        if old.url == url, highest == nil, old.objects > 0, wish.takesOver {
+            place.findings.append(
+                "WARNING: \(url) shows no owner, and may be empty. If the bucket has moved, type: holdfast bucket set "
+                    + "URL --key FILE --force")
+        }
         guard old.url != url else { return place }
         place.isForeign = !old.isOwn || highest.map { ($0.era, $0.random) == (old.era, old.claim) } != true
-        guard highest != nil || hasObjects, !(old.isOwn && place.isForeign) || wish.isForced == true else {
-            throw Self.hasAnother(old)
+        guard highest != nil || hasObjects else { throw Self.hasAnother(old) }
+        guard !(old.isOwn && place.isForeign) || wish.isForced == true else {
+            let refusal = Self.hasAnother(old)
+            throw HoldfastError(
+                refusal.code, "If the bucket has moved to \(url), add --force. Otherwise: \(refusal.message)")
         }
         if !place.isForeign, let name = try await bucket.foreignClaim() {
             throw HoldfastError(

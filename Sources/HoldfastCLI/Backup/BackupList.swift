@@ -176,8 +176,8 @@ extension BackupRepository {
         }
         if !isOwn {
             lines.append(
-                "WARNING: This cluster was restored, recovered or copied, so it writes nothing here. If it takes the "
-                    + "place of the old one, resume the schedule. A restored cluster needs the key instead: holdfast "
+                "WARNING: This cluster writes nothing here. If it was recovered or copied, and takes the place of the old "
+                    + "one, resume the schedule. If it was restored, or has lost the key, give it the key: holdfast "
                     + "backup init '\(url)' --key FILE")
         } else if schedule.isPaused {
             lines.append("The schedule is paused. Start it with: holdfast backup schedule resume --repository \(name)")

@@ -177,7 +177,7 @@ struct BucketCommand: AsyncParsableCommand {
             await warnOfBackups()
             if global.json { return StandardOutput.json(["url": url]) }
             Report.print([
-                "No node needs the bucket any more, and --cache-bytes no longer counts.",
+                "No node needs the bucket any more, and --cache-bytes no longer counts. The nodes erase its key, so keep your copy.",
                 wasOwn
                     ? "The objects are still in \(url). Delete them unless another cluster or a backup without models needs them."
                     : "The objects in \(url) belong to another cluster, so leave them alone.",
