@@ -185,11 +185,13 @@ package struct BackupProof: Codable, Sendable {
     var milliseconds: UInt64
     package var passed: [String]
     /// What is wrong, by backup.
-    package var failed: [String: String]
+    var failed: [String: String]
     /// The last object that a sample has read.
     package var cursor: String?
     /// True if moments that the archive should have cannot be restored.
     package var damagedArchive: Bool?
+    /// True if the repository may have been copied since the proof before it. What passed earlier then counts no more.
+    package var firstAtPlace: Bool?
 
     package init(
         id: String = Repository.newRun(), level: BackupLevel, number: UInt64, time: UInt64, milliseconds: UInt64,

@@ -127,6 +127,9 @@ package final class Repository: Sendable {
             marks: marks, markNames: Set(markNames),
             pieces: try await inventory(of: "feed/").all.filter { vault.isSealed(name: $0.name) }.compactMap(
                 ArchivePiece.init))
+        for place in 0..<(catalog.proofs.lastIndex { $0.firstAtPlace == true } ?? 0) {
+            catalog.proofs[place].passed = []
+        }
         catalog.horizon = Self.horizon
         catalog.separateRecovered()
         return catalog

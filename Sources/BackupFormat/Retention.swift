@@ -77,9 +77,12 @@ package struct Retention: Sendable {
             return !keepsMoments || !(isUsed || bases.contains { $0.timeline == mark.timeline })
         }
         var open = Dictionary(uniqueKeysWithValues: BackupLevel.allCases.map { ($0, Set(kept.map(\.id))) })
+        let first = catalog.proofs.last { $0.firstAtPlace == true }?.id
         let proofs = catalog.proofs.reversed().filter { proof in
             let named = proof.passed + proof.failed.keys
             defer { open[proof.level]?.subtract(named) }
+            // Without it, the proofs of another place would count again.
+            guard proof.id != first else { return false }
             // A failure stays as long as its backup: without it, an older pass of a higher level would count again.
             return !named.contains { open[proof.level]?.contains($0) == true }
                 && !kept.contains { proof.failed[$0.id] != nil && catalog.isLastFailure(proof, of: $0.id) }

@@ -2,7 +2,7 @@
 
 import itertools
 
-from places import Bucket, Folder
+from places import Bucket
 from world import eventually, expect, same, test
 
 
@@ -273,22 +273,3 @@ def the_head_of_an_empty_repository_replaces_a_damaged_one(world):
     world("backup", "init", f"file://{other}", "--standalone", "--key", place.key)
     place.write("repository", (other / "repository").read_bytes())
     world.restores(place, site.state)
-
-
-@test
-def a_repository_moves_only_to_a_copy_that_has_its_backups(world):
-    """The copy has the proofs of the old place. Without that place, the cluster moves and knows the damage."""
-    site, place = world.site(), world.folder()
-    site.publish("m@1", size=900_000)
-    site.adopt(place)
-    site.back_up()
-    site("backup", "verify", "--level", "all")
-    whole, partial = (Folder(world.path("copy"), place.key, place.directory) for _ in range(2))
-    partial.write(max(partial.all_names(), key=lambda name: len(partial.read(name))), None)
-    words = ("--key", place.key, "--paused")
-    site("backup", "init", partial.url, *words, status=2, says="stays where it is")
-    site("backup", "init", whole.url, *words, says="has moved")
-    same([each["proven"] for each in world.catalog(whole)["backups"]], ["existence"], "the copy is proven by")
-    whole.directory.rename(world.path("gone"))
-    site("backup", "init", partial.url, *words, says="damaged backups")
-    site("backup", "list", status=None, says="DAMAGED")

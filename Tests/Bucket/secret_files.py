@@ -5,7 +5,7 @@ import re
 import threading
 
 from conditions import condition, no_condition
-from doubles import apart, fresh, new_repository, owner_of, reads_all_from_the_bucket, wake
+from doubles import apart, fresh, new_repository, owner_of, reads_all_from_the_bucket, restored, wake
 from homes import QUICK, Home, status
 from world import eventually, expect, same, test
 
@@ -172,3 +172,16 @@ def a_node_erases_no_key_while_it_lacks_that_of_a_repository(world):
     wake(site)
     eventually("the node had put off the pruning", lambda: "keeps its unused keys" in site.nodes[0].log.read_text())
     expect(place.key.read_text().strip() in file.read_text(), "the key is gone")
+
+
+@test
+def a_restored_cluster_erases_a_key_that_it_no_longer_needs(world):
+    """It never gets the key of the repository that its settings name. That must not keep it from pruning."""
+    site = fresh(world, QUICK)
+    place = new_repository(site, "main")
+    site.back_up()
+    heir = restored(world, place, site.state, settings=QUICK)
+    file = heir.nodes[0].directory / "backup-secrets"
+    file.write_text(json.dumps({"f" * 32: {"url": "file:///unused", "key": place.key.read_text()}}))
+    wake(heir)
+    eventually("the key was erased", lambda: not keys(file))

@@ -196,7 +196,8 @@ final class BackupKeeper: Sendable {
             if new >= old, new - old < 60_000 { noted[keyPath: time] = new }
         }
         guard noted != state.standing else { return }
-        let note = RepositoryNote(id: repository.id, timeline: duty.timeline, standing: state.standing)
+        let note = RepositoryNote(
+            id: repository.id, url: state.settings.url, timeline: duty.timeline, standing: state.standing)
         try await service.propose(.note(name: name, document: Array(buffer: try JSONForm.encode(note))[...]))
     }
 
@@ -342,11 +343,14 @@ final class BackupKeeper: Sendable {
     }
 
     /// Call it in the lane `proving`.
-    func verify(_ level: BackupLevel, of id: String?, _ meter: BackupMeter) async throws(HoldfastError) -> BackupVerdict
+    ///
+    /// - Parameter isAsked: also checks the backups of other clusters, such as those from before a restore.
+    func verify(_ level: BackupLevel, of id: String?, isAsked: Bool = false, _ meter: BackupMeter)
+        async throws(HoldfastError) -> BackupVerdict
     {
-        let schedule = settings.schedule
+        let (schedule, owner) = (settings.schedule, try requireDuty().owner)
         let verification = Verification(
-            repository: repository, owner: try requireDuty().owner,
+            repository: repository, owner: isAsked && level != .drill ? nil : owner,
             sampleBytes: schedule.sampleBytes > 0 ? schedule.sampleBytes : BackupSchedule().sampleBytes,
             scratch: node.directory.layout.backupWork + "/drill-" + name,
             rate: schedule.bytesPerSecond > 0 ? SendRate(bytesPerSecond: schedule.bytesPerSecond) : nil,

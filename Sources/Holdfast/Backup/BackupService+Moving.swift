@@ -1,55 +1,49 @@
 internal import NIOCore
 internal import ReplicaCore
 
-// Giving a repository a new address. Its proofs are copied with it, and say nothing about the copy.
+// A repository at an address that the cluster does not know may be a copy. Its proofs then say nothing about it.
 extension BackupService {
     /// How long the leader waits for the old place, whose server may be gone.
     private static let oldPlacePatience = TimeAmount.seconds(10)
 
-    /// Verifies the copy, and replaces its proofs by that one. Throws if it lacks a backup that the old place has whole.
-    func findingsOfMove(of name: String, to location: BackupLocation, as settings: RepositorySettings)
+    /// Verifies all backups at a new address, and records that the earlier proofs no longer count. If the repository
+    /// moves, it throws unless the copy has all that the old place has whole.
+    func findingsOfNewPlace(_ location: BackupLocation, of name: String, id: Identifier)
         async throws(HoldfastError) -> [String]
     {
-        let verdict = try await location.withVaults { (vault, _, _) throws(HoldfastError) -> BackupVerdict in
-            let copy = Repository(vault, id: settings.id)
-            guard try await !copy.listed().isEmpty else { return BackupVerdict(level: .existence) }
+        let moves = settings[name]?.id == id
+        // First, because both addresses may lead to one place, which grows meanwhile.
+        let old = moves ? await presentCatalog(of: name) : nil
+        let (verdict, new) = try await location.withVaults {
+            (vault, _, _) throws(HoldfastError) -> (BackupVerdict?, Catalog) in
+            let copy = Repository(vault, id: id)
+            guard try await !copy.listed().isEmpty else { return (nil, try await copy.catalog()) }
             let scratch = node.directory.layout.backupWork + "/move-" + name
-            return try await Verification(repository: copy, owner: settings.owner, scratch: scratch)
-                .run(.existence, of: nil)
+            let verification = Verification(repository: copy, scratch: scratch, isFirstAtPlace: true)
+            return (try await verification.run(.existence, of: nil), try await copy.catalog())
         }
-        if let reason = verdict.unrecorded {
+        if let reason = verdict?.unrecorded {
             throw HoldfastError(.unavailable, "The proof could not be stored. \(reason)")
         }
-        var findings = [
-            "The repository '\(name)' has moved. Keep the old place until a check of the level 'all' has passed."
-        ]
-        if let whole = await wholeBackups(of: name, settings.owner) {
-            let lacking = whole.subtracting(verdict.passed).sorted()
-            guard lacking.isEmpty else {
-                throw HoldfastError(
-                    .preconditionFailed,
-                    "The repository stays where it is, because \(location.url) lacks parts of these backups: "
-                        + "\(lacking.inWords). Pause the schedule, copy everything, and try again.")
-            }
-        } else {
+        if let lacking = old?.losses(in: new, passed: verdict?.passed ?? []), !lacking.isEmpty {
+            throw HoldfastError(
+                .preconditionFailed,
+                "The repository stays where it is, because \(location.url) lacks parts of \(lacking.inWords). Pause the "
+                    + "schedule, copy everything, and try again.")
+        }
+        var findings: [String] = []
+        if moves { findings.append("It has moved. Keep the old place until a check of the level 'all' has passed.") }
+        if moves, old == nil {
             findings.append("WARNING: The old place cannot be read, so nobody has compared the two.")
         }
-        if settings.deletes {
-            try await location.withVaults { (vault, _, _) throws(HoldfastError) in
-                // The newest proof is that of the copy. Damage that an older one has found still counts.
-                let older = try await Repository(vault, id: settings.id).catalog().proofs.dropLast()
-                try await vault.delete(
-                    older.filter { $0.failed.isEmpty && $0.damagedArchive != true }.map { "proofs/" + $0.id })
-            }
-        } else {
-            findings.append("WARNING: Its earlier proofs are those of the old place, and cannot be deleted.")
+        if verdict?.hasFoundDamage == true {
+            findings.append("WARNING: It has damaged backups. See: holdfast backup list")
         }
-        if verdict.hasFoundDamage { findings.append("WARNING: It has damaged backups. See: holdfast backup list") }
         return findings
     }
 
-    /// The backups at the present place that are not known to be damaged; nil if that place does not tell.
-    private func wholeBackups(of name: String, _ owner: Lineage) async -> Set<String>? {
+    /// Nil if the present place does not tell.
+    private func presentCatalog(of name: String) async -> Catalog? {
         let reading = Task {
             await Result.of { () async throws(HoldfastError) in
                 let keeper = try keeper(of: name)
@@ -61,7 +55,18 @@ extension BackupService {
         guard case .success(let catalog)? = await reading.value(until: .now() + Self.oldPlacePatience) else {
             return nil
         }
-        let verdicts = catalog.verdicts
-        return Set(catalog.backups(of: owner).map(\.id).filter { verdicts[$0]?.damage == nil })
+        return catalog
+    }
+}
+
+extension Catalog {
+    /// What can be restored here, and not from a copy in which these backups have passed a check.
+    fileprivate func losses(in copy: Catalog, passed: [String]) -> [String] {
+        let (verdicts, passed) = (verdicts, Set(passed))
+        return backups.filter { verdicts[$0.id]?.damage == nil }.compactMap { backup in
+            guard passed.contains(backup.id) else { return "the backup \(backup.id)" }
+            let isShorter = copy.range(from: backup).throughRevision < range(from: backup).throughRevision
+            return isShorter ? "the archive after the backup \(backup.id)" : nil
+        }
     }
 }

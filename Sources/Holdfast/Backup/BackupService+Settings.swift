@@ -41,7 +41,7 @@ extension BackupService {
             owner: owner, deletes: opened.deletes, added: (isSame ? old?.added : nil) ?? WallClock.milliseconds,
             schedule: old?.schedule ?? BackupSchedule(), succeeds: old?.succession(of: owner))
         if wish.isPaused { new.schedule.isPaused = true }
-        if isSame, old?.url != new.url { warnings += try await findingsOfMove(of: name, to: location, as: new) }
+        if old?.url != new.url { warnings += try await findingsOfNewPlace(location, of: name, id: opened.id) }
         // The secrets are durable before any settings name them.
         pruneAt.withLock { $0 = .now() + .seconds(30) }
         do throws(HoldfastError) {
@@ -50,6 +50,14 @@ extension BackupService {
         } catch {
             throw HoldfastError(
                 error.code, error.message, details: isKeyUnknown ? [Store.mayHaveKeyDetail: "true"] : [:])
+        }
+        if old?.url != new.url {
+            do throws(HoldfastError) {
+                // While the schedule is paused, nothing else would tell the status of its backups.
+                try await keeper(of: name).catalog()
+            } catch {
+                warnings.append("WARNING: The leader cannot list its backups now. \(error.message)")
+            }
         }
         let findings = opened.findings + warnings + (await findingsOfMembers(name))
         guard let repository = repositories.first(where: { $0.name == name }) else {

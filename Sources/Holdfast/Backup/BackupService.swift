@@ -29,6 +29,8 @@ struct RepositorySettings: Codable, Sendable, Hashable {
 /// repository is away.
 struct RepositoryNote: Codable, Sendable {
     var id: Identifier
+    /// A copy has the same ID. Release 0.2.0 notes no address.
+    var url: String?
     var timeline: Timeline
     var standing: BackupRepository.Standing
 }
@@ -162,6 +164,7 @@ final class BackupService: Sendable {
             // A former primary does not hear what becomes of its backups.
             let isCurrent =
                 node.state.site.acknowledges && note?.id == settings.id && note?.timeline.owner == timeline?.owner
+                && note?.url ?? settings.url == settings.url
             var entry = Entry(settings: settings, standing: (isCurrent ? note?.standing : nil) ?? .init())
             // The other site may have forgotten that backup meanwhile, with every right.
             if note?.timeline != timeline { (entry.standing.newest, entry.standing.holdings) = (nil, nil) }
@@ -225,15 +228,16 @@ final class BackupService: Sendable {
         try await node.replica.barrier(deadline: .now() + .seconds(1))
         try await refresh()
         let stored = try await secrets.all().keys
-        var used = entries.withLock { Set($0.values.map(\.settings.secrets.hex)) }
-        if let own = node.state.bucket?.secrets.hex { used.insert(own) }
+        let (all, bucket) = (settings.values, node.state.bucket.map { [$0.secrets.hex] } ?? [])
+        // A restored cluster may never get the keys of the former one's repositories.
+        let awaited = all.filter { $0.owner == timeline?.owner }.map(\.secrets.hex) + bucket
         // Until this node has every secret that is in use, another entry may be the only copy of such a key.
-        guard used.isSubset(of: stored) else {
+        guard awaited.allSatisfy(stored.contains) else {
             node.log(.debug, "This node keeps its unused keys while it lacks one.", [:])
             return pruneAt.withLock { if $0 == due { $0 = .now() + .seconds(60) } }
         }
         guard pruneAt.withLock({ $0 == due && exchange(&$0, with: nil) != nil }) else { return }
-        let unused = stored.filter { !used.contains($0) && $0 != node.state.bucket?.secrets.hex }
+        let unused = Set(stored).subtracting(all.map(\.secrets.hex) + bucket)
         if !unused.isEmpty { try await secrets.change { for id in unused { $0[id] = nil } } }
     }
 

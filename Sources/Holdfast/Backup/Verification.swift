@@ -15,6 +15,8 @@ struct Verification: Sendable {
     var sampleBytes = BackupSchedule().sampleBytes
     /// A directory that a drill may make and remove.
     let scratch: String
+    /// Whether the repository may be a copy, so that its earlier proofs no longer count.
+    var isFirstAtPlace = false
     var rate: SendRate?
     var progress = BackupMeter()
     /// The cluster in whose bucket a drill looks for the versions that the backup leaves out.
@@ -67,10 +69,11 @@ struct Verification: Sendable {
         if id == nil { for name in catalog.unreadable { verdict.failed[name] = "Its manifest is damaged." } }
         verdict.milliseconds = UInt64((NIODeadline.now() - begun).nanoseconds / 1_000_000)
         verdict.readBytes = progress.now.bytes
-        let proof = BackupProof(
+        var proof = BackupProof(
             level: verdict.level, number: (catalog.proofs.last?.number ?? 0) + 1, time: time,
             milliseconds: verdict.milliseconds, passed: verdict.passed, failed: verdict.failed, cursor: cursor,
             damagedArchive: verdict.hasDamagedArchive ? true : nil)
+        if isFirstAtPlace { proof.firstAtPlace = true }
         do throws(HoldfastError) {
             try await repository.vault.write(proof, at: "proofs/" + proof.id)
         } catch {

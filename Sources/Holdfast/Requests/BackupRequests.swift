@@ -60,7 +60,7 @@ enum BackupRequests {
             },
             work(verify) { (asked, keeper, meter) throws(HoldfastError) in
                 try await keeper.proving.run(meter) { () throws(HoldfastError) in
-                    try await keeper.verify(asked.level, of: asked.id, meter)
+                    try await keeper.verify(asked.level, of: asked.id, isAsked: true, meter)
                 }
             },
             work(plan) { (point, keeper, _) throws(HoldfastError) in
