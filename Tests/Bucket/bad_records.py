@@ -2,10 +2,13 @@
 
 import shutil
 
+from conditions import condition
 from doubles import fresh, owner_of, wake
 from heirs import records_say
 from histories import UNNEEDED
 from homes import QUICK
+from orphans import fail_over, parted
+from weights import await_standby
 from world import eventually, same, test
 
 
@@ -73,3 +76,36 @@ def a_set_back_deletion_replaces_no_undelete_whose_record_fails_for_a_while(worl
     wake(site)("bucket", "check", status=None)
     home.liar.hook = None
     imports(world, home)
+
+
+@test
+def the_damaged_record_of_a_deleted_version_is_named(world):
+    """It may be that of an undelete, so the leader leaves it. Once it is gone, the leader writes a new one."""
+    site, home, _ = owner_of(world, "m@1", settings=QUICK)
+    site("bucket", "check")
+    name, = (name for name in list(home.liar.objects) if "versions/" in name)
+    home.liar.change({name: home.liar.objects[name][:-3] + b"bad"})
+    site("model", "delete", "m@1")
+    site("bucket", "check", status=1, says=name.removeprefix(home.prefix))
+    condition(site, "bucket-unavailable")
+    home.store(site, "other@1")
+    home.liar.change({name: None})
+    site("bucket", "check")
+    imports(world, home, "m@1")
+
+
+@test
+def a_spoiled_record_of_an_orphan_is_written_again(world):
+    """No row names that version. The damaged record would stop all erasing."""
+    old, new, home = parted(world)
+    home.store(old, "undone@1")
+    old("bucket", "check")
+    spoiled = spoil_next_record(home)
+    fail_over(old, new)
+    eventually("a record was spoiled", lambda: spoiled)
+    home.liar.hook = None
+    eventually("the orphans were dropped", lambda: old(
+        "site", "orphans", "drop", "--through", 10**15, status=None).status == 0)
+    new("model", "delete", "base@1", "--now")
+    await_standby(new, old)
+    old("bucket", "check", says="base@1 is erased")

@@ -179,7 +179,9 @@ struct BucketCommand: AsyncParsableCommand {
             Report.print([
                 "No node needs the bucket any more, and --cache-bytes no longer counts. The nodes erase its key, so keep your copy.",
                 wasOwn
-                    ? "The objects are still in \(url). Delete them unless another cluster or a backup without models needs them."
+                    ? "The objects are still in \(url). Another cluster or a backup without models may need them. After a restore "
+                        + "or a recovery, they may also be the last copy of later versions. Get those with 'holdfast bucket "
+                        + "import' before you delete anything."
                     : "The objects in \(url) belong to another cluster, so leave them alone.",
                 "This cluster's hold stays there for the grace period. The bucket's owner can end it with 'holdfast bucket "
                     + "purge --hold ID'.",

@@ -57,7 +57,7 @@ extension BucketKeeper {
     func updateRecords(_ record: BucketRecord, _ bucket: any OpenBucket, verifies: Bool = false) async throws(Refusal)
         -> [String]
     {
-        var repaired: [String] = []
+        var (repaired, unreadable) = ([String](), Refusal?.none)
         let records = try await bucket.records()
         let (versions, point) = try await versions(record)
         // A server may take many seconds to fail, so these reads run side by side.
@@ -94,11 +94,16 @@ extension BucketKeeper {
                 let (id, number) = (version.record.upload, version.record.uploadNumber)
                 guard isKept, try await read(record, { try $0.hasWhole(id, number: number, in: $1) }) else { continue }
             }
-            let isCurrent = try await writeRecord(
-                of: version, record, bucket, isForced: isDamaged || isStale, damaged: isDamaged ? entries.last : nil)
-            if isDamaged, isCurrent { repaired.append(version.fullName) }
+            let kept = try await unlessUnreadable { () throws(Refusal) in
+                try await writeRecord(
+                    of: version, record, bucket, isForced: isDamaged || isStale, damaged: isDamaged ? entries.last : nil
+                )
+            }
+            if isDamaged, kept == nil { repaired.append(version.fullName) }
+            unreadable = unreadable ?? kept
         }
         try await withdrawUndone(records, besides: versions, record, bucket)
+        if let unreadable { throw unreadable }
         return repaired
     }
 
@@ -175,7 +180,13 @@ extension BucketKeeper {
             try await confirm(record, bucket)
             var new = entry
             (new.sequence, new.state) = (entry.sequence + 1, .deleted)
-            _ = try await bucket.putRecord(old.encoded(), as: new)
+            do throws(Refusal) {
+                _ = try await bucket.putRecord(old.encoded(), as: new)
+            } catch {
+                // A damaged record would hide the older one from the next attempt.
+                if error == .writeLost { try await bucket.delete([new.name]) }
+                throw error
+            }
         }
         return unread
     }
@@ -191,12 +202,11 @@ extension BucketKeeper {
     /// Brings the record of one version up to date, and deletes its older ones.
     ///
     /// - Parameter damaged: a record that need not be read again.
-    /// - Returns: false if it has left a record that may know more than the rows.
-    @discardableResult
+    /// - Throws: `corrupted` if it has left a record that cannot be read, and that may know more than the rows.
     func writeRecord(
         of known: StoredVersion, _ record: BucketRecord, _ bucket: any OpenBucket, isForced: Bool = false,
         damaged: RecordedVersion.Entry? = nil
-    ) async throws(Refusal) -> Bool {
+    ) async throws(Refusal) {
         let key = bucket.key(of: known)
         var entries = try await bucket.records(of: key)[key] ?? []
         // After the listing, so that a higher name never has an older state.
@@ -216,7 +226,7 @@ extension BucketKeeper {
             }
             return (new, try version.recordedState(in: rows))
         }
-        guard case (var new, let state)? = found else { return false }
+        guard case (var new, let state)? = found else { return }
         // A name is not enough, because the put of that record may have failed its read-back.
         var old: RecordedVersion?
         if let last = entries.last, last != damaged { old = try await bucket.soundRecord(last) }
@@ -232,20 +242,21 @@ extension BucketKeeper {
                 // Another task has written the record, and may have forgotten the chunks. This one would replace that
                 // record by one without them.
                 return try await writeRecord(of: known, record, bucket, isForced: isForced, damaged: damaged)
-            } else if !entries.isEmpty, !new.hasAllChunks {
-                // The fault may pass, and only that record has the chunks. It stops all deleting meanwhile.
-                return false
+            } else if let last = entries.last, !new.hasAllChunks {
+                // The fault may pass, and only that record has the chunks.
+                throw .unreadable(last)
             }
             if let last = entries.last,
                 state != .listed && last.state == .listed || state == .erased && !last.state.isErased,
                 try await isOutdated(deletionOf: new.version, as: state, beside: old, era: last.era, record)
             {
-                return false
+                guard old != nil else { throw .unreadable(last) }
+                return
             }
             let entry = RecordedVersion.Entry(
                 key: key, era: max(record.era, entries.last?.era ?? 0), sequence: (entries.last?.sequence ?? 0) + 1,
                 state: state.isFreed && entries.last?.state == .removing ? .removing : state)
-            guard try await bucket.putRecord(new.encoded(), as: entry) else { return true }
+            guard try await bucket.putRecord(new.encoded(), as: entry) else { return }
             entries.append(entry)
         }
         if entries.count > 1 { try await bucket.delete(entries.dropLast().map(\.name)) }
@@ -254,9 +265,19 @@ extension BucketKeeper {
         if let now = try await version(of: known.record.upload, number: known.record.uploadNumber, record),
             now.modRevision != written
         {
-            return try await writeRecord(of: now, record, bucket)
+            try await writeRecord(of: now, record, bucket)
         }
-        return true
+    }
+
+    /// Returns the error if `writeRecord` has left a record alone, so that the work for other versions goes on.
+    func unlessUnreadable(_ write: () async throws(Refusal) -> Void) async throws(Refusal) -> Refusal? {
+        do throws(Refusal) {
+            try await write()
+            return nil
+        } catch {
+            guard error.code == .corrupted else { throw error }
+            return error
+        }
     }
 
     /// Whether a deletion in these rows may be older than a record that keeps more, as after a restore.
@@ -280,6 +301,12 @@ extension BucketKeeper {
     /// The version that an upload has brought; nil if it is open, aborted or undone.
     func version(of id: UploadID, number: UInt64, _ record: BucketRecord) async throws(Refusal) -> StoredVersion? {
         try await read(record) { _, rows in try ModelReader.version(broughtBy: id, number: number, rows: rows) }
+    }
+}
+
+extension Refusal {
+    fileprivate static func unreadable(_ entry: RecordedVersion.Entry) -> Refusal {
+        Refusal(.corrupted, "The object \(entry.name) in the bucket cannot be read, or is damaged.")
     }
 }
 

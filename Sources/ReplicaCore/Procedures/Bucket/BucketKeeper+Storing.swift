@@ -99,7 +99,8 @@ extension BucketKeeper {
             next = page.next
         }
         if hasMarks, let bucket, let version = try await version(of: upload.id, number: upload.number, record) {
-            try await writeRecord(of: version, record, bucket)
+            // `keepRecording` reports such a record, which must not keep other versions from being stored.
+            _ = try await unlessUnreadable { () throws(Refusal) in try await writeRecord(of: version, record, bucket) }
         }
         try await propose(.whole(upload.id, number: upload.number, losses: losses), record)
     }

@@ -130,7 +130,7 @@ package struct BucketKeeper<Host: BucketServices>: Sendable {
 
     func forgetUnnamed(_ record: BucketRecord, writesRecords: Bool = true) async throws(Refusal) {
         guard hasMarks else { return }
-        var (cursor, recorded) = (RowKey.chunkLists.from, UInt64?.none)
+        var (cursor, recorded, unreadable) = (RowKey.chunkLists.from, UInt64?.none, UInt64?.none)
         while let (rows, piece) = try await read(record, { [cursor] in try $0.unneeded(from: cursor, in: $1) }) {
             cursor = piece.key + [0]
             // Even a version that was only partly stored gets a record, so that it can be erased.
@@ -138,9 +138,13 @@ package struct BucketKeeper<Host: BucketServices>: Sendable {
                 exchange(&recorded, with: piece.number) != piece.number,
                 let version = try await version(of: piece.id, number: piece.number, record)
             {
-                try await writeRecord(of: version, record, try await host.open(record))
+                let fault = try await unlessUnreadable { () throws(Refusal) in
+                    try await writeRecord(of: version, record, try await host.open(record))
+                }
+                if fault != nil { unreadable = piece.number }
             }
-            try await forget(rows, record)
+            // Its next record will need these rows. `keepRecording` reports the fault.
+            if piece.number != unreadable { try await forget(rows, record) }
         }
     }
 
