@@ -94,13 +94,13 @@ extension BucketKeeper {
                 let (id, number) = (version.record.upload, version.record.uploadNumber)
                 guard isKept, try await read(record, { try $0.hasWhole(id, number: number, in: $1) }) else { continue }
             }
-            let kept = try await unlessUnreadable { () throws(Refusal) in
+            let fault = try await unlessUnreadable { () throws(Refusal) in
                 try await writeRecord(
                     of: version, record, bucket, isForced: isDamaged || isStale, damaged: isDamaged ? entries.last : nil
                 )
             }
-            if isDamaged, kept == nil { repaired.append(version.fullName) }
-            unreadable = unreadable ?? kept
+            if isDamaged, fault == nil { repaired.append(version.fullName) }
+            unreadable = unreadable ?? fault
         }
         try await withdrawUndone(records, besides: versions, record, bucket)
         if let unreadable { throw unreadable }
@@ -231,6 +231,13 @@ extension BucketKeeper {
         var old: RecordedVersion?
         if let last = entries.last, last != damaged { old = try await bucket.soundRecord(last) }
         if isForced || old == nil || entries.last.map({ says($0, state, record) }) != true {
+            if old == nil, !entries.isEmpty || !new.hasAllChunks,
+                try await bucket.records(of: key)[key] ?? [] != entries
+            {
+                // Another task has written the record, and may have forgotten the chunks. This one would replace that
+                // record by one without them.
+                return try await writeRecord(of: known, record, bucket, isForced: isForced, damaged: damaged)
+            }
             var sound = old
             for entry in entries.dropLast().reversed() where sound == nil {
                 sound = try await bucket.soundRecord(entry)
@@ -238,10 +245,6 @@ extension BucketKeeper {
             if let sound {
                 new.histories = sound.histories.filter { $0 != record.claim } + [record.claim]
                 if sound.hasAllChunks { new.rows = sound.rows }
-            } else if !entries.isEmpty || !new.hasAllChunks, try await bucket.records(of: key)[key] ?? [] != entries {
-                // Another task has written the record, and may have forgotten the chunks. This one would replace that
-                // record by one without them.
-                return try await writeRecord(of: known, record, bucket, isForced: isForced, damaged: damaged)
             } else if let last = entries.last, !new.hasAllChunks {
                 // The fault may pass, and only that record has the chunks.
                 throw .unreadable(last)
@@ -307,49 +310,5 @@ extension BucketKeeper {
 extension Refusal {
     fileprivate static func unreadable(_ entry: RecordedVersion.Entry) -> Refusal {
         Refusal(.corrupted, "The object \(entry.name) in the bucket cannot be read, or is damaged.")
-    }
-}
-
-extension OpenBucket {
-    /// The same in every cluster that has this version.
-    func key(of version: StoredVersion) -> UInt64 {
-        keyedHash(Array(version.fullName.utf8) + version.record.root.bytes)
-    }
-
-    /// What the names of a chunk's objects show of the chunk.
-    func tag(of chunk: ChunkID) -> UInt64 { keyedHash(chunk.bytes) }
-
-    /// The names of the records of one key or of all, the newest last.
-    package func records(of key: UInt64? = nil) async throws(Refusal) -> [UInt64: [RecordedVersion.Entry]] {
-        let names = try await names(below: RecordedVersion.Entry.folder + (key.map(BucketHold.label) ?? ""))
-        return Dictionary(grouping: names.compactMap(RecordedVersion.Entry.init(name:)).sorted(), by: \.key)
-    }
-
-    /// Nil if it is missing. Throws `corrupted` if it is damaged.
-    func read<Document: Coded>(_ type: Document.Type, at name: String) async throws(Refusal) -> Document? {
-        guard let bytes = try await document(at: name) else { return nil }
-        do throws(DecodeError) {
-            return try Document(decoding: bytes)
-        } catch {
-            throw Refusal(.corrupted, "This release cannot read \(name) in the bucket.")
-        }
-    }
-
-    /// Writes a record and reads it back. Returns false if another task has replaced it already.
-    func putRecord(_ document: [UInt8], as entry: RecordedVersion.Entry) async throws(Refusal) -> Bool {
-        try await put(document, at: entry.name)
-        if try await soundRecord(entry) != nil { return true }
-        if try await records(of: entry.key)[entry.key]?.contains(where: { $0 > entry }) == true { return false }
-        throw .writeLost
-    }
-
-    /// Nil if it is missing or damaged.
-    func soundRecord(_ entry: RecordedVersion.Entry) async throws(Refusal) -> RecordedVersion? {
-        do throws(Refusal) {
-            return try await read(RecordedVersion.self, at: entry.name)
-        } catch {
-            guard error.code == .corrupted else { throw error }
-            return nil
-        }
     }
 }
