@@ -20,14 +20,19 @@ struct BucketHost<Node: Services>: BucketServices, @unchecked Sendable {
 
     /// An operator erases and purges now and then, and names every version that only the bucket has.
     private func keepPurging(with keeper: BucketKeeper<Self>) async {
+        var calmRounds = 0
         while await node.sleeps(.seconds(1)), runs {
             guard node.leads, let record = node.state.bucket, record.takesChunks,
                 timers.world.isCalm || clone != nil || bucket.dice.chance(perMille: 300)
             else { continue }
             var (dry, sweep) = (BucketSweep(.all), BucketSweep(bucket.dice.chance(perMille: 300) ? .erased : .all))
             dry.isDry = true
+            if timers.world.isCalm { calmRounds += 1 }
+            // The bucket comes to rest only after such a purge, so chance must not put it off for ever.
+            let isThorough = calmRounds % 4 == 3
+            if isThorough { sweep = BucketSweep(.all) }
             do throws(Refusal) {
-                if bucket.dice.chance(perMille: 500) {
+                if bucket.dice.chance(perMille: 500) || isThorough {
                     sweep.names = try await keeper.sweep(dry, record).versions.values.map(\.stored.fullName).sorted()
                 }
                 let held = try await keeper.sweep(sweep, record).heldObjects
