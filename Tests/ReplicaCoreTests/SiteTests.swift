@@ -246,6 +246,19 @@ import Testing
         for site in pair.sites { try site.checkGroupings(seed: 5) }
     }
 
+    @Test func `a standby that hears of its grant only after it has taken over stays the primary`() throws {
+        var pair = try following(2)
+        try pair.sites[0].run(.freeze(id))
+        let (_, answer) = try pair.deliver(try pair.sites[1].report, to: 0)
+        let commands = SiteLink.commands(
+            on: answer, relation: .diverged, at: pair.sites[1].record, own: try pair.sites[1].report,
+            primaryEndpoints: [])
+        // Its own poll proposes the first, and the primary's call the second.
+        #expect(commands.count == 2)
+        for command in commands.reversed() { #expect(try pair.sites[1].run(command).refusal == nil) }
+        #expect(pair.sites[1].record.role == .primary && pair.sites[1].record.isWritable)
+    }
+
     @Test func `a switchover can be given up before the grant, and not after`() throws {
         var pair = try following(2)
         _ = try pair.sites[0].put("last", "1")
