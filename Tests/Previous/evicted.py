@@ -60,7 +60,8 @@ def evicted_models_stay_readable_and_get_their_records(world):
             restart(site, node, world)
         await_features(site)
         expect(stored(site)["isOwn"], "the upgraded cluster only reads its bucket")
-        expect(len(objects("versions")) >= len(site.state.models), f"the records are only {objects('versions')}")
+        # The older release has marked its versions as stored, so nothing waits for their records.
+        eventually("every version had a record", lambda: len(objects("versions")) >= len(site.state.models))
         same(objects("chunks"), before, "after the upgrade, the objects are")
         exchange(site, "after", world, old)
 
