@@ -210,7 +210,7 @@ extension Repository {
                 "The backups have only single files that were fetched for \(reference), and these are no version. "
                     + "Fetch the model again: holdfast model import hf://\(reference.name)")
         }
-        let advice = "If a bucket has it, run 'holdfast bucket import' at an empty cluster, and pull it there."
+        let advice = "If a bucket has the model, run 'holdfast bucket import' at an empty cluster. Then pull the model."
         let hint = isOnlyListed ? " Some leave that model out. \(advice)" : ""
         throw HoldfastError(
             .notFound,

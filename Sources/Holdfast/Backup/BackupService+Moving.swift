@@ -60,7 +60,7 @@ extension BackupService {
 }
 
 extension Catalog {
-    /// What can be restored here, and not from a copy in which these backups have passed a check.
+    /// Names the backups and archives that the copy lacks. `passed` has the backups that are whole in the copy.
     fileprivate func losses(in copy: Catalog, passed: [String]) -> [String] {
         let (verdicts, passed) = (verdicts, Set(passed))
         return backups.filter { verdicts[$0.id]?.damage == nil }.compactMap { backup in

@@ -43,8 +43,8 @@ extension BackupService {
         return labels
     }
 
-    /// For each version, the backups whose tables of contents list it without its bytes. Neither times nor revisions can
-    /// rule these out. Another cluster has its own, and so had this one if its disks were set back.
+    /// For each version, the backups whose tables of contents list it without its bytes. Times and revisions do not
+    /// show that. Another cluster has its own clock and revisions, and a disk that was set back reuses revisions.
     ///
     /// - Parameter known: for each version, the backups that count already.
     private func backups(
@@ -57,7 +57,7 @@ extension BackupService {
             guard !places.isEmpty else { continue }
             do throws(HoldfastError) {
                 let listed = Dictionary(grouping: try await keeper.repository.contents(of: backup).versions, by: \.root)
-                // In this cluster's history, the same content under another name has its own record.
+                // This cluster's own backups must match by name too, because a copied version has its own record.
                 places.removeAll { place in
                     let version = versions[place]
                     return listed[version.record.root]?.contains {

@@ -11,7 +11,7 @@ internal import Synchronization
 /// 2. A key that was given out stays known until `change` or a sound entry in the file replaces it.
 final class SecretsFile: Sendable {
     private let path: String
-    /// The lock is held while the file is read or written, so only `BackupThreads` take it.
+    /// Take this lock only on `BackupThreads`, because its holder waits for the disk.
     private let known = Mutex<[String: BackupLocation]>([:])
 
     /// The upper 32 bits of an ID that has a hash of its key. The IDs of release 0.2.0 are all random.

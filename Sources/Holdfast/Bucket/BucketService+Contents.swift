@@ -12,7 +12,7 @@ extension BucketService {
                 .preconditionFailed,
                 "This cluster only reads the bucket, so it deletes nothing. See: holdfast bucket status")
         }
-        // Release 0.2.0 let two clusters take one prefix at once. The other one's objects would look like leftovers.
+        // With release 0.2.0, two clusters could claim the same prefix. A purge would delete the other cluster's objects.
         if let name = try await link.open(record).foreignClaim() {
             throw HoldfastError(
                 .preconditionFailed,
@@ -93,7 +93,7 @@ extension BucketPurge {
                 } else if version.obstacles.contains(.unpublished) {
                     "An unfinished push, or an orphan of a failover, has its chunks too. Abort or drop that first."
                 } else if version.obstacles.contains(.backedUp) {
-                    "Other versions have all its chunks, and a backup relies on them."
+                    "A backup needs its chunks, and other versions still use them."
                 } else {
                     version.obstacles.contains(.shared)
                         ? "It shares chunks with a version that only the bucket has." : nil

@@ -112,7 +112,7 @@ extension BucketCommand {
 }
 
 extension BucketPurge.Version {
-    /// Whether the list says that it goes. What keeps another one may end while the question is open.
+    /// Whether the list says that this version goes. The operator confirms only such versions.
     fileprivate var goes: Bool { staysBecause == nil || bytes > 0 }
 }
 

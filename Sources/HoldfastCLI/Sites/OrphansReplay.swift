@@ -224,7 +224,7 @@ struct ReplayDocument: Encodable {
     var modelsPushed = 0
     /// Versions whose bytes no node here has, or whose names the primary has freed.
     var modelsLacking: [String] = []
-    /// Versions that were skipped because their names are taken at the primary.
+    /// The replay has skipped these versions, because the primary already uses their names.
     var modelsSkipped: [String] = []
     /// Versions that were freed here, and whose bytes the primary keeps.
     var modelsNotFreed: [String] = []

@@ -79,7 +79,7 @@ extension Applier {
         touched.insert(versions)
     }
 
-    /// Pins the chunks of a version whose publish or undelete is undone, so that a replay finds them.
+    /// A rewind can undo a publish or an undelete. This pins that version's chunks for a later replay.
     private mutating func unpublish(_ key: Bytes, _ value: Bytes, _ group: inout ApplyGroup) {
         guard ModelName.decode(key) != nil else { return }
         do throws(DecodeError) {

@@ -309,6 +309,6 @@ extension BucketKeeper {
 
 extension Refusal {
     fileprivate static func unreadable(_ entry: RecordedVersion.Entry) -> Refusal {
-        Refusal(.corrupted, "The object \(entry.name) in the bucket cannot be read, or is damaged.")
+        Refusal(.corrupted, "The leader cannot read the record \(entry.name) in the bucket. It may be damaged.")
     }
 }

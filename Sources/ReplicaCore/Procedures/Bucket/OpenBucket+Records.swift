@@ -1,4 +1,4 @@
-// Naming, reading and writing the records of versions.
+// These functions name, read and write the records of versions in the bucket.
 extension OpenBucket {
     /// The same in every cluster that has this version.
     func key(of version: StoredVersion) -> UInt64 {
