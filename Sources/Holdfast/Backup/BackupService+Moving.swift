@@ -52,10 +52,13 @@ extension BackupService {
             }
         }
         defer { reading.cancel() }
-        guard case .success(let catalog)? = await reading.value(until: .now() + Self.oldPlacePatience) else {
+        switch await reading.value(until: .now() + Self.oldPlacePatience) {
+        case .success(let catalog): return catalog
+        case .failure(let error):
+            node.log(.notice, "The leader cannot read the repository's old place.", ["reason": error.message])
             return nil
+        case nil: return nil
         }
-        return catalog
     }
 }
 
