@@ -101,7 +101,7 @@ def pulls_into_one_directory_never_report_a_mix(world):
         second.end()
         same(files_in(target), versions[2], "the files are")
         same(sorted(os.listdir(target)), [".holdfast-pull", "0.bin", "1.bin"], "the names are")
-    for call, other in [("pwrite64", 2), ("pwrite64", 1), ("fsync", 2), ("linkat", 2)]:
+    for call, other in [("getdents64", 2), ("pwrite64", 2), ("pwrite64", 1), ("fsync", 2), ("linkat", 2)]:
         target = world.path("shared")
         target.mkdir()  # A pull that makes it would fsync before it has begun.
         first = stopped_pull(site, [f"{call}:{STOP}", "flock:retval=0"], "m@1", target)

@@ -29,7 +29,7 @@ final class PullFile: Sendable {
         if let status = try staging.status(name), !DirectoryHandle.isFile(status) || status.st_nlink != 1 {
             try staging.unlink(name)
         }
-        self.file = try staging.file(name, flags: O_RDWR | O_CREAT)
+        self.file = try place.open(name, flags: O_RDWR | O_CREAT)
         let status = try self.file.status()
         // Another pull has removed the file just after it was opened.
         guard status.st_nlink > 0 else { throw Staging.disturbed(staging.path) }

@@ -35,7 +35,7 @@ struct PullRecord: Sendable, Equatable {
 
     /// Replaces the record of a directory in one step, durably. Blocks on the disk.
     func write(in root: DirectoryHandle, through staging: Staging) throws(HoldfastError) {
-        let file = try staging.directory.file(staging.recordName, flags: O_WRONLY | O_CREAT | O_EXCL)
+        let file = try staging.open(staging.recordName, flags: O_WRONLY | O_CREAT | O_EXCL)
         try encoded().withUnsafeBufferPointer { (bytes) throws(HoldfastError) in
             try file.write(UnsafeRawBufferPointer(bytes), at: 0)
         }

@@ -18,7 +18,9 @@ struct Staging: Sendable {
     /// Takes over what other pulls have fetched of `files`. With `tidying`, it removes their other files. Blocks on the
     /// disk.
     init(in root: DirectoryHandle, for files: [Manifest.File], tidying: Bool) throws(HoldfastError) {
-        directory = try root.directory(ModelPath.stagingName, creating: true)
+        directory = try Self.undisturbed(root.path) { () throws(HoldfastError) in
+            try root.directory(ModelPath.stagingName, creating: true)
+        }
         var stems = Set(files.map(Self.stem))
         for name in try directory.names() where Digest(hex: String(name.prefix(64))) != nil {
             if let stem = stems.remove(String(name.prefix { $0 != "." })) {
@@ -39,14 +41,13 @@ struct Staging: Sendable {
     /// The name under which this pull writes its record.
     var recordName: String { "\(Self.prefix(of: ModelPath.recordName)).\(token)" }
 
-    /// Fsyncs a temporary file. Blocks on the disk.
-    func sync(_ file: Manifest.File) throws(HoldfastError) {
-        do throws(HoldfastError) {
-            try directory.file(name(of: file), flags: O_RDONLY).sync()
-        } catch {
-            throw error.code == .notFound ? Self.disturbed(directory.path) : error
-        }
+    /// Opens a temporary file. Blocks on the disk.
+    func open(_ name: String, flags: Int32) throws(HoldfastError) -> OpenModelFile {
+        try Self.undisturbed(directory.path) { () throws(HoldfastError) in try directory.file(name, flags: flags) }
     }
+
+    /// Fsyncs a temporary file. Blocks on the disk.
+    func sync(_ file: Manifest.File) throws(HoldfastError) { try open(name(of: file), flags: O_RDONLY).sync() }
 
     /// Moves a temporary file to its place. Blocks on the disk.
     func move(_ name: String, to place: String, in target: DirectoryHandle, replacing: Bool) throws(HoldfastError) {
@@ -71,6 +72,17 @@ struct Staging: Sendable {
             "Another pull or program changed '\(path)' during this pull. Pull again when it has ended. If the file "
                 + "system has no locks that hold across machines, let only one machine pull into a directory.",
             details: ["file": path])
+    }
+
+    /// Another pull that ends removes the temporary files and their directory.
+    private static func undisturbed<Value>(_ path: String, _ work: () throws(HoldfastError) -> Value)
+        throws(HoldfastError) -> Value
+    {
+        do throws(HoldfastError) {
+            return try work()
+        } catch {
+            throw error.code == .notFound ? disturbed(path) : error
+        }
     }
 
     /// Half of the hash, because some file systems allow only 143 bytes in a name.
