@@ -3,10 +3,10 @@
 import shutil
 
 from conditions import condition
-from doubles import fresh, owner_of, wake
+from doubles import attached, fresh, new_repository, owner_of, restored, wake
 from heirs import records_say
 from histories import UNNEEDED
-from homes import QUICK
+from homes import QUICK, stored
 from orphans import fail_over, parted
 from weights import await_standby
 from world import eventually, same, test
@@ -109,3 +109,60 @@ def a_spoiled_record_of_an_orphan_is_written_again(world):
     new("model", "delete", "base@1", "--now")
     await_standby(new, old)
     old("bucket", "check", says="base@1 is erased")
+
+
+def with_damaged_record(world):
+    site, home, _ = owner_of(world, "m@1", settings=QUICK)
+    site("bucket", "check")
+    name, = (name for name in list(home.liar.objects) if "versions/" in name)
+    home.liar.change({name: home.liar.objects[name][:-3] + b"bad"})
+    return site, home
+
+
+@test
+def a_check_of_a_full_bucket_names_a_damaged_record(world):
+    """The leader cannot write it again."""
+    site, home = with_damaged_record(world)
+    home.liar.hook = lambda each: "full" if each.method == "PUT" and "holds/" not in each.name else None
+    site("bucket", "check", status=1, says="record of m@1 is damaged")
+    eventually("the status said so", lambda: site.condition("bucket-unavailable"))
+
+
+@test
+def an_undelete_lets_the_leader_repair_a_damaged_record(world):
+    """While the version is deleted, the status names the record."""
+    site, home = with_damaged_record(world)
+    site("model", "delete", "m@1")
+    eventually("the status named it", lambda: site.condition("bucket-unavailable"))
+    site("model", "undelete", "m@1")
+    eventually("the condition ended", lambda: not site.condition("bucket-unavailable"))
+    fresh(world)("bucket", "import", home.url, "--key", home.key, says="Imported m@1")
+
+
+@test
+def a_check_reads_all_of_a_version_whose_first_record_was_partial(world):
+    """The version was freed while it was being stored. A restore undoes that. Later, only the bucket has it."""
+    (site, home), taken = owner_of(world, settings=QUICK), []
+
+    def hook(request):
+        if request.method == "PUT" and "chunks/" in request.name:
+            taken.append(request.name)
+            return None if request.name == taken[0] else "denied"
+    home.liar.hook = hook
+    site.publish("m@1", files=3)
+    eventually("one chunk was stored", lambda: site.json("bucket", "status")["bucket"]["objects"] == 1)
+    place, state = new_repository(site, "main"), site.state
+    site.back_up()
+    site.delete("m@1")
+    eventually("it had a record", lambda: any("versions/" in name for name in list(home.liar.objects)))
+    site.nodes[0].kill()
+    home.liar.hook, early = None, {name.split(".")[0] for name in home.names}
+    heir = attached(restored(world, place, state, settings=QUICK), home)
+    heir("bucket", "take-over")
+    stored(heir)
+    heir.nodes[0].kill()
+    home.liar.change({next(name for name in home.names if name.split(".")[0] not in early): None})
+    other = fresh(world, QUICK)
+    other("bucket", "set", home.url, "--key", home.key)
+    other("bucket", "take-over")
+    other("bucket", "check", "--all", status=1, says="m@1 is damaged")

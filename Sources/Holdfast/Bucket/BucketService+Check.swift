@@ -75,7 +75,7 @@ extension BucketService {
         check.badObjects += UInt64(found.count(where: \.isDamaged))
         check.findings? += found.map {
             "WARNING: The record of \($0.name) is \($0.isDamaged ? "damaged" : "missing"), so an import cannot bring it back. "
-                + "Only the bucket's owner writes records."
+                + (record.isOwn ? "The bucket has no room for a new one." : "Only the bucket's owner writes records.")
         }
     }
 
@@ -135,6 +135,7 @@ extension BucketService {
             try await keeper.versionsWaitingForStandby(record)
         }
         let swept = try await sweep(BucketSweep(.erased), record)
+        if swept.isBucketFull { try await checkRecords(record, into: &check) }
         let erased = BucketPurge(swept)
         let sharing = Set(swept.versions.values.filter(\.hasKeptChunks).map(\.stored.fullName))
         (check.deletedObjects, check.heldObjects) = (erased.objects, erased.heldObjects)

@@ -123,8 +123,7 @@ extension BucketKeeper {
             if hasMarks, !bad.isEmpty { listing.calls += 1 }
             guard hasMarks, !unnamed.isEmpty else { continue }
             do throws(Refusal) {
-                try await forgetUnnamed(begun)
-                try await forget(unnamed, begun)
+                if try await forgetUnnamed(begun) { try await forget(unnamed, begun) }
             } catch {
                 // Evictions wait for the listing, and these rows only take space.
                 node.log(.notice, "The leader cannot forget freed chunks now.", ["reason": error.message])
@@ -208,8 +207,11 @@ extension BucketKeeper {
             try await propose(.read(next), record)
         }
         if isPaced, hasMarks, record.takesChunks {
-            for name in try await updateRecords(record, bucket, verifies: true) {
-                node.log(.warning, "The leader has repaired a damaged record in the bucket.", ["version": name])
+            // `keepRecording` reports a record that must stay damaged. It must not keep this round from its end.
+            _ = try await unlessUnreadable { () throws(Refusal) in
+                for name in try await updateRecords(record, bucket, verifies: true) {
+                    node.log(.warning, "The leader has repaired a damaged record in the bucket.", ["version": name])
+                }
             }
         }
         try await propose(.read(.zero), record)
@@ -230,7 +232,9 @@ extension BucketKeeper {
         where !kept.contains(entry.key) && entry.state != .removing {
             try node.requireLeader()
             let recorded = try await bucket.soundRecord(entry)
-            let chunks = Set(recorded?.rows.filter { $0.storedBytes > 0 }.map(\.object.chunk) ?? []).sorted()
+            // A version may have been freed before all of it was stored.
+            let stored = (recorded?.rows ?? []).filter { $0.storedBytes > 0 || !entry.state.isFreed }
+            let chunks = Set(stored.map(\.object.chunk)).sorted()
             let (lost, failure) = await chunks.gather(window: settings.window) { chunk throws(Refusal) -> ChunkID? in
                 if try await read(record, { try $0.row(of: chunk, in: $1)?.isDoubted == false }) { return nil }
                 for listed in try await bucket.list(of: chunk) {

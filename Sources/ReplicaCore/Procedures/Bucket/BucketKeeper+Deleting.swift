@@ -52,6 +52,8 @@ extension BucketKeeper {
         } catch {
             guard error.code == .resourceExhausted else { throw error }
             sweep.isBucketFull = true
+            // This makes `keepRecording` read the records too. So it reports a damaged one, and repairs it later.
+            if sweep.reach == .erased { try await propose(.doubt([]), record) }
             try await forgetUnnamed(record, writesRecords: false)
         }
         // The objects of a former owner have no marks, and perhaps no record.

@@ -84,10 +84,8 @@ extension BucketKeeper {
                     state = try await read(record) { try version.recordedState(in: $1) }
                 }
                 // The name is the same after a deletion and an undelete, and `isOutdated` reads the content.
-                if version.record.state == .undeleted, !version.record.isRetired, newest.state == .listed, !isDamaged,
-                    let recorded = try await bucket.soundRecord(newest)
-                {
-                    isStale = recorded.version.modRevision < version.modRevision
+                if version.record.state == .undeleted, !version.record.isRetired, newest.state == .listed, !isDamaged {
+                    isStale = try await bucket.soundRecord(newest)?.version.modRevision ?? 0 < version.modRevision
                 }
                 if !isDamaged, !isStale, entries.count == 1, says(newest, state, record) { continue }
             } else {
@@ -244,7 +242,10 @@ extension BucketKeeper {
             }
             if let sound {
                 new.histories = sound.histories.filter { $0 != record.claim } + [record.claim]
-                if sound.hasAllChunks { new.rows = sound.rows }
+                if sound.hasAllChunks {
+                    new.rows =
+                        new.hasAllChunks ? zip(sound.rows, new.rows).map { $0.storedBytes > 0 ? $0 : $1 } : sound.rows
+                }
             } else if let last = entries.last, !new.hasAllChunks {
                 // The fault may pass, and only that record has the chunks.
                 throw .unreadable(last)

@@ -128,8 +128,10 @@ package struct BucketKeeper<Host: BucketServices>: Sendable {
         }
     }
 
-    func forgetUnnamed(_ record: BucketRecord, writesRecords: Bool = true) async throws(Refusal) {
-        guard hasMarks else { return }
+    /// Returns false if it has kept rows for a version whose record cannot be read.
+    @discardableResult
+    func forgetUnnamed(_ record: BucketRecord, writesRecords: Bool = true) async throws(Refusal) -> Bool {
+        guard hasMarks else { return true }
         var (cursor, recorded, unreadable) = (RowKey.chunkLists.from, UInt64?.none, UInt64?.none)
         while let (rows, piece) = try await read(record, { [cursor] in try $0.unneeded(from: cursor, in: $1) }) {
             cursor = piece.key + [0]
@@ -146,6 +148,7 @@ package struct BucketKeeper<Host: BucketServices>: Sendable {
             // Its next record will need these rows. `keepRecording` reports the fault.
             if piece.number != unreadable { try await forget(rows, record) }
         }
+        return unreadable == nil
     }
 
     /// Removes these rows unless something names their chunks.

@@ -73,7 +73,7 @@ package struct BucketSweep: Sendable {
     package internal(set) var unknownObjects = 0
 
     /// A full bucket takes no record, and only deleting makes room again.
-    var isBucketFull = false
+    package var isBucketFull = false
     /// The records that it has tried to replace by one in the state `removing`.
     var announced: Set<RecordedVersion.Entry> = []
 
