@@ -55,6 +55,16 @@ package struct Catalog: Sendable {
         return verdicts
     }
 
+    /// Of the proofs from before a move, keeps only the damage that was not mended. The copy may have that too.
+    mutating func forgetOtherPlaces() {
+        guard let first = proofs.lastIndex(where: { $0.firstAtPlace == true }) else { return }
+        let before = Catalog(proofs: Array(proofs[..<first])).verdicts
+        for place in 0..<first {
+            proofs[place].passed = []
+            proofs[place].failed = proofs[place].failed.filter { before[$0.key]?.damage != nil }
+        }
+    }
+
     /// For each level, the newest of these backups that has passed this level or a higher one.
     func newestProven(among backups: [BackupManifest]) -> [BackupLevel: BackupManifest] {
         let verdicts = verdicts
@@ -178,6 +188,18 @@ package struct Catalog: Sendable {
         let reached = marks.values.filter { $0.timeline == timeline && $0.revision <= revision }
         let highest = reached.map(\.revision).max()
         return reached.filter { $0.revision == highest }
+    }
+
+    /// The first revision of each gap between two backups. An archive that the retention has only shortened has none.
+    package func gaps(after backups: [BackupManifest]) -> [UInt64] {
+        Dictionary(grouping: backups, by: \.timeline).flatMap { timeline, own in
+            let (name, revisions) = (timeline.name, own.map(\.revision).sorted())
+            let first = pieces.filter { $0.timeline == name }.map(\.through).min() ?? .max
+            return zip(revisions, revisions.dropFirst()).filter { first <= $1 }.compactMap { revision, next in
+                let reach = chain(in: timeline, from: revision).last?.through ?? revision
+                return reach < next ? reach + 1 : nil
+            }
+        }.sorted()
     }
 
     /// Whether the archive of a timeline should have, or has, revisions above this one.

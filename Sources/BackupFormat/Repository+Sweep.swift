@@ -70,7 +70,8 @@ extension Repository {
             }
         }
         var needed = Needs(readsLists: withObjects, inventory: inventory)
-        try await add(runs.filter { !dead.contains($0) }, finished: finished, to: &needed)
+        let unclaimed = try await proven(among: finished.subtracting(runs)).sorted()
+        try await add(runs.filter { !dead.contains($0) } + unclaimed, finished: finished, to: &needed)
         needed.inventory = nil
 
         var freed: UInt64 = 0
@@ -112,8 +113,9 @@ extension Repository {
     /// Step 7: what crashed runs have left, and markers of objects that are gone.
     private func removeLeftovers(withObjects: Bool) async throws(HoldfastError) {
         let manifests = try await vault.names(in: "backups/")
-        let claims = Set(try await vault.names(in: "needs/"))
-        try await vault.delete(manifests.filter { !claims.contains($0) }.map { "backups/" + $0 })
+        let unclaimed = Set(manifests).subtracting(try await vault.names(in: "needs/"))
+        try await vault.delete(
+            unclaimed.subtracting(try await proven(among: unclaimed)).sorted().map { "backups/" + $0 })
         guard withObjects else { return }
         try await vault.removeLeftovers()
         let (records, markers) = (try await records(), try await vault.list("damaged/").map(\.name))
@@ -175,7 +177,9 @@ extension Repository {
     private func add(_ runs: [String], finished: Set<String>, to needed: inout Needs) async throws(HoldfastError) {
         for run in runs {
             do throws(HoldfastError) {
-                guard let claim = try await claim(of: run) else { continue }
+                let claim = try await vault.readListed(
+                    BackupClaim.self, at: "needs/" + run, bytesMax: BackupLimits.largeBytesMax)
+                guard let claim else { throw Vault.damaged("needs/" + run) }
                 needed.add(claim.objects + claim.lists.map(\.name).filter { !needed.lists.contains($0) })
                 for list in claim.lists where needed.readsLists && !needed.lists.contains(list.name) {
                     do throws(HoldfastError) {

@@ -10,7 +10,7 @@ internal import Synchronization
 /// *then* reads the claims. So at least one of the two sees the other (`Docs/Design/Backups.md`).
 ///
 /// Invariants:
-/// 1. A backup exists while both its manifest and its claim exist. Then all that it needs exists too.
+/// 1. While both the manifest and the claim of a backup exist, all that it needs exists too.
 /// 2. A backup that was reported as done stays until somebody forgets it.
 /// 3. A restore that has its claim finds everything.
 ///
@@ -104,7 +104,18 @@ package final class Repository: Sendable {
     package func listed() async throws(HoldfastError) -> [String] {
         let manifests = try await vault.names(in: "backups/")
         let claims = Set(try await vault.names(in: "needs/"))
-        return manifests.filter(claims.contains)
+        var unclaimed = try await proven(among: Set(manifests).subtracting(claims))
+        // `forget` may have come between the two listings.
+        if !unclaimed.isEmpty { unclaimed.formIntersection(try await vault.names(in: "backups/")) }
+        return manifests.filter { claims.contains($0) || unclaimed.contains($0) }
+    }
+
+    /// Those that a proof names. This tells a backup whose claim is lost from the manifest of a run that a sweep has ended.
+    func proven(among runs: Set<String>) async throws(HoldfastError) -> Set<String> {
+        guard !runs.isEmpty else { return [] }
+        let proofs = try await documents(
+            try await vault.names(in: "proofs/"), in: "proofs/", known: memory.withLock { $0.proofs })
+        return runs.intersection(proofs.found.values.flatMap { $0.passed + $0.failed.keys })
     }
 
     /// Everything that says what can be restored.
@@ -127,9 +138,7 @@ package final class Repository: Sendable {
             marks: marks, markNames: Set(markNames),
             pieces: try await inventory(of: "feed/").all.filter { vault.isSealed(name: $0.name) }.compactMap(
                 ArchivePiece.init))
-        for place in 0..<(catalog.proofs.lastIndex { $0.firstAtPlace == true } ?? 0) {
-            catalog.proofs[place].passed = []
-        }
+        catalog.forgetOtherPlaces()
         catalog.horizon = Self.horizon
         catalog.separateRecovered()
         return catalog
@@ -166,7 +175,7 @@ package final class Repository: Sendable {
         try await forEach(names.filter { known[$0] == nil }, window: BackupLimits.window) {
             [vault] (name) throws(HoldfastError) in
             do throws(HoldfastError) {
-                let document = try await vault.read(Document.self, at: folder + name)
+                let document = try await vault.readListed(Document.self, at: folder + name, failing: .corrupted)
                 result.withLock { $0.found[name] = document }
             } catch {
                 guard error.code == .corrupted else { throw error }
@@ -177,7 +186,7 @@ package final class Repository: Sendable {
     }
 
     /// Lists the objects, or the pieces of the archive.
-    func inventory(of folder: String = "objects/") async throws(HoldfastError) -> Inventory {
+    package func inventory(of folder: String = "objects/") async throws(HoldfastError) -> Inventory {
         let listed = Mutex(try await reduce(folder, into: Inventory()) { $0.add($1) })
         await vault.threads.compute { listed.withLock { $0.sort() } }
         return listed.withLock { $0 }
@@ -211,7 +220,7 @@ package final class Repository: Sendable {
         var records: [String: DeletionRecord] = [:]
         for name in try await vault.names(in: "deleting/") {
             do throws(HoldfastError) {
-                records[name] = try await vault.read(
+                records[name] = try await vault.readListed(
                     DeletionRecord.self, at: "deleting/" + name, bytesMax: BackupLimits.largeBytesMax)
             } catch {
                 guard error.code == .corrupted else { throw error }

@@ -57,7 +57,8 @@ package struct Retention: Sendable {
             let name = timeline.name
             let own = catalog.pieces.filter { $0.timeline == name }
                 .sorted { ($0.after, $1.through, $0.copy.storedName) < ($1.after, $0.through, $1.copy.storedName) }
-            var covered = floor ?? (waits ? 0 : .max)
+            // A backup whose manifest cannot be read now may be the oldest base.
+            var covered = catalog.unreadable.isEmpty ? floor ?? (waits ? 0 : .max) : 0
             return own.filter { piece in
                 defer { if piece.copy.isSound { covered = max(covered, piece.through) } }
                 return piece.through <= covered

@@ -240,6 +240,19 @@ package final class Vault: Sendable {
         throw Self.damaged(name)
     }
 
+    /// Reads a document that a listing has shown; nil only if a new listing lacks it, because a 404 may be false.
+    func readListed<Document: Decodable>(
+        _ type: Document.Type, at name: String, bytesMax: Int = BackupLimits.smallBytesMax,
+        failing code: HoldfastError.Code = .unavailable
+    ) async throws(HoldfastError) -> Document? {
+        for _ in 0..<BackupLimits.triesMax {
+            if let document = try await read(type, at: name, bytesMax: bytesMax) { return document }
+            guard try await list(name).contains(where: { $0.name == name }) else { return nil }
+        }
+        throw HoldfastError(
+            code, "The repository lists \(name), but does not give it. Check its server, and try again.")
+    }
+
     /// Reads JSON that only a holder of the key can have written.
     package static func decode<Document: Decodable>(_ type: Document.Type, from body: ByteBuffer) throws(HoldfastError)
         -> Document

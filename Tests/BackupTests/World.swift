@@ -143,7 +143,14 @@ final class World {
     @discardableResult
     func step(_ role: Role) async throws -> String? {
         let label = try await grant(role)
-        while await next(role)?.verb == "get" { try await grant(role) }
+        var read: String?
+        // A document that is missing is listed again.
+        while let request = await next(role),
+            request.verb == "get" || request.name == read && request.verb == "list"
+        {
+            read = request.verb == "get" ? request.name : nil
+            try await grant(role)
+        }
         return label
     }
 

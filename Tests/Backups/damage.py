@@ -273,3 +273,62 @@ def the_head_of_an_empty_repository_replaces_a_damaged_one(world):
     world("backup", "init", f"file://{other}", "--standalone", "--key", place.key)
     place.write("repository", (other / "repository").read_bytes())
     world.restores(place, site.state)
+
+
+@test
+def a_false_404_harms_no_backup(world):
+    """The server lists a document that it does not give. Only the first backup has hurt@1."""
+    site, base, _, first = two_models(world)
+    state = site.state
+    site.delete("hurt@1")
+    second = site.back_up(*base.options)
+    site.back_up(*base.options)
+    for folder in ("needs/", "backups/"):
+        place = base.copy()
+        hidden = place.prefix + folder + first["id"]
+        place.liar.hook = lambda each, hidden=hidden: (404, "NoSuchKey") if each.method == "GET" and each.name == hidden else None
+        if folder == "needs/":
+            world("backup", "forget", second["id"], *place.options, status=69, says="does not give it")
+        else:
+            world("backup", "forget", second["id"], *place.options)
+            world("backup", "verify", *place.options, status=1, says=first["id"])
+        place.liar.hook = None
+        world.restores(place, state, first["id"])
+
+
+@test
+def a_check_names_a_gap_between_two_backups(world):
+    """The archive has lost the piece after the first backup."""
+    site, place = world.site(), world.folder()
+    site.adopt(place, "--every", "1d")
+    site.archived(place)
+    before, lost = set(place.names("feed/")), world.catalog(place)["ranges"][-1]["throughRevision"] + 1
+    site.write("a")
+    site.archived(place)
+    pieces = set(place.names("feed/")) - before
+    site.write("b")
+    site.archived(place)
+    site.back_up()
+    site("backup", "schedule", "pause")
+    same(site.json("backup", "verify").get("archiveGaps"), None, "the gaps of a whole archive are")
+    for name in pieces:
+        place.write(name, None)
+    same(site.json("backup", "verify")["archiveGaps"], [lost], "the gaps are")
+    site("backup", "verify", says="WARNING: The archive has 1 gap")
+
+
+@test
+def a_proven_backup_outlives_its_claim(world):
+    """Only that backup has hurt@1. No space is freed until somebody forgets it."""
+    site, place, _, first = two_models(world)
+    state = site.state
+    site.delete("hurt@1")
+    second = site.back_up(*place.options)
+    site.back_up(*place.options)
+    world("backup", "verify", *place.options)
+    place.write("needs/" + first["id"], None)
+    world("backup", "forget", second["id"], *place.options, status=1, says=first["id"])
+    world("backup", "verify", *place.options, status=1, says=first["id"])
+    world.restores(place, state, first["id"])
+    world("backup", "forget", first["id"], *place.options, says="freed")
+    world("backup", "verify", "--level", "all", *place.options)

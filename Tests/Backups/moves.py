@@ -1,8 +1,10 @@
 """A repository gets a new address. The copy has the proofs of the old place."""
 
+import threading
+
 from damage import flipped
-from places import Folder
-from world import Site, eventually, expect, same, test
+from places import Bucket, Folder
+from world import Site, eventually, expect, moment, now, same, test
 
 
 def drilled(world):
@@ -90,3 +92,111 @@ def a_repository_moves_only_to_a_copy_that_has_its_archive(world):
     for name in [*copy.names("feed/"), *copy.names("marks/")]:
         copy.write(name, None)
     moves(site, copy, status=2, says="the archive after")
+
+
+@test
+def a_repository_moves_only_to_a_copy_that_has_its_marks(world):
+    """Only a mark tells that nothing was written after the last piece of the archive."""
+    site, place = world.site(), world.folder()
+    site.adopt(place, "--every", "1d", "--archive-every", "1s")
+    site.archived(place)
+    site.write("a")
+    site.archived(place)
+    then = now()
+    site.archived(place)
+    site("backup", "schedule", "pause")
+    copy = Folder(world.path("copy"), place.key, place.directory)
+    for name in copy.names("marks/"):
+        copy.write(name, None)
+    world.restores(place, site.state, "--at", moment(then))
+    moves(site, copy, status=2, says="the archive after")
+
+
+@test
+def a_move_compares_the_sound_parts_of_a_damaged_backup(world):
+    """That backup has the only copy of kept@1."""
+    site, place = world.site(), world.folder()
+    site.adopt(place)
+    site.publish("bad@1", size=900_000, files=1)
+    site.publish("kept@1", size=800_000, files=1)
+    first = site.back_up()["id"]
+    bad, kept = sorted(place.names("objects/"), key=lambda name: -len(place.read(name)))[:2]
+    site.delete("bad@1")
+    site.delete("kept@1")
+    site.back_up()
+    place.write(bad, None)
+    site("backup", "verify", status=1)
+    for name, says in [(kept, "lacks 1 object"), ("backups/" + first, "lacks the backup " + first)]:
+        copy = Folder(world.path("copy"), place.key, place.directory)
+        copy.write(name, None)
+        moves(site, copy, status=2, says=says)
+    moves(site, Folder(world.path("copy"), place.key, place.directory), says="damaged backups")
+
+
+@test
+def a_move_does_not_bring_back_a_failure_that_a_later_drill_has_ended(world):
+    """An object was away for one drill."""
+    site, place = drilled(world)
+    name = largest(place)
+    data = place.read(name)
+    place.write(name, None)
+    site("backup", "verify", "--level", "drill", status=1)
+    (place.directory / name).write_bytes(data)
+    site("backup", "verify", "--level", "drill")
+    copy = copy_of(world, place)
+    moves(site, copy)
+    same([each["proven"] for each in world.catalog(copy)["backups"]], ["existence"], "the copy is proven by")
+
+
+@test
+def a_move_loses_no_backup_that_is_made_meanwhile(world):
+    """One backup ends while the copy is verified, and one while the two places are compared."""
+    liar = world.liar()
+    site, place = world.site(environment=liar.environment), Bucket(liar, world.seed.key, world.seed.objects)
+    site.adopt(place)
+    site.back_up()
+
+    def held_move(listing):
+        copy, seen, go = place.copy(), [], threading.Event()
+
+        def hook(request):
+            if copy.asks(request, "LIST", "objects/") and (listing == "first" or seen):
+                seen.append("held")
+                go.wait(60)
+            elif place.asks(request, "LIST", "objects/") and copy.names("proofs/") and not seen:
+                seen.append("compared")
+        liar.hook = hook
+        moving = site.begin("backup", "init", copy.url, "--key", place.key, "--paused")
+        eventually("the move was held", lambda: "held" in seen)
+        return moving, go
+    moving, go = held_move("first")
+    made = site.back_up()["id"]
+    go.set()
+    moving.end(2, "lacks the backup " + made)
+    moving, go = held_move("last")
+    before, running = place.names("backups/"), site.begin("backup", "run")
+    eventually("the old place had the backup", lambda: len(place.names("backups/")) > len(before))
+    go.set()
+    moving.end(0, "has moved")
+    running.end("failure")
+
+
+@test
+def a_check_finds_the_damaged_archive_of_a_restored_cluster(world):
+    """The former cluster has made more backups than this one."""
+    site, place = world.site(), world.folder()
+    site.adopt(place)
+    for key in "abc":
+        site.write(key)
+        site.back_up()
+    heir = Site.restore(world, place)
+    heir.adopt(place, "--every", "1d")
+    heir.archived(place)
+    before = set(place.names("feed/"))
+    heir.write("d")
+    heir.archived(place)
+    heir("backup", "schedule", "pause")
+    for name in set(place.names("feed/")) - before:
+        place.write(name, None)
+    heir("backup", "verify", "--level", "all", status=1, says="archive")
+    world("backup", "verify", "--level", "all", *place.options, status=1, says="archive")

@@ -73,6 +73,8 @@ final class BackupKeeper: Sendable {
     let repository: Repository
     let state: Mutex<State>
     let (writing, proving) = (Lane(), Lane())
+    /// Taken from the comparison with a copy until the settings name that copy.
+    let moving = Lane()
     private let reading = Lane()
     let service: BackupService
 
@@ -255,6 +257,12 @@ final class BackupKeeper: Sendable {
                 if !schedule.isPaused { try? await completeEarlierTimelines(schedule, timeline) }
                 return try await repository.backUp(draft, options, progress: meter)
             }
+        }
+        // Either a move sees this backup, or this backup sees the move.
+        try await moving.run(BackupMeter()) { () throws(HoldfastError) in
+            guard service.settings[name]?.url != settings.url else { return }
+            throw HoldfastError(
+                .preconditionFailed, "The repository was moved or removed during this backup. Make another one.")
         }
         node.log(
             backup.lacking.isEmpty ? .notice : .warning,

@@ -41,17 +41,21 @@ extension BackupService {
             owner: owner, deletes: opened.deletes, added: (isSame ? old?.added : nil) ?? WallClock.milliseconds,
             schedule: old?.schedule ?? BackupSchedule(), succeeds: old?.succession(of: owner))
         if wish.isPaused { new.schedule.isPaused = true }
-        if old?.url != new.url { warnings += try await findingsOfNewPlace(location, of: name, id: opened.id) }
-        // The secrets are durable before any settings name them.
-        pruneAt.withLock { $0 = .now() + .seconds(30) }
-        do throws(HoldfastError) {
-            try await secrets.change { [id = new.secrets, location] in $0[id.hex] = location }
-            try await save(new, as: name, action: "backup.init")
-        } catch {
-            throw HoldfastError(
-                error.code, error.message, details: isKeyUnknown ? [Store.mayHaveKeyDetail: "true"] : [:])
+        func commit() async throws(HoldfastError) {
+            // The secrets are durable before any settings name them.
+            pruneAt.withLock { $0 = .now() + .seconds(30) }
+            do throws(HoldfastError) {
+                try await secrets.change { [id = new.secrets, location] in $0[id.hex] = location }
+                try await save(new, as: name, action: "backup.init")
+            } catch {
+                throw HoldfastError(
+                    error.code, error.message, details: isKeyUnknown ? [Store.mayHaveKeyDetail: "true"] : [:])
+            }
         }
-        if old?.url != new.url {
+        if old?.url == new.url {
+            try await commit()
+        } else {
+            warnings += try await enter(location, as: name, id: opened.id, save: commit)
             do throws(HoldfastError) {
                 // While the schedule is paused, nothing else would tell the status of its backups.
                 try await keeper(of: name).catalog()

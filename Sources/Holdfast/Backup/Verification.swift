@@ -37,6 +37,7 @@ struct Verification: Sendable {
         if let id { backups = [try catalog.backup(id)] }
         if backups.isEmpty { _ = try catalog.candidates(owner: owner) }
         var verdict = BackupVerdict(level: level)
+        if level > .metadata, case let gaps = catalog.gaps(after: backups), !gaps.isEmpty { verdict.archiveGaps = gaps }
         var cursor: String?
         if level == .drill {
             if id == nil, owner.map(catalog.backups(of:))?.isEmpty ?? true {
@@ -53,11 +54,14 @@ struct Verification: Sendable {
         } else {
             cursor = try await check(backups, in: catalog, &verdict)
         }
-        if verdict.level > .metadata, let newest = backups.max(by: { $0.precedes($1) }),
-            catalog.backups.last(where: { $0.timeline == newest.timeline }) == newest,
-            catalog.goesBeyond(catalog.range(from: newest).throughRevision, in: newest.timeline)
-        {
-            verdict.hasDamagedArchive = true
+        // Each owner numbers its own backups.
+        for own in Dictionary(grouping: backups, by: \.timeline.owner).values where verdict.level > .metadata {
+            if let newest = own.max(by: { $0.precedes($1) }),
+                catalog.backups.last(where: { $0.timeline == newest.timeline }) == newest,
+                catalog.goesBeyond(catalog.range(from: newest).throughRevision, in: newest.timeline)
+            {
+                verdict.hasDamagedArchive = true
+            }
         }
         if verdict.level > .metadata, catalog.pieces.contains(where: \.copy.isArchived) {
             verdict.hasDamagedArchive = true
@@ -152,7 +156,7 @@ struct Verification: Sendable {
         }
         guard let contents else { return nil }
         do throws(HoldfastError) {
-            _ = try await repository.claim(of: backup.id)
+            guard try await repository.claim(of: backup.id) != nil else { return nil }
         } catch {
             guard isLoss(error) else { throw error }
             return nil

@@ -71,16 +71,11 @@ extension BucketService {
         return place
     }
 
-    /// Whether the place of a record can be used. Before a move, its server may be gone, so this waits only briefly.
+    /// Whether the place of a record can be used.
     func answers(_ record: BucketRecord) async -> Bool {
-        let visit = Task {
-            await Result.of { () async throws(HoldfastError) in try await link.requireClaims(of: record) }
+        await node.canRead("the bucket's old place", within: .seconds(3)) { [link] () throws(HoldfastError) in
+            try await link.requireClaims(of: record)
         }
-        defer { visit.cancel() }
-        let result = await visit.value(until: .now() + .seconds(3))
-        guard case .failure(let error)? = result else { return result != nil }
-        node.log(.notice, "The leader cannot list the bucket's old place.", ["reason": error.message])
-        return false
     }
 
     /// Counts the chunks and records that the old place has and the new one lacks. Returns nil if a listing fails.

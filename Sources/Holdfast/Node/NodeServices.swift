@@ -42,6 +42,18 @@ struct NodeServices: SiteServices {
         }
     }
 
+    /// Whether `read` succeeds in time. Before a move, the old place's server may be gone, or its mount may hang.
+    func canRead(
+        _ place: String, within time: TimeAmount, _ read: @escaping @Sendable () async throws(HoldfastError) -> Void
+    ) async -> Bool {
+        let reading = Task { await Result.of(read) }
+        defer { reading.cancel() }
+        let result = await reading.value(until: .now() + time)
+        guard case .failure(let error)? = result else { return result != nil }
+        log(.notice, "The leader cannot read \(place).", ["reason": error.message])
+        return false
+    }
+
     func start(_ work: @escaping @Sendable () async -> Void) -> Task<Void, Never> { Task { await work() } }
 
     func log(_ level: LogLevel, _ message: String, _ facts: [String: String]) {

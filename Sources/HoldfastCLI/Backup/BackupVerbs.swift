@@ -156,9 +156,14 @@ struct BackupVerify: AsyncParsableCommand {
         if verdict.hasDamagedArchive {
             lines.append("DAMAGED: the archive. Some moments can no longer be restored.")
         }
+        if let gaps = verdict.archiveGaps {
+            lines.append(
+                "WARNING: The archive has \(Report.count(gaps.count, "gap")), so some moments between backups cannot be "
+                    + "restored. It was stopped then, or it has lost pieces. See: holdfast backup list")
+        }
         if let reason = verdict.unrecorded { lines.append("The repository did not take the proof. \(reason)") }
         if verdict.hasFoundDamage {
-            lines.append("If the repository is damaged, the next backup sends those parts again: holdfast backup run")
+            lines.append("The next backup sends again the parts that the cluster still has: holdfast backup run")
         }
         return lines
     }
