@@ -3,13 +3,13 @@
 import shutil
 
 from conditions import condition
-from doubles import attached, fresh, new_repository, owner_of, restored, wake
+from doubles import attached, fresh, holding, names_only, new_repository, owner_of, restored, wake
 from heirs import records_say
 from histories import UNNEEDED
 from homes import QUICK, stored
 from orphans import fail_over, parted
 from weights import await_standby
-from world import eventually, same, test
+from world import eventually, expect, same, test
 
 
 def spoil_next_record(home):
@@ -124,7 +124,7 @@ def a_check_of_a_full_bucket_names_a_damaged_record(world):
     """The leader cannot write it again."""
     site, home = with_damaged_record(world)
     home.liar.hook = lambda each: "full" if each.method == "PUT" and "holds/" not in each.name else None
-    site("bucket", "check", status=1, says="record of m@1 is damaged")
+    expect("The bucket is full" in site("bucket", "check", status=1, says="record of m@1 is damaged").text, "no cause")
     eventually("the status said so", lambda: site.condition("bucket-unavailable"))
 
 
@@ -166,3 +166,14 @@ def a_check_reads_all_of_a_version_whose_first_record_was_partial(world):
     other("bucket", "set", home.url, "--key", home.key)
     other("bucket", "take-over")
     other("bucket", "check", "--all", status=1, says="m@1 is damaged")
+
+
+@test
+def a_check_fails_for_a_freed_version_that_a_reader_needs(world):
+    """After a move of the bucket, a script empties the old place if this check passes."""
+    site, home, objects = owner_of(world, "m@1", settings=QUICK)
+    holding(attached(restored(world, names_only(site), site.state, settings=QUICK), home), home)
+    site.delete("m@1")
+    site("bucket", "check", "--all")
+    home.liar.change({min(objects): home.liar.objects[min(objects)][:-3] + b"bad"})
+    site("bucket", "check", "--all", status=1, says="m@1 is damaged")

@@ -42,6 +42,10 @@ def the_status_says_where_the_versions_are_and_names_all_that_cannot_be_pulled(w
     same(places(site, "m@1"), {"node": ("whole", True), "bucket": ("whole", True), "backup": ("whole", False)}, "it is")
     site("backup", "verify")
     same(places(site, "m@1")["backup"], ("whole", True), "the backup is")
+    away = place.directory.rename(world.path("away"))
+    site("backup", "list", status=69)
+    same(places(site, "m@1")["backup"], ("unknown", False), "the backup that is away is")
+    away.rename(place.directory)
 
     names = world.folder()
     site("backup", "schedule", "remove", "--repository", "main")

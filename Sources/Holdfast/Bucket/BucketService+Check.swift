@@ -55,7 +55,7 @@ extension BucketService {
         let damaged = try await node.answering { () throws(ReplicaCore.Refusal) in
             try await keeper.damagedVersionsWithoutRows(record)
         }
-        let count = UInt64(damaged.count { !$0.isDeleted })
+        let count = UInt64(damaged.count)
         // A reader may have counted the same versions by their rows.
         check.badObjects = record.isOwn ? check.badObjects + count : max(check.badObjects, count)
         check.findings? += damaged.map {
@@ -64,7 +64,7 @@ extension BucketService {
             }
             return
                 "WARNING: \($0.name) is damaged. \($0.isDeleted ? "It is deleted" : "Only the bucket has it"), so the "
-                + "leader cannot repair it. Bring its objects back, or purge it."
+                + "leader cannot repair it. Bring its objects back, or purge it if no backup and no other cluster needs it."
         }
     }
 
@@ -74,8 +74,8 @@ extension BucketService {
         }
         check.badObjects += UInt64(found.count(where: \.isDamaged))
         check.findings? += found.map {
-            "WARNING: The record of \($0.name) is \($0.isDamaged ? "damaged" : "missing"), so an import cannot bring it back. "
-                + (record.isOwn ? "The bucket has no room for a new one." : "Only the bucket's owner writes records.")
+            "WARNING: The record of \($0.name) is \($0.isDamaged ? "damaged" : "missing"), so an import cannot bring it back."
+                + (record.isOwn ? "" : " Only the bucket's owner writes records.")
         }
     }
 
@@ -135,7 +135,10 @@ extension BucketService {
             try await keeper.versionsWaitingForStandby(record)
         }
         let swept = try await sweep(BucketSweep(.erased), record)
-        if swept.isBucketFull { try await checkRecords(record, into: &check) }
+        if swept.isBucketFull {
+            check.findings?.append("WARNING: The bucket is full, so the leader cannot update or repair its records.")
+            try await checkRecords(record, into: &check)
+        }
         let erased = BucketPurge(swept)
         let sharing = Set(swept.versions.values.filter(\.hasKeptChunks).map(\.stored.fullName))
         (check.deletedObjects, check.heldObjects) = (erased.objects, erased.heldObjects)

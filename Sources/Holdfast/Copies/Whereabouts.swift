@@ -78,9 +78,12 @@ struct Whereabouts: Sendable {
         return !readsBucket ? .unreadable : isVerified ? .whole : .unknown
     }
 
-    /// A standby, and a restored cluster, do not know what a repository holds.
+    /// A standby, and a restored cluster, do not know what a repository holds. Nor does a leader that cannot list it.
     private func state(of version: StoredVersion, in repository: BackupRepository) -> State {
-        repository.copy(of: version) != nil ? .whole : repository.standing.holdings == nil ? .unknown : .lacking
+        guard repository.standing.holdings != nil, repository.standing.failures["listing"] == nil else {
+            return .unknown
+        }
+        return repository.copy(of: version) != nil ? .whole : .lacking
     }
 
     /// Whether the schedule of a repository leaves out all models.
