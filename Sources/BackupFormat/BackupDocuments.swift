@@ -178,7 +178,7 @@ struct DeletionRecord: Codable, Sendable {
 /// `proofs/ID`: what a verification has found.
 package struct BackupProof: Codable, Sendable {
     package var id = Repository.newRun()
-    var level: BackupLevel
+    package var level: BackupLevel
     /// One more than that of the proof before it.
     package var number: UInt64
     var time: UInt64

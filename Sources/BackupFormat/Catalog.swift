@@ -7,6 +7,8 @@ package struct Catalog: Sendable {
     package var backups: [BackupManifest] = []
     /// The IDs of backups whose manifests are damaged.
     package var unreadable: [String] = []
+    /// The manifests and proofs that the store lists, but does not give.
+    var withheld: [String] = []
     /// Oldest first.
     package var proofs: [BackupProof] = []
     /// Those that count, by their names.
@@ -31,6 +33,11 @@ package struct Catalog: Sendable {
         throw HoldfastError(
             .notFound,
             "\(found.isEmpty ? "No backup has" : "Several backups have") this ID. Copy one from: holdfast backup list")
+    }
+
+    /// Call it before deciding what may go. A document that comes back may say that it must stay.
+    package func requireAllDocuments() throws(HoldfastError) {
+        if let name = withheld.first { throw Vault.withheld(name) }
     }
 
     // MARK: Proofs
@@ -85,6 +92,13 @@ package struct Catalog: Sendable {
     /// The backups that nobody may forget: the newest proven one of each level and group.
     func indispensable(of owner: Lineage) -> Set<String> {
         Set(groups(of: owner).flatMap { newestProven(among: $0).values.map(\.id) })
+    }
+
+    /// The same as if no check had ever failed. A failure may come from a fault that passes.
+    func onceIndispensable(of owner: Lineage) -> Set<String> {
+        var hopeful = self
+        for place in proofs.indices { hopeful.proofs[place].failed = [:] }
+        return hopeful.indispensable(of: owner)
     }
 
     /// Guesses whether an unfinished run is dead: its cluster has finished a later one, or it is a week old.
@@ -190,14 +204,25 @@ package struct Catalog: Sendable {
         return reached.filter { $0.revision == highest }
     }
 
-    /// The first revision of each gap between two backups. An archive that the retention has only shortened has none.
+    /// Whether pieces that are cut or marked as damaged take some moments away.
+    package var hasDamagedPieces: Bool {
+        guard pieces.contains(where: { !$0.copy.isSound }) else { return false }
+        var whole = self
+        for place in pieces.indices { whole.pieces[place].copy.isSound = true }
+        return whole.ranges != ranges
+    }
+
+    /// The first revision of each gap after these backups. What lies before a timeline's oldest piece is no gap, because
+    /// the retention removes it.
     package func gaps(after backups: [BackupManifest]) -> [UInt64] {
         Dictionary(grouping: backups, by: \.timeline).flatMap { timeline, own in
             let (name, revisions) = (timeline.name, own.map(\.revision).sorted())
-            let first = pieces.filter { $0.timeline == name }.map(\.through).min() ?? .max
-            return zip(revisions, revisions.dropFirst()).filter { first <= $1 }.compactMap { revision, next in
+            let first = pieces.filter { $0.timeline == name }.map(\.through).min()
+            return zip(revisions, revisions.dropFirst() + [.max]).compactMap { revision, next -> UInt64? in
+                guard let first, first <= next else { return nil }
                 let reach = chain(in: timeline, from: revision).last?.through ?? revision
-                return reach < next ? reach + 1 : nil
+                let isLast = revision == self.backups.last { $0.timeline == timeline }?.revision
+                return (next == .max ? isLast && goesBeyond(reach, in: timeline) : reach < next) ? reach + 1 : nil
             }
         }.sorted()
     }

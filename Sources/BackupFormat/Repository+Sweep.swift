@@ -21,6 +21,7 @@ extension Repository {
         var id = word
         if !catalog.unreadable.contains(word) {
             let backup = try catalog.backup(word)
+            try catalog.requireAllDocuments()
             id = backup.id
             guard owner ?? backup.timeline.owner == backup.timeline.owner else {
                 throw HoldfastError(
@@ -69,7 +70,7 @@ extension Repository {
                 dead.append(run)
             }
         }
-        var needed = Needs(readsLists: withObjects, inventory: inventory)
+        var needed = Needs(isForSweep: true, readsLists: withObjects, inventory: inventory)
         let unclaimed = try await proven(among: finished.subtracting(runs)).sorted()
         try await add(runs.filter { !dead.contains($0) } + unclaimed, finished: finished, to: &needed)
         needed.inventory = nil
@@ -138,6 +139,7 @@ extension Repository {
 
     /// The objects that some runs need.
     private struct Needs {
+        var isForSweep = false
         var readsLists = true
         /// With this, a needed object that is lost makes the other copies of its bytes needed.
         var inventory: Inventory?
@@ -167,37 +169,46 @@ extension Repository {
             do throws(HoldfastError) {
                 try await add([run], finished: [], to: &needed)
             } catch {
-                guard error.code == .corrupted || error.code == .preconditionFailed else { throw error }
+                guard error.code == .preconditionFailed else { throw error }
             }
         }
         return needed.names
     }
 
-    /// Adds what these runs need. Throws if a finished one does not tell, because then nothing may be deleted.
+    /// Adds what these runs need. Throws if one does not tell a sweep, because then nothing may be deleted.
     private func add(_ runs: [String], finished: Set<String>, to needed: inout Needs) async throws(HoldfastError) {
         for run in runs {
             do throws(HoldfastError) {
-                let claim = try await vault.readListed(
-                    BackupClaim.self, at: "needs/" + run, bytesMax: BackupLimits.largeBytesMax)
-                guard let claim else { throw Vault.damaged("needs/" + run) }
+                guard let claim = try await claim(of: run) else {
+                    if finished.contains(run) { throw Vault.damaged("needs/" + run) }
+                    continue
+                }
                 needed.add(claim.objects + claim.lists.map(\.name).filter { !needed.lists.contains($0) })
                 for list in claim.lists where needed.readsLists && !needed.lists.contains(list.name) {
                     do throws(HoldfastError) {
                         needed.add(try await chunks(in: list).map(\.name))
                         needed.lists.insert(list.name)
                     } catch {
-                        // An unfinished run finds out by itself that its list is gone.
-                        guard error.isDamage, !finished.contains(run) else { throw error }
+                        // An unfinished run finds out by itself that its list is gone. The failed read has listed anew.
+                        let isGone = memory.withLock { $0.inventory.copies(like: list.name).isEmpty }
+                        guard error.isDamage, !finished.contains(run), isGone || !needed.isForSweep else { throw error }
                     }
                 }
             } catch {
                 guard error.isDamage else { throw error }
+                guard needed.isForSweep else { continue }
+                guard finished.contains(run) else {
+                    throw HoldfastError(
+                        .unavailable,
+                        "An unfinished backup or restore does not tell what it needs, so no space is freed now. "
+                            + error.message)
+                }
                 // Somebody may have forgotten the backup, and swept its list, since the claim was read.
-                guard finished.contains(run), try await listed().contains(run) else { continue }
+                guard try await listed().contains(run) else { continue }
                 throw HoldfastError(
                     .corrupted,
-                    "Backup \(run) is damaged and no longer tells what it needs, so no space is freed. Make a new "
-                        + "backup, and then remove this one: holdfast backup forget \(run)")
+                    "Backup \(run) is damaged and no longer tells what it needs, so no space is freed. If that lasts, "
+                        + "make a new backup, and then remove this one: holdfast backup forget \(run)")
             }
         }
     }

@@ -138,6 +138,7 @@ package final class Repository: Sendable {
             marks: marks, markNames: Set(markNames),
             pieces: try await inventory(of: "feed/").all.filter { vault.isSealed(name: $0.name) }.compactMap(
                 ArchivePiece.init))
+        catalog.withheld = (manifests.withheld + proofs.withheld).sorted()
         catalog.forgetOtherPlaces()
         catalog.horizon = Self.horizon
         catalog.separateRecovered()
@@ -156,7 +157,7 @@ package final class Repository: Sendable {
         while true {
             let (names, soon) = (try await markNames(), Self.horizon)
             let newest = ArchiveMark.newest(of: names, before: soon)
-            let (found, damaged) = try await documents(newest, in: "marks/", known: [String: ArchiveMark]())
+            let (found, damaged, _) = try await documents(newest, in: "marks/", known: [String: ArchiveMark]())
             tries += 1
             // A mark that is gone has a newer one.
             guard found.count + damaged.count == newest.count || tries == BackupLimits.triesMax else { continue }
@@ -164,22 +165,24 @@ package final class Repository: Sendable {
         }
     }
 
+    /// `damaged` also counts those that are listed, but not given. `withheld` has their whole names.
     private func documents<Document: Decodable & Sendable>(
         _ names: [String], in folder: String, known: [String: Document]
-    ) async throws(HoldfastError) -> (found: [String: Document], damaged: [String]) {
+    ) async throws(HoldfastError) -> (found: [String: Document], damaged: [String], withheld: [String]) {
         guard names.count <= BackupLimits.documentsMax else {
             throw HoldfastError(.resourceExhausted, "The repository has too many objects in \(folder). Look at them.")
         }
-        let result = Mutex<(found: [String: Document], damaged: [String])>(([:], []))
+        let result = Mutex<(found: [String: Document], damaged: [String], withheld: [String])>(([:], [], []))
         result.withLock { for name in names { $0.found[name] = known[name] } }
         try await forEach(names.filter { known[$0] == nil }, window: BackupLimits.window) {
             [vault] (name) throws(HoldfastError) in
             do throws(HoldfastError) {
-                let document = try await vault.readListed(Document.self, at: folder + name, failing: .corrupted)
+                let document = try await vault.readListed(Document.self, at: folder + name, failing: .notFound)
                 result.withLock { $0.found[name] = document }
             } catch {
-                guard error.code == .corrupted else { throw error }
+                guard error.isDamage else { throw error }
                 result.withLock { $0.damaged.append(name) }
+                if error.code == .notFound { result.withLock { $0.withheld.append(folder + name) } }
             }
         }
         return result.withLock { $0 }
@@ -235,8 +238,10 @@ package final class Repository: Sendable {
         Set(try await records().values.flatMap(\.objects).compactMap { StoredCopy($0, bytes: 0)?.name })
     }
 
+    /// Throws `corrupted` also for a claim that is listed, but not given.
     package func claim(of run: String) async throws(HoldfastError) -> BackupClaim? {
-        try await vault.read(BackupClaim.self, at: "needs/" + run, bytesMax: BackupLimits.largeBytesMax)
+        try await vault.readListed(
+            BackupClaim.self, at: "needs/" + run, bytesMax: BackupLimits.largeBytesMax, failing: .corrupted)
     }
 
     /// Removes claims that are no longer needed. If the store refuses deletions, no sweep runs there either.

@@ -4,6 +4,7 @@ package import ReplicaCore
 ///
 /// Invariants:
 /// 1. The newest backup stays, and so does the newest proven one of each level, whatever the schedule and the clock say.
+///    A later failure does not end that.
 /// 2. Days, weeks and months are those that have a backup. So a clock that jumps ahead removes at most one of each.
 /// 3. While moments are kept, every backup of that time stays, and the newest one before it.
 /// 4. No backup and no piece of another owner goes.
@@ -19,7 +20,7 @@ package struct Retention: Sendable {
     package init(_ schedule: BackupSchedule, _ catalog: Catalog, current: Timeline, now: UInt64) {
         let verdicts = catalog.verdicts
         let since = now - min(now, schedule.keepMomentsSeconds * 1_000)
-        var kept = catalog.indispensable(of: current.owner)
+        var kept = catalog.indispensable(of: current.owner).union(catalog.onceIndispensable(of: current.owner))
         var bases: [BackupManifest] = []
         let own = catalog.backups(of: current.owner)
         // A damaged backup may still have most things, but it takes no place from a sound one.
@@ -70,23 +71,28 @@ package struct Retention: Sendable {
     /// about a kept backup that a newer proof of the same level does not say.
     package var obsoleteDocuments: [String] {
         let (gone, used) = (Set(forgotten.map(\.id)), Set(catalog.pieces.map(\.timeline)))
-        let kept = catalog.backups.filter { !gone.contains($0.id) }
+        let kept = Set(catalog.backups.map(\.id) + catalog.unreadable).subtracting(gone)
         let marks = catalog.marks.filter { _, mark in
             guard mark.timeline.owner == current.owner else { return false }
             let isUsed = mark.timeline == current || used.contains(mark.timeline.name)
             // Without its pieces, a mark would tell a restore of a gap.
             return !keepsMoments || !(isUsed || bases.contains { $0.timeline == mark.timeline })
         }
-        var open = Dictionary(uniqueKeysWithValues: BackupLevel.allCases.map { ($0, Set(kept.map(\.id))) })
+        // For each level, the backups that no newer proof has passed, and those that no newer one names.
+        var unpassed = Dictionary(uniqueKeysWithValues: BackupLevel.allCases.map { ($0, kept) })
+        var unnamed = unpassed
         let first = catalog.proofs.last { $0.firstAtPlace == true }?.id
         let proofs = catalog.proofs.reversed().filter { proof in
-            let named = proof.passed + proof.failed.keys
-            defer { open[proof.level]?.subtract(named) }
+            defer {
+                unpassed[proof.level]?.subtract(proof.passed)
+                unnamed[proof.level]?.subtract(proof.passed + proof.failed.keys)
+            }
             // Without it, the proofs of another place would count again.
             guard proof.id != first else { return false }
             // A failure stays as long as its backup: without it, an older pass of a higher level would count again.
-            return !named.contains { open[proof.level]?.contains($0) == true }
-                && !kept.contains { proof.failed[$0.id] != nil && catalog.isLastFailure(proof, of: $0.id) }
+            return unpassed[proof.level]?.isDisjoint(with: proof.passed) == true
+                && unnamed[proof.level]?.isDisjoint(with: proof.failed.keys) == true
+                && !proof.failed.keys.contains { kept.contains($0) && catalog.isLastFailure(proof, of: $0) }
         }
         let writers = timelines.map { $0.name + "-" }
         let superseded = catalog.markNames.filter { name in

@@ -249,8 +249,11 @@ package final class Vault: Sendable {
             if let document = try await read(type, at: name, bytesMax: bytesMax) { return document }
             guard try await list(name).contains(where: { $0.name == name }) else { return nil }
         }
-        throw HoldfastError(
-            code, "The repository lists \(name), but does not give it. Check its server, and try again.")
+        throw Self.withheld(name, code)
+    }
+
+    static func withheld(_ name: String, _ code: HoldfastError.Code = .unavailable) -> HoldfastError {
+        HoldfastError(code, "The repository lists \(name), but does not give it. Check its server, and try again.")
     }
 
     /// Reads JSON that only a holder of the key can have written.

@@ -273,7 +273,7 @@ public struct BackupVerdict: Codable, Sendable {
     public var failed: [String: String] = [:]
     /// Whether damage in the archive has taken some moments away.
     public var hasDamagedArchive = false
-    /// The first revision of each gap that the archive has between two backups. Nothing tells whether it was stopped
+    /// The first revision of each gap after the archive's oldest piece. Nothing tells whether it was stopped
     /// then, or has lost pieces. Nil for none.
     public var archiveGaps: [Revision]?
     /// The version that a drill has loaded.

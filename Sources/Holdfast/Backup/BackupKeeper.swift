@@ -309,6 +309,7 @@ final class BackupKeeper: Sendable {
         let joins = now / BackupLimits.joinedMilliseconds != joinedAt / BackupLimits.joinedMilliseconds
         guard settings.deletes, !settings.schedule.isPaused else { return state.withLock { $0.joinedAt = now } }
         try await recording("cleanup") { () throws(HoldfastError) in
+            try catalog.requireAllDocuments()
             // A clock may be wrong for more than a day, so that of an S3 server must agree.
             let served = (repository.vault.store as? S3Store)?.serverSeconds.map { UInt64(clamping: $0 + 1) * 1_000 }
             let made = catalog.backups(of: timeline.owner).map(\.time)
@@ -404,8 +405,10 @@ extension BackupRepository.Standing {
         provenMilliseconds = catalog.provenMilliseconds(of: owner, exclude: schedule.exclude)
         lackingVersions = own.last(where: schedule.isTried).flatMap { $0.lacking.isEmpty ? nil : $0.lacking.count }
         holdings = own.isEmpty ? nil : catalog.holdings(of: owner)
-        hasDamagedArchive =
-            catalog.proofs.last { $0.passed.contains { id in own.contains { $0.id == id } } }?.damagedArchive == true
+        let proof = catalog.proofs.last {
+            $0.level > .metadata && $0.passed.contains { id in own.contains { $0.id == id } }
+        }
+        hasDamagedArchive = proof?.damagedArchive == true
         damaged = catalog.unreadable.count + own.count { verdicts[$0.id]?.damage != nil }
     }
 

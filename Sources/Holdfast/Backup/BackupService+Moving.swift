@@ -64,6 +64,10 @@ extension Repository {
         forgetManifests()
         let (old, new) = (try await catalog(), try await copy.catalog())
         let (verdicts, copied) = (old.verdicts, Set(new.backups.map(\.id)))
+        // The fault that hides a manifest may pass.
+        if let id = old.unreadable.first(where: { !copied.contains($0) && !new.unreadable.contains($0) }) {
+            return ["the backup \(id)"]
+        }
         let lacking = old.backups.compactMap { backup -> String? in
             guard copied.contains(backup.id) else { return "the backup \(backup.id)" }
             if failed.contains(backup.id), verdicts[backup.id]?.damage == nil {

@@ -63,7 +63,11 @@ struct Verification: Sendable {
                 verdict.hasDamagedArchive = true
             }
         }
-        if verdict.level > .metadata, catalog.pieces.contains(where: \.copy.isArchived) {
+        // A level that reads may have found a marked piece whole again.
+        if verdict.level > .metadata,
+            catalog.pieces.contains(where: \.copy.isArchived)
+                || verdict.level == .existence && catalog.hasDamagedPieces
+        {
             verdict.hasDamagedArchive = true
         }
         // A backup that was forgotten meanwhile may lack anything.
@@ -227,11 +231,11 @@ struct Verification: Sendable {
         try await repository.markSound(corrected.filter { !$0.isSound })
         // Pieces that a sweep has removed meanwhile, or that others stand in for, are no loss.
         var after = try await repository.catalog()
-        let ranges = after.ranges
+        // Credentials that only read leave no markers.
         for place in after.pieces.indices where damaged.contains(after.pieces[place].copy.storedName) {
-            after.pieces[place].copy.isSound = true
+            after.pieces[place].copy.isSound = false
         }
-        verdict.hasDamagedArchive = after.ranges != ranges
+        verdict.hasDamagedArchive = after.hasDamagedPieces
         return (Set(corrected.map(\.storedName)), cursor)
     }
 

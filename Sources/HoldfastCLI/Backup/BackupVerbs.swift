@@ -158,7 +158,7 @@ struct BackupVerify: AsyncParsableCommand {
         }
         if let gaps = verdict.archiveGaps {
             lines.append(
-                "WARNING: The archive has \(Report.count(gaps.count, "gap")), so some moments between backups cannot be "
+                "WARNING: The archive has \(Report.count(gaps.count, "gap")), so some moments cannot be "
                     + "restored. It was stopped then, or it has lost pieces. See: holdfast backup list")
         }
         if let reason = verdict.unrecorded { lines.append("The repository did not take the proof. \(reason)") }

@@ -1,0 +1,163 @@
+"""A server that lists an object and answers 404 for it, and documents and pieces that are lost."""
+
+import threading
+
+from damage import flipped, two_models
+from moves import moves
+from places import Bucket
+from sites import follow
+from world import eventually, expect, same, test
+
+GONE = (404, "NoSuchKey")
+
+
+def hide(place, *folders):
+    place.liar.hook = lambda each: GONE if any(place.asks(each, "GET", folder) for folder in folders) else None
+
+
+def with_last_copy(world):
+    """Returns the site, its repository, and the ID and the state of a drilled backup. Only that one has m@1."""
+    liar = world.liar()
+    site, place = world.site(environment=liar.environment), Bucket(liar, world.seed.key, world.seed.objects)
+    site.adopt(place)
+    site.publish("m@1")
+    state, first = site.state, site.back_up()["id"]
+    site("backup", "verify", "--level", "drill")
+    site.delete("m@1")
+    return site, place, first, state
+
+
+@test
+def a_false_404_lets_no_sweep_harm_a_backup(world):
+    """Neither for its claim nor for its manifest."""
+    site, place, first, state = with_last_copy(world)
+    for folder, status in [("needs/", 1), ("backups/", 69)]:
+        second = site.back_up()["id"]
+        site.back_up()
+        hide(place, folder + first)
+        world("backup", "forget", second, *place.options, status=status, says=first)
+        hide(place)
+        world.restores(place, state, first)
+
+
+@test
+def a_false_404_lets_the_retention_remove_no_proven_backup(world):
+    """Only its drill keeps that backup. A new leader has no document in its memory."""
+    site, place, first, state = with_last_copy(world)
+    site("backup", "schedule", "set", "--every", "1d", "--keep-moments", 0, "--verify-every", 0, "--drill-every", 0,
+         "--yes")
+    site("backup", "schedule", "resume")
+    for folder in ("proofs/", "backups/" + first):
+        site.nodes[0].kill()
+        hide(place, folder)
+        site.start(site.nodes[0])
+        site.back_up()
+        hide(place)
+        site.back_up()
+    hide(place, "needs/" + first)
+    site("backup", "verify", "--level", "drill", first, status=1)
+    hide(place)
+    site.back_up()
+    site.back_up()
+    world.restores(place, state, first)
+
+
+@test
+def a_false_404_for_a_list_harms_no_running_backup(world):
+    """Somebody forgets the older backup just before the new one, which uses its list, writes its manifest."""
+    liar = world.liar()
+    site, place = world.site(environment=liar.environment), Bucket(liar, world.seed.key, world.seed.objects)
+    site.adopt(place)
+    site.publish("m@1")
+    first, held, go = site.back_up()["id"], threading.Event(), threading.Event()
+
+    def hook(request):
+        if place.asks(request, "PUT", "backups/"):
+            held.set()
+            go.wait(60)
+        elif held.is_set() and not go.is_set() and place.asks(request, "GET", "objects/"):
+            return GONE
+    liar.hook = hook
+    running = site.begin("backup", "run", "--json")
+    expect(held.wait(60), "no manifest was put")
+    world("backup", "forget", first, *place.options, status=69, says="no space is freed")
+    go.set()
+    world.restores(place, site.state, running.end(0).json["id"])
+
+
+@test
+def a_move_needs_a_manifest_that_the_old_place_does_not_give_now(world):
+    """The same 404 has made the copying tool skip it."""
+    site, place, first, _ = with_last_copy(world)
+    site.back_up()
+    copy = place.copy()
+    copy.write("backups/" + first, None)
+    hide(place, "backups/" + first)
+    moves(site, copy, status=2, says="lacks the backup " + first)
+
+
+@test
+def a_proven_backup_outlives_its_claim(world):
+    """Only that backup has hurt@1. No space is freed until somebody forgets it."""
+    site, place, _, first = two_models(world)
+    state = site.state
+    site.delete("hurt@1")
+    second = site.back_up(*place.options)
+    site.back_up(*place.options)
+    world("backup", "verify", *place.options)
+    place.write("needs/" + first["id"], None)
+    world("backup", "forget", second["id"], *place.options, status=1, says=first["id"])
+    world("backup", "verify", *place.options, status=1, says=first["id"])
+    world.restores(place, state, first["id"])
+    world("backup", "forget", first["id"], *place.options, says="freed")
+    world("backup", "verify", "--level", "all", *place.options)
+
+
+def with_piece(world, site):
+    """Returns a repository, and the names and the first revision of a piece of its archive that is not the oldest."""
+    place = world.folder()
+    site.adopt(place, "--every", "1d")
+    site.archived(place)
+    site.write("z")
+    site.archived(place)
+    before, first = set(place.names("feed/")), world.catalog(place)["ranges"][-1]["throughRevision"] + 1
+    site.write("a")
+    site.archived(place)
+    return place, set(place.names("feed/")) - before, first
+
+
+@test
+def a_check_names_a_gap_between_two_backups(world):
+    """The piece has a wrong bit, and is lost later. A shallow check does not end the warning about the bit."""
+    site = world.site()
+    place, pieces, first = with_piece(world, site)
+    site.write("b")
+    site.archived(place)
+    site.back_up()
+    site("backup", "schedule", "pause")
+    same(site.json("backup", "verify").get("archiveGaps"), None, "the gaps of a whole archive are")
+    for name in pieces:
+        place.write(name, flipped(place.read(name)))
+    for level, status in [("all", 1), ("existence", 1), ("metadata", 0)]:
+        site("backup", "verify", "--level", level, status=status)
+        eventually("the status showed the damage", lambda: site.condition("backup-damaged"))
+    for name in pieces:
+        place.write(name, None)
+    same(site.json("backup", "verify")["archiveGaps"], [first], "the gaps are")
+    site("backup", "verify", says="WARNING: The archive has 1 gap")
+
+
+@test
+def a_check_names_a_gap_before_a_switchover(world):
+    """The last piece of the former primary is lost."""
+    old, new = world.site(), world.site()
+    follow(new, old)
+    new.token = old.token
+    place, pieces, first = with_piece(world, old)
+    old("site", "switchover", "--timeout", 60)
+    new.write("b")
+    new.back_up()
+    same(new.json("backup", "verify").get("archiveGaps"), None, "the gaps of a whole archive are")
+    for name in pieces:
+        place.write(name, None)
+    same(new.json("backup", "verify")["archiveGaps"], [first], "the gaps are")
