@@ -240,7 +240,8 @@ def an_erasure_says_which_bytes_stay(world):
     home.store(site, "m@1", content=site.state.models["kept@1"] | {"own.bin": world.random.randbytes(20_000)})
     site.delete("m@1")
     said = site("bucket", "check", says="m@1 is erased, except for the chunks that other versions have too").text
-    expect("keeps old versions" in said, said)
+    expect("WARNING: The bucket keeps old versions" in said, said)
+    site("bucket", "check", says="keeps old versions")
     home.liar.keeps_versions = False  # Suspended: the old versions stay.
     for words in (["check"], ["purge", "--yes"]):
         home.store(site, f"{words[0]}@1")

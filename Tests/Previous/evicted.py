@@ -71,3 +71,28 @@ def evicted_models_stay_readable_and_get_their_records(world):
         await_features(empty)
         empty("bucket", "import", liar.url("home"), "--key", key)
         empty.holds(site.state)
+
+
+@test
+def a_check_names_what_the_older_release_had_not_finished_deleting(world):
+    """That release forgets a chunk before it deletes its object."""
+    with previous(world) as old:
+        site = old.site(1, settings=QUICK | {"cacheBytes": 1})
+        if await_features(site) < 4:
+            raise unittest.SkipTest("release 0.1.0 has no bucket")
+        liar, refused = world.liar(), []
+        old.environment |= liar.environment
+        site("bucket", "set", liar.url("home"))
+        site.publish("m@1")
+        stored(site)
+        liar.hook = lambda each: refused.append(each) or "slow-down" if each.method == "DELETE" else None
+        site.delete("m@1")
+        eventually("it had tried to delete", lambda: refused)
+        site.nodes[0].kill()
+        liar.hook, site.world = None, world
+        restart(site, site.nodes[0], world)
+        await_features(site)
+        said = site("bucket", "check", says="NOT erased").text
+        expect("m@1 is erased" not in said, said)
+        site("bucket", "purge", "--yes")
+        same([name for name in list(liar.objects) if "chunks/" in name], [], "the objects are")

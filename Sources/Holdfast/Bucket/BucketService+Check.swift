@@ -141,12 +141,16 @@ extension BucketService {
         }
         let erased = BucketPurge(swept)
         let sharing = Set(swept.versions.values.filter(\.hasKeptChunks).map(\.stored.fullName))
+        let partial = Set(swept.versions.values.filter(\.isPartial).map(\.stored.fullName))
         (check.deletedObjects, check.heldObjects) = (erased.objects, erased.heldObjects)
         check.findings? +=
             waiting.map { "WARNING: \($0) is NOT erased. The second site does not have its deletion yet." }
             + erased.versions.filter(\.isChosen).map { version in
                 if let reason = version.staysBecause {
                     return "WARNING: \(version.name) is NOT erased\(version.bytes > 0 ? " wholly" : ""). \(reason)"
+                }
+                if swept.unknownObjects > 0, partial.contains(version.name) {
+                    return "WARNING: \(version.name) is NOT erased wholly. Its record does not name all of its objects."
                 }
                 let backups = version.backups.joined(separator: ", ")
                 let rest = sharing.contains(version.name) ? ", except for the chunks that other versions have too" : ""
@@ -172,8 +176,9 @@ extension BucketService {
         }
         if swept.unknownObjects > 0 {
             check.findings?.append(
-                "WARNING: A former owner has left \(Wording.count(swept.unknownObjects, "object")) without a record. A deleted "
-                    + "version among them is NOT erased. See: holdfast bucket purge --dry-run")
+                "WARNING: A former owner, a clone or release 0.2.0 has left \(Wording.count(swept.unknownObjects, "object")) "
+                    + "without a record. A deleted version among them is NOT erased. See: holdfast bucket purge --dry-run"
+            )
         }
         let left = swept.versions.values.filter { $0.isDeleted && !$0.isChosen }.map(\.stored)
         if !left.isEmpty {
@@ -186,9 +191,10 @@ extension BucketService {
                     + "Remove them with: holdfast bucket purge"
             )
         }
-        if erased.hasRemovals, try await mayHaveOldVersions(record) {
+        if try await mayHaveOldVersions(record) {
+            // The grace period or an earlier check may have deleted them.
             check.findings?.append(
-                "WARNING: The bucket keeps old versions of deleted objects. Their bytes are NOT erased until you or a "
+                "\(erased.hasRemovals ? "WARNING: " : "")The bucket keeps old versions of deleted objects. Their bytes are NOT erased until you or a "
                     + "lifecycle rule remove these.")
         }
         check.findings? += swept.repaired.map { "WARNING: The record of \($0) was damaged. It is repaired." }

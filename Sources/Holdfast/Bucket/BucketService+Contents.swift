@@ -30,7 +30,7 @@ extension BucketService {
         }
         if !wish.isDryRun { try await propose(.purge((wish.names + wish.holds).joined(separator: " ")), of: record) }
         var purge = BucketPurge(try await sweep(asked, record))
-        if purge.hasRemovals { purge.keepsOldVersions = try await mayHaveOldVersions(record) }
+        purge.keepsOldVersions = try await mayHaveOldVersions(record)
         return purge
     }
 

@@ -56,8 +56,8 @@ extension BucketKeeper {
             if sweep.reach == .erased { try await propose(.doubt([]), record) }
             try await forgetUnnamed(record, writesRecords: false)
         }
-        // The objects of a former owner have no marks, and perhaps no record.
-        let mayHaveLeftovers = try await versions(record).all.contains { $0.record.state == .freed } && record.era > 1
+        // What a former owner or release 0.2.0 has left has no marks, and perhaps no record.
+        let mayHaveLeftovers = try await versions(record).all.contains { $0.record.state == .freed }
         if sweep.reach == .erased, !sweep.isBucketFull, !mayHaveLeftovers,
             try await read(record, { try $0.marks(from: .zero, limit: 1, in: $1).isEmpty })
         {
@@ -135,7 +135,7 @@ extension BucketKeeper {
         }
         for mark in arriving { sweep.note(.arriving, tag: bucket.tag(of: mark.object.chunk)) }
         let unknown = found.count {
-            $0.object == nil && record.hasInherited($0.generation) && sweep.chosen[$0.tag] == nil
+            $0.object == nil && sweep.chosen[$0.tag] == nil
                 && !sweep.spared.contains($0.tag)
         }
         sweep.unknownObjects += unknown

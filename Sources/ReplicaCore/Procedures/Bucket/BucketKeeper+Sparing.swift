@@ -55,7 +55,7 @@ extension BucketKeeper {
                     key,
                     .init(
                         stored: recorded.version, entries: entries, wasErased: state.isErased,
-                        isFreedHere: isKept[key] == false, isChosen: isChosen),
+                        isFreedHere: isKept[key] == false, isPartial: !recorded.hasAllChunks, isChosen: isChosen),
                     Set(recorded.rows.map { bucket.tag(of: $0.object.chunk) }),
                     settings.isOver(settings.graceMillisecondsMax, since: recorded.clock, at: clock)
                 ))

@@ -19,6 +19,8 @@ package struct BucketSweep: Sendable {
         let wasErased: Bool
         /// Whether this cluster has freed it, whatever the record says.
         package let isFreedHere: Bool
+        /// Whether its record lacks chunks. Release 0.2.0 forgot those before it had deleted their objects.
+        package let isPartial: Bool
         /// Whether the sweep is meant to remove it.
         package var isChosen: Bool
         /// The backups that list it, and lack its bytes.
@@ -69,7 +71,7 @@ package struct BucketSweep: Sendable {
     package internal(set) var heldObjects: UInt64 = 0
     /// Counts the puts that may still arrive although their versions are freed.
     package internal(set) var arrivingObjects: UInt64 = 0
-    /// Counts a former owner's objects that no record explains. They may be those of an erased version.
+    /// Counts the objects that no row, mark or record explains. They may be those of an erased version.
     package internal(set) var unknownObjects = 0
 
     /// A full bucket takes no record, and only deleting makes room again.
