@@ -7,10 +7,13 @@ package struct Catalog: Sendable {
     package var backups: [BackupManifest] = []
     /// The IDs of backups whose manifests are damaged.
     package var unreadable: [String] = []
-    /// The manifests and proofs that the store lists, but does not give.
+    /// The manifests, proofs and marks that the store lists, but does not give.
     var withheld: [String] = []
+    var unreadableProofs: [String] = []
     /// Oldest first.
     package var proofs: [BackupProof] = []
+    /// The same before `forgetOtherPlaces`; nil if the repository has not moved.
+    var proofsOfAllPlaces: [BackupProof]?
     /// Those that count, by their names.
     package var marks: [String: ArchiveMark] = [:]
     /// The names of all marks.
@@ -35,9 +38,19 @@ package struct Catalog: Sendable {
             "\(found.isEmpty ? "No backup has" : "Several backups have") this ID. Copy one from: holdfast backup list")
     }
 
-    /// Call it before deciding what may go. A document that comes back may say that it must stay.
-    package func requireAllDocuments() throws(HoldfastError) {
+    /// Call it before anything is removed. A document that cannot be read now may say that it must stay.
+    package func requireDocuments(toForget leaving: [BackupManifest]) throws(HoldfastError) {
         if let name = withheld.first { throw Vault.withheld(name) }
+        guard let proof = unreadableProofs.first else { return }
+        // No proof keeps a backup if a newer one that leaves out no more has passed the highest level.
+        let verdicts = verdicts
+        let drilled = backups.filter { verdicts[$0.id]?.level == .drill }
+        for old in leaving {
+            let successors = drilled.filter { $0.timeline.owner == old.timeline.owner && old.precedes($0) }
+            guard successors.contains(where: { $0.exclude.allSatisfy(old.exclude.contains) }) else {
+                throw Vault.withheld("proofs/" + proof)
+            }
+        }
     }
 
     // MARK: Proofs
@@ -65,6 +78,7 @@ package struct Catalog: Sendable {
     /// Of the proofs from before a move, keeps only the damage that was not mended. The copy may have that too.
     mutating func forgetOtherPlaces() {
         guard let first = proofs.lastIndex(where: { $0.firstAtPlace == true }) else { return }
+        proofsOfAllPlaces = proofs
         let before = Catalog(proofs: Array(proofs[..<first])).verdicts
         for place in 0..<first {
             proofs[place].passed = []
@@ -94,9 +108,11 @@ package struct Catalog: Sendable {
         Set(groups(of: owner).flatMap { newestProven(among: $0).values.map(\.id) })
     }
 
-    /// The same as if no check had ever failed. A failure may come from a fault that passes.
+    /// The same as if no check had ever failed, and the repository had never moved. A failure may come from a fault that
+    /// passes.
     func onceIndispensable(of owner: Lineage) -> Set<String> {
         var hopeful = self
+        hopeful.proofs = proofsOfAllPlaces ?? proofs
         for place in proofs.indices { hopeful.proofs[place].failed = [:] }
         return hopeful.indispensable(of: owner)
     }

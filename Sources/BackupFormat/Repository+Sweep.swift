@@ -19,9 +19,11 @@ extension Repository {
     package func forget(_ word: String, as owner: Lineage?) async throws(HoldfastError) -> UInt64 {
         let catalog = try await catalog()
         var id = word
-        if !catalog.unreadable.contains(word) {
+        if catalog.unreadable.contains(word) {
+            try catalog.requireDocuments(toForget: [])
+        } else {
             let backup = try catalog.backup(word)
-            try catalog.requireAllDocuments()
+            try catalog.requireDocuments(toForget: [backup])
             id = backup.id
             guard owner ?? backup.timeline.owner == backup.timeline.owner else {
                 throw HoldfastError(
@@ -65,9 +67,9 @@ extension Repository {
             do throws(HoldfastError) {
                 if let claim = try await claim(of: run), isDead(claim) { dead.append(run) }
             } catch {
-                // Its run has read it back, and has given it up.
                 guard error.code == .corrupted else { throw error }
-                dead.append(run)
+                // A backup that has not given it up starts again. A restore cannot, so its claim stops the sweep.
+                if !run.hasPrefix("restore-") { dead.append(run) }
             }
         }
         var needed = Needs(isForSweep: true, readsLists: withObjects, inventory: inventory)
@@ -200,8 +202,8 @@ extension Repository {
                 guard finished.contains(run) else {
                     throw HoldfastError(
                         .unavailable,
-                        "An unfinished backup or restore does not tell what it needs, so no space is freed now. "
-                            + error.message)
+                        "The unfinished run \(run) does not tell what it needs, so no space is freed now. \(error.message) "
+                            + "If no backup and no restore is running, delete needs/\(run) in the repository.")
                 }
                 // Somebody may have forgotten the backup, and swept its list, since the claim was read.
                 guard try await listed().contains(run) else { continue }

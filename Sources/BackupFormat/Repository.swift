@@ -126,7 +126,7 @@ package final class Repository: Sendable {
             try await vault.names(in: "proofs/"), in: "proofs/", known: memory.withLock { $0.proofs })
         memory.withLock { ($0.manifests, $0.proofs) = (manifests.found, proofs.found) }
         // The marks come first, so that the pieces reach at least as far.
-        let (markNames, marks) = try await marks()
+        let (markNames, marks, withheldMarks) = try await marks()
         // Numbers are added to, so they must leave room.
         let absurd = manifests.found.filter { max($1.number, $1.time, $1.revision) >= 1 << 62 }.keys
         var catalog = Catalog(
@@ -138,7 +138,8 @@ package final class Repository: Sendable {
             marks: marks, markNames: Set(markNames),
             pieces: try await inventory(of: "feed/").all.filter { vault.isSealed(name: $0.name) }.compactMap(
                 ArchivePiece.init))
-        catalog.withheld = (manifests.withheld + proofs.withheld).sorted()
+        catalog.withheld = (manifests.withheld + proofs.withheld + withheldMarks).sorted()
+        catalog.unreadableProofs = proofs.damaged.sorted()
         catalog.forgetOtherPlaces()
         catalog.horizon = Self.horizon
         catalog.separateRecovered()
@@ -152,16 +153,18 @@ package final class Repository: Sendable {
     package func markNames() async throws(HoldfastError) -> [String] { try await vault.names(in: "marks/") }
 
     /// These names, and the marks that count.
-    private func marks() async throws(HoldfastError) -> (names: [String], marks: [String: ArchiveMark]) {
+    private func marks() async throws(HoldfastError) -> (
+        names: [String], marks: [String: ArchiveMark], withheld: [String]
+    ) {
         var tries = 0
         while true {
             let (names, soon) = (try await markNames(), Self.horizon)
             let newest = ArchiveMark.newest(of: names, before: soon)
-            let (found, damaged, _) = try await documents(newest, in: "marks/", known: [String: ArchiveMark]())
+            let (found, damaged, withheld) = try await documents(newest, in: "marks/", known: [String: ArchiveMark]())
             tries += 1
             // A mark that is gone has a newer one.
             guard found.count + damaged.count == newest.count || tries == BackupLimits.triesMax else { continue }
-            return (names, found.filter { $0.value.time < soon })
+            return (names, found.filter { $0.value.time < soon }, withheld)
         }
     }
 

@@ -164,6 +164,8 @@ extension Repository {
             } catch {
                 // Credentials that can only read, or a full store, must not stand in the way of a restore.
                 if Task.isCancelled { throw error }
+                // It may be stored with wrong bytes. If it stays, the next sweep names it.
+                if error.code == .outcomeUnknown { try? await release([run]) }
             }
             // If the backups still exist, their own claims have protected their objects until now.
             let doomed = try await doomed()

@@ -4,7 +4,7 @@ package import ReplicaCore
 ///
 /// Invariants:
 /// 1. The newest backup stays, and so does the newest proven one of each level, whatever the schedule and the clock say.
-///    A later failure does not end that.
+///    Neither a later failure nor a move of the repository ends that.
 /// 2. Days, weeks and months are those that have a backup. So a clock that jumps ahead removes at most one of each.
 /// 3. While moments are kept, every backup of that time stays, and the newest one before it.
 /// 4. No backup and no piece of another owner goes.
@@ -82,7 +82,7 @@ package struct Retention: Sendable {
         var unpassed = Dictionary(uniqueKeysWithValues: BackupLevel.allCases.map { ($0, kept) })
         var unnamed = unpassed
         let first = catalog.proofs.last { $0.firstAtPlace == true }?.id
-        let proofs = catalog.proofs.reversed().filter { proof in
+        let proofs = (catalog.proofsOfAllPlaces ?? catalog.proofs).reversed().filter { proof in
             defer {
                 unpassed[proof.level]?.subtract(proof.passed)
                 unnamed[proof.level]?.subtract(proof.passed + proof.failed.keys)

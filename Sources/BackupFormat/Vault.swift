@@ -253,7 +253,10 @@ package final class Vault: Sendable {
     }
 
     static func withheld(_ name: String, _ code: HoldfastError.Code = .unavailable) -> HoldfastError {
-        HoldfastError(code, "The repository lists \(name), but does not give it. Check its server, and try again.")
+        HoldfastError(
+            code,
+            "The repository lists \(name), but does not give it whole. Check its server, and try again. If it is lost for "
+                + "good, delete it there.")
     }
 
     /// Reads JSON that only a holder of the key can have written.

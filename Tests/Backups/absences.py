@@ -11,8 +11,8 @@ from world import eventually, expect, same, test
 GONE = (404, "NoSuchKey")
 
 
-def hide(place, *folders):
-    place.liar.hook = lambda each: GONE if any(place.asks(each, "GET", folder) for folder in folders) else None
+def hide(place, *folders, fault=GONE):
+    place.liar.hook = lambda each: fault if any(place.asks(each, "GET", folder) for folder in folders) else None
 
 
 def with_last_copy(world):
@@ -27,6 +27,12 @@ def with_last_copy(world):
     return site, place, first, state
 
 
+def keep_little(site):
+    site("backup", "schedule", "set", "--every", "1d", "--keep-moments", 0, "--verify-every", 0, "--drill-every", 0,
+         "--yes")
+    site("backup", "schedule", "resume")
+
+
 @test
 def a_false_404_lets_no_sweep_harm_a_backup(world):
     """Neither for its claim nor for its manifest."""
@@ -38,18 +44,18 @@ def a_false_404_lets_no_sweep_harm_a_backup(world):
         world("backup", "forget", second, *place.options, status=status, says=first)
         hide(place)
         world.restores(place, state, first)
+    hide(place, "backups/" + first)
+    world("backup", "forget", first, *place.options, status=69, says="does not give it")
 
 
 @test
 def a_false_404_lets_the_retention_remove_no_proven_backup(world):
     """Only its drill keeps that backup. A new leader has no document in its memory."""
     site, place, first, state = with_last_copy(world)
-    site("backup", "schedule", "set", "--every", "1d", "--keep-moments", 0, "--verify-every", 0, "--drill-every", 0,
-         "--yes")
-    site("backup", "schedule", "resume")
-    for folder in ("proofs/", "backups/" + first):
+    keep_little(site)
+    for folder, fault in [("proofs/", GONE), ("proofs/", "flip"), ("backups/" + first, GONE)]:
         site.nodes[0].kill()
-        hide(place, folder)
+        hide(place, folder, fault=fault)
         site.start(site.nodes[0])
         site.back_up()
         hide(place)
@@ -60,6 +66,58 @@ def a_false_404_lets_the_retention_remove_no_proven_backup(world):
     site.back_up()
     site.back_up()
     world.restores(place, state, first)
+
+
+@test
+def a_drill_ends_what_a_damaged_proof_keeps(world):
+    """Until then, the status names the proof."""
+    site, place, first, _ = with_last_copy(world)
+    for name in place.names("proofs/"):
+        place.write(name, flipped(place.read(name)))
+    site.nodes[0].kill()
+    site.start(site.nodes[0])
+    keep_little(site)
+    site.back_up()
+    site("backup", "list", status=None, says="proofs/")
+    site("backup", "verify", "--level", "drill")
+    site.back_up()
+    expect(first not in world.listed(place), "the older backup has stayed")
+
+
+@test
+def a_move_lets_the_retention_remove_no_drilled_backup(world):
+    """No newer backup has passed a drill at either place."""
+    site, place, first, state = with_last_copy(world)
+    site.back_up()
+    copy = place.copy()
+    moves(site, copy)
+    keep_little(site)
+    site.back_up()
+    site.back_up()
+    world.restores(copy, state, first)
+
+
+@test
+def a_false_404_for_its_claim_harms_no_running_restore(world):
+    """Somebody forgets the backup that it reads."""
+    site, place, first, state = with_last_copy(world)
+    site.back_up()
+    site("backup", "verify", "--level", "drill")
+    held, go, directory = threading.Event(), threading.Event(), world.path("restored")
+
+    def hook(request):
+        if not held.is_set() and place.asks(request, "GET", "objects/") and place.names("needs/restore-"):
+            held.set()
+            go.wait(60)
+        elif held.is_set() and place.asks(request, "GET", "needs/restore-"):
+            return GONE
+    place.liar.hook = hook
+    running = world.begin("backup", "restore", first, "--data", directory, *place.options)
+    expect(held.wait(60), "no object was read")
+    world("backup", "forget", first, *place.options, status=69, says="no space is freed")
+    go.set()
+    running.end(0)
+    world.holds(state, "--local", directory)
 
 
 @test

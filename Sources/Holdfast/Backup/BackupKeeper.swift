@@ -309,12 +309,12 @@ final class BackupKeeper: Sendable {
         let joins = now / BackupLimits.joinedMilliseconds != joinedAt / BackupLimits.joinedMilliseconds
         guard settings.deletes, !settings.schedule.isPaused else { return state.withLock { $0.joinedAt = now } }
         try await recording("cleanup") { () throws(HoldfastError) in
-            try catalog.requireAllDocuments()
             // A clock may be wrong for more than a day, so that of an S3 server must agree.
             let served = (repository.vault.store as? S3Store)?.serverSeconds.map { UInt64(clamping: $0 + 1) * 1_000 }
             let made = catalog.backups(of: timeline.owner).map(\.time)
             let time = min(service.retentionClock.withLock { $0.advance(to: .now, backups: made) }, served ?? .max)
             var retention = Retention(settings.schedule, catalog, current: timeline, now: time)
+            try catalog.requireDocuments(toForget: retention.forgotten)
             try await repository.forget(retention.forgotten.map(\.id))
             var reached: UInt64 = 0
             for base in retention.bases where joins && base.timeline == timeline && base.revision >= reached {
