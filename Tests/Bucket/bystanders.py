@@ -72,7 +72,7 @@ def stray_objects_among_the_records_do_not_make_the_key_wrong(world):
 
 @test
 def a_move_keeps_what_another_cluster_holds(world):
-    """The steps are those of the guide, which does not copy the holds."""
+    """The steps are those of the guide, which does not copy the holds. The file of the key ends with a newline."""
     site, home, *_ = owner_of(world, "m@1", "n@1", settings=QUICK)
     reader = holding(attached(restored(world, names_only(site), site.state, settings=QUICK), home), home)
     site.delete("m@1")
@@ -80,7 +80,7 @@ def a_move_keeps_what_another_cluster_holds(world):
     with home.liar.lock:
         home.liar.change({name.replace("home/", "new/", 1): data
                           for name, data in home.liar.objects.items() if "holds/" not in name})
-    site("bucket", "set", home.liar.url("new"), says="Another cluster may still use the old place")
+    site("bucket", "set", home.liar.url("new"), "--key", home.key, says="Another cluster may still use the old place")
     site("bucket", "check", "--all", says="m@1 is NOT erased")
     reader("bucket", "set", home.liar.url("new"))
     reader.holds(reader.state)

@@ -159,7 +159,10 @@ extension BucketService {
         }
         try await fetchSecrets(of: old)
         let known = try await backups.secrets.all()[old.secrets.hex]
-        if wish.isKeyNew || location.key == nil { location.key = known?.key }
+        // A key's file may also have comments and line ends. A text that is no key fails when it is used.
+        let texts = [location.key, known?.key].compactMap { $0.flatMap { try? AgeKey(parsing: $0).text } }
+        let isKnown = texts.count == 2 && texts[0] == texts[1]
+        if wish.isKeyNew || location.key == nil || isKnown { location.key = known?.key }
         if wish.takesOver || wish.needsRecords == true && location.url == old.url, location.credentials == nil {
             location.credentials = known?.credentials
         }
