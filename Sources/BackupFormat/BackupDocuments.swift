@@ -192,6 +192,8 @@ package struct BackupProof: Codable, Sendable {
     package var damagedArchive: Bool?
     /// True if the repository may have been copied since the proof before it. What passed earlier then counts no more.
     package var firstAtPlace: Bool?
+    /// The IDs of the proofs that a drill could not read. So it is newer than these, whatever they say.
+    package var unread: [String]?
 
     package init(
         id: String = Repository.newRun(), level: BackupLevel, number: UInt64, time: UInt64, milliseconds: UInt64,

@@ -9,7 +9,7 @@ package struct Catalog: Sendable {
     package var unreadable: [String] = []
     /// The manifests, proofs and marks that the store lists, but does not give.
     var withheld: [String] = []
-    var unreadableProofs: [String] = []
+    package var unreadableProofs: [String] = []
     /// Oldest first.
     package var proofs: [BackupProof] = []
     /// The same before `forgetOtherPlaces`; nil if the repository has not moved.
@@ -42,13 +42,17 @@ package struct Catalog: Sendable {
     package func requireDocuments(toForget leaving: [BackupManifest]) throws(HoldfastError) {
         if let name = withheld.first { throw Vault.withheld(name) }
         guard let proof = unreadableProofs.first else { return }
-        // No proof keeps a backup if a newer one that leaves out no more has passed the highest level.
-        let verdicts = verdicts
-        let drilled = backups.filter { verdicts[$0.id]?.level == .drill }
+        // No proof keeps a backup if a newer one that leaves out no more has passed the highest level since.
+        let later = proofs.filter { Set($0.unread ?? []).isSuperset(of: unreadableProofs) }
+        let (verdicts, passed) = (verdicts, Set(later.flatMap(\.passed)))
+        let drilled = backups.filter { passed.contains($0.id) && verdicts[$0.id]?.level == .drill }
         for old in leaving {
             let successors = drilled.filter { $0.timeline.owner == old.timeline.owner && old.precedes($0) }
             guard successors.contains(where: { $0.exclude.allSatisfy(old.exclude.contains) }) else {
-                throw Vault.withheld("proofs/" + proof)
+                throw HoldfastError(
+                    .corrupted,
+                    "The repository's proofs/\(proof) cannot be read, so backup \(old.id) stays. First prove a newer one: "
+                        + "holdfast backup verify --level drill")
             }
         }
     }
@@ -108,13 +112,21 @@ package struct Catalog: Sendable {
         Set(groups(of: owner).flatMap { newestProven(among: $0).values.map(\.id) })
     }
 
-    /// The same as if no check had ever failed, and the repository had never moved. A failure may come from a fault that
-    /// passes.
-    func onceIndispensable(of owner: Lineage) -> Set<String> {
-        var hopeful = self
-        hopeful.proofs = proofsOfAllPlaces ?? proofs
-        for place in proofs.indices { hopeful.proofs[place].failed = [:] }
-        return hopeful.indispensable(of: owner)
+    /// The backups that have passed a level at any place, unless a newer one has passed it and has not failed since. A
+    /// failure may come from a fault that passes.
+    func unreplaced(of owner: Lineage) -> Set<String> {
+        var record = Catalog(proofs: proofsOfAllPlaces ?? proofs)
+        let now = record.verdicts
+        for place in record.proofs.indices { record.proofs[place].failed = [:] }
+        let ever = record.verdicts
+        var kept: Set<String> = []
+        for ids in groups(of: owner).map({ $0.map(\.id) }) {
+            for level in BackupLevel.allCases {
+                let sound = ids.lastIndex { now[$0]?.level.map { $0 >= level } == true }
+                kept.formUnion(ids[(sound ?? 0)...].filter { ever[$0]?.level.map { $0 >= level } == true })
+            }
+        }
+        return kept
     }
 
     /// Guesses whether an unfinished run is dead: its cluster has finished a later one, or it is a week old.
@@ -238,7 +250,8 @@ package struct Catalog: Sendable {
                 guard let first, first <= next else { return nil }
                 let reach = chain(in: timeline, from: revision).last?.through ?? revision
                 let isLast = revision == self.backups.last { $0.timeline == timeline }?.revision
-                return (next == .max ? isLast && goesBeyond(reach, in: timeline) : reach < next) ? reach + 1 : nil
+                // The archive may also just lag behind a backup.
+                return (next == .max ? isLast : reach < next) && goesBeyond(reach, in: timeline) ? reach + 1 : nil
             }
         }.sorted()
     }

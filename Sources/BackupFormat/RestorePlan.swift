@@ -147,20 +147,24 @@ extension Repository {
             if point.backup == nil { try await requireAgreement(with: plan.base, in: catalog) }
             let ids = ([plan.base] + plan.donors).map(\.id)
             var own = BackupClaim(time: WallClock.milliseconds, objects: plan.pieces)
+            var unclaimed = ids.count
             for id in ids {
                 do throws(HoldfastError) {
                     guard let claim = try await claim(of: id) else { continue }
                     own.objects += claim.objects
                     own.lists += claim.lists
+                    unclaimed -= 1
                 } catch {
-                    // No sweep deletes anything while a backup has a damaged claim.
                     guard error.code == .corrupted else { throw error }
                 }
             }
             let run = "restore-" + Self.newRun()
             do throws(HoldfastError) {
-                try await vault.write(own, at: "needs/" + run)
-                plan.claim = run
+                // The restore warns if it has no claim. A part of one would hide that.
+                if unclaimed == 0 {
+                    try await vault.write(own, at: "needs/" + run)
+                    plan.claim = run
+                }
             } catch {
                 // Credentials that can only read, or a full store, must not stand in the way of a restore.
                 if Task.isCancelled { throw error }

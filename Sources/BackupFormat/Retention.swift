@@ -20,7 +20,7 @@ package struct Retention: Sendable {
     package init(_ schedule: BackupSchedule, _ catalog: Catalog, current: Timeline, now: UInt64) {
         let verdicts = catalog.verdicts
         let since = now - min(now, schedule.keepMomentsSeconds * 1_000)
-        var kept = catalog.indispensable(of: current.owner).union(catalog.onceIndispensable(of: current.owner))
+        var kept = catalog.indispensable(of: current.owner).union(catalog.unreplaced(of: current.owner))
         var bases: [BackupManifest] = []
         let own = catalog.backups(of: current.owner)
         // A damaged backup may still have most things, but it takes no place from a sound one.

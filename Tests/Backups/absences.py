@@ -15,7 +15,7 @@ def hide(place, *folders, fault=GONE):
     place.liar.hook = lambda each: fault if any(place.asks(each, "GET", folder) for folder in folders) else None
 
 
-def with_last_copy(world):
+def with_last_copy(world, deletes=True):
     """Returns the site, its repository, and the ID and the state of a drilled backup. Only that one has m@1."""
     liar = world.liar()
     site, place = world.site(environment=liar.environment), Bucket(liar, world.seed.key, world.seed.objects)
@@ -23,7 +23,8 @@ def with_last_copy(world):
     site.publish("m@1")
     state, first = site.state, site.back_up()["id"]
     site("backup", "verify", "--level", "drill")
-    site.delete("m@1")
+    if deletes:
+        site.delete("m@1")
     return site, place, first, state
 
 
@@ -78,7 +79,7 @@ def a_drill_ends_what_a_damaged_proof_keeps(world):
     site.start(site.nodes[0])
     keep_little(site)
     site.back_up()
-    site("backup", "list", status=None, says="proofs/")
+    site("backup", "list", status=None, says="cannot be read, so backup " + first)
     site("backup", "verify", "--level", "drill")
     site.back_up()
     expect(first not in world.listed(place), "the older backup has stayed")
@@ -95,6 +96,50 @@ def a_move_lets_the_retention_remove_no_drilled_backup(world):
     site.back_up()
     site.back_up()
     world.restores(copy, state, first)
+
+
+def with_failed_successor(world):
+    """A newer backup has m@1 too, has passed a drill, and has failed since. Also returns the name of that proof."""
+    site, place, first, state = with_last_copy(world, deletes=False)
+    before = set(place.names("objects/"))
+    site.write("key")
+    second = site.back_up()["id"]
+    site("backup", "verify", "--level", "drill")
+    site.delete("m@1")
+    for name in set(place.names("objects/")) - before:
+        place.write(name, flipped(place.read(name)))
+    passes = set(place.names("proofs/"))
+    site("backup", "verify", second, "--level", "all", status=1)
+    failure, = set(place.names("proofs/")) - passes
+    return site, place, first, state, failure
+
+
+@test
+def a_backup_that_has_failed_replaces_no_drilled_one(world):
+    """Not while the proof of its failure is misread, and not after a move."""
+    site, place, first, state, failure = with_failed_successor(world)
+    site.nodes[0].kill()
+    hide(place, failure, fault="flip")
+    site.start(site.nodes[0])
+    keep_little(site)
+    site.back_up()
+    hide(place)
+    site("backup", "schedule", "pause")
+    copy = place.copy()
+    moves(site, copy)
+    keep_little(site)
+    site.back_up()
+    site.back_up()
+    world.restores(copy, state, first)
+
+
+@test
+def a_restore_that_cannot_read_the_claim_of_its_backup_says_so(world):
+    """Nothing protects it from a sweep."""
+    _, place, first, state = with_last_copy(world)
+    same(world.restores(place, state, first)["isProtected"], True, "with that claim, its protection is")
+    hide(place, "needs/" + first)
+    same(world.restores(place, state, first)["isProtected"], False, "its protection is")
 
 
 @test

@@ -4,6 +4,7 @@ import functools
 import os
 
 from conditions import condition, no_condition
+from doubles import new_repository, owner_of
 from fake_hub import FakeHub
 from harness import Gateway
 from homes import MEGABYTE, QUICK, Home, drop_cache, stored
@@ -156,7 +157,23 @@ def a_fetch_outlasts_the_wait_for_room_in_a_full_cache(world):
     hub.commit("org/m", {"w.bin": data})
     door = Gateway(site, "--upstream", hub.url)
     door.socket = functools.partial(door.socket, 60)
-    home.liar.hook = lambda request: (
-        request.method == "PUT" and "chunks/" in request.name and home.liar.stopped.wait(12)) or None
+
+    def slow(request):
+        if request.method == "PUT" and "chunks/" in request.name:
+            home.liar.stopped.wait(12)
+    home.liar.hook = slow
     site.publish("filler@1", files=1, size=800_000)
     expect(door.get("/org/m/resolve/main/w.bin").body == data, "the gateway has sent other bytes")
+
+
+@test
+def a_drill_looks_in_the_bucket_also_if_an_older_backup_has_the_version(world):
+    """That backup will go."""
+    site, home, objects = owner_of(world, "m@1", settings=QUICK | {"cacheBytes": 1})
+    new_repository(site, "main")
+    site.back_up()
+    site.write("key")
+    backup = site.back_up("--exclude", "*")["id"]
+    same(site.json("backup", "verify", backup, "--level", "drill")["versionsInBucket"], 1, "the drill has found")
+    home.liar.change(dict.fromkeys(objects))
+    site("backup", "verify", backup, "--level", "drill", status=1, says="lacks parts of m@1")

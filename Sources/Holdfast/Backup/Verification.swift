@@ -82,6 +82,7 @@ struct Verification: Sendable {
             milliseconds: verdict.milliseconds, passed: verdict.passed, failed: verdict.failed, cursor: cursor,
             damagedArchive: verdict.hasDamagedArchive ? true : nil)
         if isFirstAtPlace { proof.firstAtPlace = true }
+        if level == .drill, !catalog.unreadableProofs.isEmpty { proof.unread = catalog.unreadableProofs }
         do throws(HoldfastError) {
             try await repository.vault.write(proof, at: "proofs/" + proof.id)
         } catch {
@@ -282,15 +283,12 @@ struct Verification: Sendable {
             guard result.damagedVersions.isEmpty else {
                 throw HoldfastError(.corrupted, "It lacks parts of \(result.damagedVersions.inWords).")
             }
-            if !result.excludedVersions.isEmpty { verdict.excludedVersions = result.excludedVersions.count }
             let leftOut = try await repository.contents(of: backup).versions.filter {
                 $0.list == nil && !$0.deleted && !$0.name.isEmpty
             }
             let lacking = Set(leftOut.map(\.label)).intersection(result.unsavedVersions)
             if !lacking.isEmpty { verdict.lackingVersions = lacking.sorted() }
-            let unchecked = Set(leftOut.map(\.label)).subtracting(result.excludedVersions).subtracting(lacking)
-            if !unchecked.isEmpty { verdict.uncheckedVersions = unchecked.sorted() }
-            (verdict.loadedModel, verdict.versionsInBucket) = try await tryOut(result)
+            try await tryOut(result, leftOut: Set(leftOut.map(\.label)).subtracting(lacking), &verdict)
         } catch {
             failure = error
         }
@@ -306,23 +304,33 @@ struct Verification: Sendable {
         return whole.withLock { $0 }
     }
 
-    /// Returns the version that it has loaded, and how many it has found in the bucket.
-    private func tryOut(_ result: RestoreResult) async throws(HoldfastError) -> (String?, Int?) {
+    /// Starts the copy, loads a version, and looks in the bucket for those that the backup leaves out.
+    private func tryOut(_ result: RestoreResult, leftOut: Set<String>, _ verdict: inout BackupVerdict)
+        async throws(HoldfastError)
+    {
         let lacking = Set(result.excludedVersions + result.unsavedVersions)
-        return try await HoldfastNode.tryOut(scratch) { (node) throws(HoldfastError) in
+        let (loaded, sought, found) = try await HoldfastNode.tryOut(scratch) {
+            (node) throws(HoldfastError) -> (String?, Set<String>, Int?) in
             // The copy has begun its own history, which the restored one must lead to.
             let hash = try node.chunks?.keeper.rows { try FeedReader.hash(after: result.revision, rows: $0) }
             guard result.revision == 0 || hash?.hex == result.hash else {
                 throw HoldfastError(.corrupted, "The restored copy does not have the recorded hash.")
             }
-            let newest = try await node.store.models().filter { model in
+            let models = try await node.store.models()
+            let newest = models.filter { model in
                 let label = "\(model.reference)"
                 return !lacking.contains(label) && result.keptVersions?.contains(label) ?? true
             }.max { $0.revision < $1.revision }
             if let newest { try await node.store.tryLoading(newest) }
             try await node.store.tryWriting()
-            return (newest.map { "\($0.reference)" }, try await findInBucket(Set(result.excludedVersions), of: node))
+            // An older backup may have given the copy some of them, but that one will go.
+            let sought = leftOut.intersection(models.map { "\($0.reference)" }).union(result.excludedVersions)
+            return (newest.map { "\($0.reference)" }, sought, try await findInBucket(sought, of: node))
         }
+        let counted = found == nil ? Set(result.excludedVersions) : sought
+        (verdict.loadedModel, verdict.versionsInBucket) = (loaded, found)
+        if !counted.isEmpty { verdict.excludedVersions = counted.count }
+        if !leftOut.isSubset(of: counted) { verdict.uncheckedVersions = leftOut.subtracting(counted).sorted() }
     }
 }
 

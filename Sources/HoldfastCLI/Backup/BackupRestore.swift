@@ -82,7 +82,8 @@ struct BackupRestore: AsyncParsableCommand {
             }
             if !result.isProtected {
                 StandardError.line(
-                    "The repository took no write, so nothing kept others from deleting what was being read.")
+                    "The repository took no write, or did not give the backup's claim. So nothing kept others from deleting "
+                        + "what was being read.")
             }
             for case let text? in [result.warning, result.shortfall] { StandardError.line("WARNING: \(text)") }
             let remedy = result.bucket == nil ? ". Push them again" : ""

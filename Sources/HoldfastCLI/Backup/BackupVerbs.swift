@@ -203,7 +203,7 @@ struct BackupForget: AsyncParsableCommand {
             let space =
                 freed > 0
                 ? "This has freed \(Units.bytes(freed))."
-                : "This has freed no space. A bucket with versions frees it when a rule removes the old ones."
+                : "This has freed no space. Other backups need its objects, or the bucket keeps their old versions."
             Report.print(["Forgot backup \(id). \(space)"])
         }
     }
