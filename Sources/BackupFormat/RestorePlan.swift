@@ -14,6 +14,8 @@ package struct RestorePlan: Codable, Sendable {
     package var shortfall: String?
     /// The claim that protects all of this; nil if the repository took none.
     package var claim: String?
+    /// True if it lacks the objects of a backup whose own claim could not be read.
+    package var isClaimPartial: Bool?
     /// A forced promotion has given up the revisions above this one; nil if it has given up none that are read.
     var givenUpAbove: UInt64?
 
@@ -160,11 +162,9 @@ extension Repository {
             }
             let run = "restore-" + Self.newRun()
             do throws(HoldfastError) {
-                // The restore warns if it has no claim. A part of one would hide that.
-                if unclaimed == 0 {
-                    try await vault.write(own, at: "needs/" + run)
-                    plan.claim = run
-                }
+                try await vault.write(own, at: "needs/" + run)
+                plan.claim = run
+                if unclaimed > 0 { plan.isClaimPartial = true }
             } catch {
                 // Credentials that can only read, or a full store, must not stand in the way of a restore.
                 if Task.isCancelled { throw error }

@@ -29,6 +29,27 @@ package enum StoreAddress: Sendable, Hashable, CustomStringConvertible {
         }
     }
 
+    /// Whether emptying the other place may empty this one too. It ignores the endpoints, because a server can have
+    /// several names.
+    package func mayLie(within url: String) -> Bool {
+        switch (self, try? StoreAddress(parsing: url)) {
+        case (.directory(let inner), .directory(let outer)?):
+            inner.split(separator: "/").starts(with: outer.split(separator: "/"))
+        case (.s3(let inner), .s3(let outer)?):
+            inner.bucket == outer.bucket
+                && inner.prefix.split(separator: "/").starts(with: outer.prefix.split(separator: "/"))
+        default: false
+        }
+    }
+
+    /// The warning for a move from that URL to this place, if it needs one.
+    package func warnings(movingFrom url: String) -> [String] {
+        guard mayLie(within: url) else { return [] }
+        return [
+            "WARNING: If both addresses lead to one server, the old place contains the new one. Do NOT empty it then."
+        ]
+    }
+
     /// The canonical URL. Parsing it gives the same address.
     package var description: String {
         switch self {

@@ -1,6 +1,6 @@
 """A cluster that cannot write the records, or does not decide the deletions."""
 
-from doubles import attached, fresh, holding, names_only, new_repository, owner_of, restored
+from doubles import attached, fresh, holding, names_only, new_repository, owner_of, restored, wake
 from homes import QUICK, Home, stored
 from sites import follow
 from weights import await_standby
@@ -121,3 +121,21 @@ def a_move_by_an_heir_keeps_what_another_cluster_holds(world):
     said = heir("bucket", "check", "--all").text
     followed = reader("bucket", "set", home.liar.url("new"), status=None).text
     expect("m@1 is NOT erased" in said, (moved, said, followed))
+
+
+@test
+def an_owner_that_has_lost_its_key_carries_the_holds_that_it_has_seen(world):
+    """It gets the key and the new address with one command. The new place lies within the old one."""
+    site, home, _ = owner_of(world, "m@1", settings=QUICK)
+    fresh(world, QUICK)("bucket", "import", home.url, "--key", home.key)
+    eventually("the owner saw the hold", lambda: site.json("bucket", "status")["bucket"].get("holds"))
+    site.nodes[0].kill()
+    (site.nodes[0].directory / "backup-secrets").unlink()
+    wake(site)
+    with home.liar.lock:
+        home.liar.change({name.replace("home/", "home/new/", 1): data
+                          for name, data in home.liar.objects.items() if "holds/" not in name})
+    moved = site("bucket", "set", home.liar.url("home/new"), "--key", home.key, says="holds cannot be read").text
+    expect("Do NOT empty it" in " ".join(moved.split()), moved)
+    site.delete("m@1")
+    site("bucket", "check", "--all", says="m@1 is NOT erased")

@@ -224,6 +224,7 @@ def no_repository_begins_at_the_prefix_of_the_models_under_another_address(world
     """The server has two names."""
     site, home = owner_of(world, settings=QUICK)
     site("backup", "init", home.url.replace("127.0.0.1", "localhost"), status="failure", says="keeps its models")
+    site("backup", "init", home.liar.url("home/below").replace("127.0.0.1", "localhost"), says="deletes both")
 
 
 @test

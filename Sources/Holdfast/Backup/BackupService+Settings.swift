@@ -55,6 +55,7 @@ extension BackupService {
         if old?.url == new.url {
             try await commit()
         } else {
+            if let old, old.id == opened.id { warnings += address.warnings(movingFrom: old.url) }
             warnings += try await enter(location, as: name, id: opened.id, save: commit)
             do throws(HoldfastError) {
                 // While the schedule is paused, nothing else would tell the status of its backups.
@@ -76,7 +77,14 @@ extension BackupService {
         guard case .s3(let place) = address, let url = node.state.bucket?.url else { return [] }
         let models: S3Address
         do throws(Refusal) { models = try ChunkBucket.address(url) } catch { throw HoldfastError(error) }
-        guard place.sharesBucket(with: models) else { return [] }
+        guard place.sharesBucket(with: models) else {
+            guard address.mayLie(within: url) || StoreAddress.s3(models).mayLie(within: address.description) else {
+                return []
+            }
+            return [
+                "WARNING: The cluster's models are at \(url). If that is the same server, emptying one prefix deletes both."
+            ]
+        }
         guard isKnown || !place.overlaps(models) else { throw Self.sharesPrefix(with: url) }
         return ["WARNING: It is in the same bucket as the cluster's models, and would be lost with them."]
     }

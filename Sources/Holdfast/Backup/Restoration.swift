@@ -69,7 +69,7 @@ struct Restoration: Sendable {
         var result = RestoreResult(
             backup: BackupSummary(plan.base), cluster: request.cluster, clusterID: lineage.hex,
             revision: found.head.state.revision, hash: found.head.state.feedHash.hex, lastWriteMilliseconds: found.time,
-            shortfall: plan.shortfall, isProtected: plan.claim != nil)
+            shortfall: plan.shortfall, isProtected: plan.claim != nil && plan.isClaimPartial != true)
         (result.warning, result.bucket) = (plan.warning(at: result.revision), found.bucket)
         // An older build can open a directory from before feature version 4, but never meets that of a drill.
         let packs = options.chunkForm == .packed && (isDrill || found.head.featureVersion >= FeatureVersion.fourth)

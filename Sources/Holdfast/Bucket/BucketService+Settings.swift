@@ -29,8 +29,15 @@ extension BucketService {
         var (command, findings) = try await location.withVaults { (vault, other, address) throws(HoldfastError) in
             let bucket = ChunkBucket(vault)
             var place = try await examine(bucket, at: location, for: old, wish)
-            if let old, old.url != location.url, try await backups.secrets.all()[old.secrets.hex]?.key == location.key {
-                place.findings += try await carryHolds(of: old, to: bucket)
+            if let old, old.url != location.url {
+                place.findings += address.warnings(movingFrom: old.url)
+                // An owner that has lost its key knows the new place by its claim.
+                let known = try await backups.secrets.all()[old.secrets.hex]?.key
+                if known == location.key || !place.isForeign {
+                    place.findings += try await carryHolds(of: old, to: bucket)
+                } else if known == nil {
+                    place.findings.append(Self.unreadHolds)
+                }
             }
             if place.isForeign {
                 return (BucketCommand.attach(url: location.url, secrets: secrets, era: place.era), place.findings)
@@ -77,16 +84,20 @@ extension BucketService {
         return BucketSetup(url: location.url, hasSentKey: isKeyUnknown, findings: findings, status: now)
     }
 
+    private static let unreadHolds =
+        "WARNING: The old place's holds cannot be read. If other clusters use it, give them the new address before you "
+        + "delete a version here."
+
     /// A reader carries them too, because it may take the new place over.
     private func carryHolds(of old: BucketRecord, to bucket: ChunkBucket) async throws(HoldfastError) -> [String] {
         let (new, isThere) = (LeadersBucket(bucket: bucket, node: node), await answers(old))
-        let kept = "Nothing is deleted at the old address, even if you erase a version."
+        let kept = "If the old address is another place, nothing is deleted there, even if you erase a version."
         let warning =
             "WARNING: Another cluster may still use the old place. Give it the new address within the grace period, "
             + "and before you empty the old place."
         do throws(ReplicaCore.Refusal) {
             let count = try await keeper.carryHolds(to: new, asksOldPlace: isThere, old)
-            return count > 0 ? [kept, warning] : [kept]
+            return [kept] + (count > 0 ? [warning] : []) + (isThere ? [] : [Self.unreadHolds])
         } catch {
             // A reader's credentials may allow no writes.
             guard !old.isOwn, error.code == .permissionDenied else { throw HoldfastError(error) }
