@@ -70,6 +70,7 @@ def a_replay_keeps_every_file(world):
     version = push(old, "m", "--include", "*", "--include", ".dvc", files=("w.bin", "data/.dvc/config"))
     before = old.pull(version)
     fail_over(old, new)
+    old("site", "orphans", "export", old.path("orphans"), says="names 1 model version, but has no weights")
     replay(old)
     same(new.pull(version), before, "the files are")
 

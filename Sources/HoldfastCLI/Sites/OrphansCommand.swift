@@ -49,7 +49,12 @@ struct OrphansCommand: ParsableCommand {
     struct Export: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Save them to a file, one JSON object a line.",
-            discussion: "Example:\n  holdfast site orphans export orphans.jsonl")
+            discussion: """
+                The file names models, but does not contain their files. Only a replay or a snapshot saves those.
+
+                Example:
+                  holdfast site orphans export orphans.jsonl
+                """)
 
         @Argument(help: "The file to make.", transform: TypedPath.argument)
         var file: String
@@ -97,12 +102,13 @@ extension GlobalOptions {
     /// are, once the file is on the disk.
     func exportOrphans(of node: UInt64? = nil, to file: String) async throws -> Int {
         let output = try NewFile(file)
-        var count = 0
+        var (count, models) = (0, 0)
         do {
             try await Progress.showing("orphans export", json: json) { _ in
                 try await forEachOrphan(of: node) { orphan in
                     try output.write(line: JSON.text(OrphanDocument(orphan)))
                     count += 1
+                    for case .published(let model) in orphan.changes where !model.retired { models += 1 }
                 }
             }
         } catch {
@@ -110,6 +116,14 @@ extension GlobalOptions {
             throw error
         }
         try output.finish()
+        if models > 0 {
+            let advice =
+                node.map { "copy the directory of node \($0) before its next start." }
+                ?? "type before you drop or erase anything: holdfast site orphans replay --if-unchanged --save-skipped DIR"
+            StandardError.line(
+                "WARNING: The file names \(Report.count(models, "model version")), but has no weights. To keep these, \(advice)"
+            )
+        }
         return count
     }
 
