@@ -29,25 +29,30 @@ package enum StoreAddress: Sendable, Hashable, CustomStringConvertible {
         }
     }
 
-    /// Whether emptying the other place may empty this one too. It ignores the endpoints, because a server can have
+    /// Whether emptying the outer place may empty the inner one too. It ignores the endpoints, because a server can have
     /// several names.
-    package func mayLie(within url: String) -> Bool {
-        switch (self, try? StoreAddress(parsing: url)) {
-        case (.directory(let inner), .directory(let outer)?):
+    package static func mayLie(_ inner: String, within outer: String) -> Bool {
+        switch (try? StoreAddress(parsing: inner), try? StoreAddress(parsing: outer)) {
+        case (.directory(let inner)?, .directory(let outer)?):
             inner.split(separator: "/").starts(with: outer.split(separator: "/"))
-        case (.s3(let inner), .s3(let outer)?):
+        case (.s3(let inner)?, .s3(let outer)?):
             inner.bucket == outer.bucket
                 && inner.prefix.split(separator: "/").starts(with: outer.prefix.split(separator: "/"))
         default: false
         }
     }
 
-    /// The warning for a move from that URL to this place, if it needs one.
-    package func warnings(movingFrom url: String) -> [String] {
-        guard mayLie(within: url) else { return [] }
-        return [
-            "WARNING: If both addresses lead to one server, the old place contains the new one. Do NOT empty it then."
-        ]
+    /// A warning for each of the places in use that the old place of a move may contain.
+    package static func warnings(leaving old: String, using places: [String]) -> [String] {
+        places.filter { $0 != old && mayLie($0, within: old) }.sorted().map {
+            "WARNING: Do NOT empty the old place if it is on the same server as \($0), because it contains that."
+        }
+    }
+
+    /// A warning if one of the two places may contain the other.
+    package static func warnings(models: String, backups: String) -> [String] {
+        guard mayLie(models, within: backups) || mayLie(backups, within: models) else { return [] }
+        return ["WARNING: If \(models) and \(backups) are on the same server, emptying one of them deletes both."]
     }
 
     /// The canonical URL. Parsing it gives the same address.

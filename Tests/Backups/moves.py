@@ -39,7 +39,7 @@ def a_repository_moves_only_to_a_copy_that_has_its_backups(world):
     expect("NOT empty" not in moves(site, whole, says="has moved").text, "it warned of a separate place")
     inner = Folder(world.path("copy"), place.key, whole.directory)
     inner.directory.rename(whole.directory / "new")
-    site("backup", "init", whole.url + "/new", "--key", place.key, "--paused", says="Do NOT empty it")
+    site("backup", "init", whole.url + "/new", "--key", place.key, "--paused", says="Do NOT empty the old place")
     whole.directory.rename(world.path("gone"))
     moves(site, partial, says="damaged backups")
     site("backup", "list", status=None, says="DAMAGED")

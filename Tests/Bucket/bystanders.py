@@ -128,7 +128,19 @@ def an_owner_that_has_lost_its_key_carries_the_holds_that_it_has_seen(world):
     """It gets the key and the new address with one command. The new place lies within the old one."""
     site, home, _ = owner_of(world, "m@1", settings=QUICK)
     fresh(world, QUICK)("bucket", "import", home.url, "--key", home.key)
-    eventually("the owner saw the hold", lambda: site.json("bucket", "status")["bucket"].get("holds"))
+    moves_without_its_key(site, home)
+
+
+@test
+def a_reader_that_has_lost_its_key_carries_the_holds_that_it_has_seen(world):
+    """It takes the new place over while the owner runs."""
+    (_, home, _), reader = owner_of(world, "m@1", settings=QUICK), fresh(world, QUICK)
+    reader("bucket", "import", home.url, "--key", home.key)
+    moves_without_its_key(reader, home)
+
+
+def moves_without_its_key(site, home):
+    eventually("it saw the other hold", lambda: site.json("bucket", "status")["bucket"].get("holds"))
     site.nodes[0].kill()
     (site.nodes[0].directory / "backup-secrets").unlink()
     wake(site)
@@ -136,6 +148,7 @@ def an_owner_that_has_lost_its_key_carries_the_holds_that_it_has_seen(world):
         home.liar.change({name.replace("home/", "home/new/", 1): data
                           for name, data in home.liar.objects.items() if "holds/" not in name})
     moved = site("bucket", "set", home.liar.url("home/new"), "--key", home.key, says="holds cannot be read").text
-    expect("Do NOT empty it" in " ".join(moved.split()), moved)
-    site.delete("m@1")
+    expect("Do NOT empty the old place" in " ".join(moved.split()), moved)
+    site("bucket", "take-over")
+    site("model", "delete", "m@1", "--now")
     site("bucket", "check", "--all", says="m@1 is NOT erased")

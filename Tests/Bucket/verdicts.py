@@ -228,6 +228,18 @@ def no_repository_begins_at_the_prefix_of_the_models_under_another_address(world
 
 
 @test
+def a_repository_that_contains_the_models_must_not_be_emptied(world):
+    """The server has two names. Then the repository moves."""
+    site, liar = fresh(world, QUICK), world.liar()
+    key = world.key_file(site.json("backup", "init", liar.url("data").replace("127.0.0.1", "localhost"), "--paused",
+                                   **liar.environment)["key"])
+    with liar.lock:
+        liar.change({name.replace("data/", "safe/", 1): data for name, data in liar.objects.items()})
+    site("bucket", "set", liar.url("data/models"), says="deletes both", **liar.environment)
+    site("backup", "init", liar.url("safe"), "--key", key, says="Do NOT empty the old place", **liar.environment)
+
+
+@test
 def a_bad_object_makes_the_leader_repair_the_records(world):
     """Nobody runs a check. An import needs them."""
     site, home, _ = owner_of(world, "m@1", settings=QUICK)

@@ -55,7 +55,7 @@ extension BackupService {
         if old?.url == new.url {
             try await commit()
         } else {
-            if let old, old.id == opened.id { warnings += address.warnings(movingFrom: old.url) }
+            if let old, old.id == opened.id { warnings += self.warnings(leaving: old.url, for: new.url) }
             warnings += try await enter(location, as: name, id: opened.id, save: commit)
             do throws(HoldfastError) {
                 // While the schedule is paused, nothing else would tell the status of its backups.
@@ -78,15 +78,16 @@ extension BackupService {
         let models: S3Address
         do throws(Refusal) { models = try ChunkBucket.address(url) } catch { throw HoldfastError(error) }
         guard place.sharesBucket(with: models) else {
-            guard address.mayLie(within: url) || StoreAddress.s3(models).mayLie(within: address.description) else {
-                return []
-            }
-            return [
-                "WARNING: The cluster's models are at \(url). If that is the same server, emptying one prefix deletes both."
-            ]
+            return StoreAddress.warnings(models: url, backups: address.description)
         }
         guard isKnown || !place.overlaps(models) else { throw Self.sharesPrefix(with: url) }
         return ["WARNING: It is in the same bucket as the cluster's models, and would be lost with them."]
+    }
+
+    /// The guides end a move by emptying the old place.
+    func warnings(leaving old: String, for new: String) -> [String] {
+        let models = node.state.bucket.map { [$0.url] } ?? []
+        return StoreAddress.warnings(leaving: old, using: [new] + models + settings.values.map(\.url))
     }
 
     private static func sharesPrefix(with models: String) -> HoldfastError {

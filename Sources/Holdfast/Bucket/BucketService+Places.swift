@@ -146,7 +146,11 @@ extension BucketService {
             throw HoldfastError(
                 .alreadyExists, "\(url) holds the backups of a cluster already. Choose an empty prefix.")
         }
-        return near.isEmpty ? [] : ["WARNING: The cluster's backups are in the same bucket, and would be lost with it."]
+        let nested = backups.settings.values.map(\.url).sorted().flatMap {
+            StoreAddress.warnings(models: url, backups: $0)
+        }
+        return near.isEmpty
+            ? nested : nested + ["WARNING: The cluster's backups are in the same bucket, and would be lost with it."]
     }
 
     private static func hasAnother(_ old: BucketRecord) -> HoldfastError {

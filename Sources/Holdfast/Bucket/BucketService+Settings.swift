@@ -30,13 +30,12 @@ extension BucketService {
             let bucket = ChunkBucket(vault)
             var place = try await examine(bucket, at: location, for: old, wish)
             if let old, old.url != location.url {
-                place.findings += address.warnings(movingFrom: old.url)
-                // An owner that has lost its key knows the new place by its claim.
-                let known = try await backups.secrets.all()[old.secrets.hex]?.key
-                if known == location.key || !place.isForeign {
+                place.findings += backups.warnings(leaving: old.url, for: location.url)
+                // Without its key, the cluster cannot tell a move from another bucket. A needless hold costs only space.
+                if try await backups.secrets.all()[old.secrets.hex]?.key ?? location.key == location.key
+                    || !place.isForeign
+                {
                     place.findings += try await carryHolds(of: old, to: bucket)
-                } else if known == nil {
-                    place.findings.append(Self.unreadHolds)
                 }
             }
             if place.isForeign {
