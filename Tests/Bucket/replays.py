@@ -4,7 +4,7 @@ import json
 import os
 
 from doubles import attached, names_only, owner_of, restored
-from homes import QUICK, cached
+from homes import QUICK, cached, drop_cache
 from orphans import fail_over, parted
 from sites import follow
 from weights import await_standby
@@ -106,3 +106,14 @@ def an_orphaned_undelete_keeps_its_chunks_until_it_is_dropped(world):
     same(rescued(old), [content], "the saved files are")
     old("site", "orphans", "drop", "--through", 10**15)
     eventually("the chunks were gone", lambda: cached(old.nodes[0]) == 0)
+
+
+@test
+def a_snapshot_tells_of_an_orphan_that_it_lacks(world):
+    """The operator is about to erase this site."""
+    old, new, home = parted(world)
+    objects = home.store(old, "o@1")
+    fail_over(old, new)
+    drop_cache(old, old.nodes[0])
+    home.liar.change(dict.fromkeys(objects))
+    same(old.json("snapshot", "save", old.path("saved"), "--stale")["lackingModels"], ["an orphan"], "the file lacks")

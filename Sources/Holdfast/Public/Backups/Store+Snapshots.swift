@@ -135,7 +135,9 @@ private struct SnapshotFile {
             fileBytes: (repository.vault.store as? TarStore)?.bytes ?? 0,
             chunks: leftOut.reduce(names.count) { $0 + Int(clamping: $1.chunks) }, present: names.count,
             chunkBytes: backup.exclude.isEmpty ? bytes : nil)
-        if backup.exclude.isEmpty { summary.lackingModels = leftOut.filter { !$0.deleted }.map(\.label) }
+        if backup.exclude.isEmpty {
+            summary.lackingModels = leftOut.filter { !$0.deleted || $0.name.isEmpty }.map(\.label)
+        }
         return summary
     }
 
