@@ -51,7 +51,7 @@ package struct Catalog: Sendable {
             guard successors.contains(where: { $0.exclude.allSatisfy(old.exclude.contains) }) else {
                 throw HoldfastError(
                     .corrupted,
-                    "The repository's proofs/\(proof) cannot be read, so backup \(old.id) stays. First prove a newer one: "
+                    "The object proofs/\(proof) cannot be read, so backup \(old.id) stays. Drill a newer backup first: "
                         + "holdfast backup verify --level drill")
             }
         }

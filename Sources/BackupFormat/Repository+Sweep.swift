@@ -34,8 +34,8 @@ extension Repository {
             guard !catalog.indispensable(of: backup.timeline.owner).contains(id) else {
                 throw HoldfastError(
                     .preconditionFailed,
-                    "Backup \(id) is the newest one that is proven, so it stays. First prove a newer one that leaves out no "
-                        + "more: holdfast backup verify --level \((catalog.proven(id) ?? .existence).rawValue)")
+                    "Backup \(id) is the newest one that is proven, so it stays. First prove a newer backup of the "
+                        + "same models: holdfast backup verify --level \((catalog.proven(id) ?? .existence).rawValue)")
             }
         }
         guard try await vault.deletes() else {

@@ -10,7 +10,7 @@ internal import Synchronization
 /// *then* reads the claims. So at least one of the two sees the other (`Docs/Design/Backups.md`).
 ///
 /// Invariants:
-/// 1. While both the manifest and the claim of a backup exist, all that it needs exists too.
+/// 1. A backup with a manifest and a claim has all of its objects.
 /// 2. A backup that was reported as done stays until somebody forgets it.
 /// 3. A restore that has its claim finds everything.
 ///
@@ -241,7 +241,7 @@ package final class Repository: Sendable {
         Set(try await records().values.flatMap(\.objects).compactMap { StoredCopy($0, bytes: 0)?.name })
     }
 
-    /// Throws `corrupted` also for a claim that is listed, but not given.
+    /// Throws `corrupted` if the claim has wrong bytes, or if the store lists it but answers 404.
     package func claim(of run: String) async throws(HoldfastError) -> BackupClaim? {
         try await vault.readListed(
             BackupClaim.self, at: "needs/" + run, bytesMax: BackupLimits.largeBytesMax, failing: .corrupted)

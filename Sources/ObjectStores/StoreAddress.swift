@@ -52,7 +52,9 @@ package enum StoreAddress: Sendable, Hashable, CustomStringConvertible {
     /// A warning if one of the two places may contain the other.
     package static func warnings(models: String, backups: String) -> [String] {
         guard mayLie(models, within: backups) || mayLie(backups, within: models) else { return [] }
-        return ["WARNING: If \(models) and \(backups) are on the same server, emptying one of them deletes both."]
+        return [
+            "WARNING: The models are at \(models), and the backups at \(backups). On one server, emptying the outer prefix deletes both."
+        ]
     }
 
     /// The canonical URL. Parsing it gives the same address.

@@ -273,8 +273,8 @@ public struct BackupVerdict: Codable, Sendable {
     public var failed: [String: String] = [:]
     /// Whether damage in the archive has taken some moments away.
     public var hasDamagedArchive = false
-    /// The first revision of each gap after the archive's oldest piece. Nothing tells whether it was stopped
-    /// then, or has lost pieces. Nil for none.
+    /// The revisions at which gaps in the archive begin; nil for none. A gap comes from a paused schedule or a lost piece.
+    /// Revisions before the oldest piece do not count.
     public var archiveGaps: [Revision]?
     /// The version that a drill has loaded.
     public var loadedModel: String?

@@ -46,7 +46,7 @@ extension BackupService {
                     throw HoldfastError(
                         .preconditionFailed,
                         "The repository stays where it is, because \(location.url) lacks \(lacking.inWords). Pause the "
-                            + "schedule, copy everything, and try again. If the old place has the same damage, first "
+                            + "schedule, copy everything, and try again. If the old place is damaged too, first "
                             + "run: holdfast backup verify --repository \(name)")
                 }
                 try await save()

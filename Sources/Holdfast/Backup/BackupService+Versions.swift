@@ -43,7 +43,7 @@ extension BackupService {
         return labels
     }
 
-    /// For each version, the backups whose tables of contents list it without its bytes. Times and revisions do not
+    /// Finds, for each version, the backups that list it but lack its bytes. Times and revisions do not
     /// show that. Another cluster has its own clock and revisions, and a disk that was set back reuses revisions.
     ///
     /// - Parameter known: for each version, the backups that count already.

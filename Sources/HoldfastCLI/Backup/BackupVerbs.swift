@@ -159,11 +159,11 @@ struct BackupVerify: AsyncParsableCommand {
         if let gaps = verdict.archiveGaps {
             lines.append(
                 "WARNING: The archive has \(Report.count(gaps.count, "gap")), so some moments cannot be "
-                    + "restored. It was stopped then, or it has lost pieces. See: holdfast backup list")
+                    + "restored. The schedule was paused, or pieces are lost. See: holdfast backup list")
         }
         if let reason = verdict.unrecorded { lines.append("The repository did not take the proof. \(reason)") }
         if verdict.hasFoundDamage {
-            lines.append("The next backup sends again the parts that the cluster still has: holdfast backup run")
+            lines.append("If the cluster still has those parts, the next backup repairs them: holdfast backup run")
         }
         return lines
     }

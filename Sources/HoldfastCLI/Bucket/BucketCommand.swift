@@ -183,7 +183,7 @@ struct BucketCommand: AsyncParsableCommand {
                         + "or a recovery, they may also be the last copy of later versions. Get those with 'holdfast bucket "
                         + "import' before you delete anything."
                     : "The objects in \(url) belong to another cluster, so leave them alone.",
-                "This cluster's hold stays in the bucket for the grace period. To end it sooner, the bucket's "
+                "The hold of this cluster ends after the grace period. To end it sooner, the bucket's "
                     + "owner can run 'holdfast bucket purge --hold ID'.",
             ])
         }

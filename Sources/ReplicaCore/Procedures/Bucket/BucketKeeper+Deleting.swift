@@ -56,7 +56,7 @@ extension BucketKeeper {
             if sweep.reach == .erased { try await propose(.doubt([]), record) }
             try await forgetUnnamed(record, writesRecords: false)
         }
-        // What a former owner or release 0.2.0 has left has no marks, and perhaps no record.
+        // A former owner or release 0.2.0 may have left objects without marks or a record.
         let mayHaveLeftovers = try await versions(record).all.contains { $0.record.state == .freed }
         if sweep.reach == .erased, !sweep.isBucketFull, !mayHaveLeftovers,
             try await read(record, { try $0.marks(from: .zero, limit: 1, in: $1).isEmpty })
