@@ -146,7 +146,10 @@ package struct BackupContents: Codable, Sendable {
         }
 
         package var fetched: FetchedVersion? { FetchedVersion(name: name, version: version, labels: notes.labels) }
-        package var label: String { name.isEmpty ? "an orphan" : "\(name)@\(version)" }
+        package var isOrphan: Bool { name.isEmpty }
+        package var label: String { isOrphan ? Self.orphanLabel : "\(name)@\(version)" }
+        /// A cluster no longer has the name of a version that a failover has given up.
+        package static let orphanLabel = "an orphan"
     }
 
     /// The `SnapshotManifest` of the rows.

@@ -153,7 +153,9 @@ package struct BackupDraft: Sendable {
         let dropped =
             (manifest.dropped ?? []) + places.map { versions[$0].version }.filter { !naming || $0.deleted }.map(\.label)
         if !dropped.isEmpty {
-            manifest.dropped = dropped.count > BackupLimits.patternsMax ? [BackupManifest.moreLacking] : dropped
+            let orphan = dropped.filter { $0 == BackupContents.Version.orphanLabel }.prefix(1)
+            manifest.dropped =
+                dropped.count > BackupLimits.patternsMax ? [BackupManifest.moreLacking] + orphan : dropped
         }
         for place in places { versions[place].chunks = nil }
         countVersions()

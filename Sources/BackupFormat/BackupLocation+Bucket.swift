@@ -3,6 +3,11 @@ package import ObjectStores
 internal import ReplicaCore
 
 extension BackupLocation {
+    /// A warning if one of the two URLs may contain the other.
+    package static func warnings(models: String, backups: String) -> [String] {
+        StoreAddress.warnings(models: models, backups: backups)
+    }
+
     /// Takes what the URL of a bucket lacks from the `AWS_*` variables of this process, and also the keys. If the
     /// process has credentials that it can renew, the location gets none.
     package mutating func completeFromEnvironment() throws(HoldfastError) {

@@ -3,7 +3,7 @@
 import json
 import os
 
-from doubles import attached, names_only, owner_of, restored
+from doubles import attached, names_only, new_repository, owner_of, restored
 from homes import QUICK, cached, drop_cache
 from orphans import fail_over, parted
 from sites import follow
@@ -116,4 +116,27 @@ def a_snapshot_tells_of_an_orphan_that_it_lacks(world):
     fail_over(old, new)
     drop_cache(old, old.nodes[0])
     home.liar.change(dict.fromkeys(objects))
-    same(old.json("snapshot", "save", old.path("saved"), "--stale")["lackingModels"], ["an orphan"], "the file lacks")
+    file = old.path("saved")
+    same(old.json("snapshot", "save", file, "--stale")["lackingModels"], ["an orphan"], "the file lacks")
+    old("snapshot", "restore", file, "--data", old.path("restored"), "--listen", "127.0.0.1:1", says="an orphan")
+
+
+@test
+def a_backup_and_its_restore_tell_of_an_orphan_that_they_lack(world):
+    """The site with the orphan is the primary again."""
+    old, new, home = parted(world)
+    objects = home.store(old, "o@1")
+    fail_over(old, new)
+    await_standby(new, old)
+    new("site", "switchover")
+    place = new_repository(old, "main")
+    restore = ("backup", "restore", "--listen", "127.0.0.1:1", *place.options, "--data")
+    expect("lacksOrphan" not in old.json("backup", "run"), "a whole backup lacks an orphan")
+    expect("lacksOrphan" not in old.json(*restore, old.path("whole")), "a whole restore lacks an orphan")
+    drop_cache(old, old.nodes[0])
+    home.liar.change(dict.fromkeys(objects))
+    place = new_repository(old, "second")
+    old("backup", "run", "--repository", "second", says="lacks the weights of an orphan")
+    old("backup", "list", "--repository", "second", says="lacks the weights of an orphan")
+    old("backup", "restore", "--listen", "127.0.0.1:1", *place.options, "--data", old.path("lacking"),
+        says="lacks the weights of an orphan")

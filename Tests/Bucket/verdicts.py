@@ -228,6 +228,18 @@ def no_repository_begins_at_the_prefix_of_the_models_under_another_address(world
 
 
 @test
+def a_restore_warns_of_a_bucket_inside_its_repository(world):
+    """An operator who empties the repository would delete the models too."""
+    site, liar = fresh(world, QUICK), world.liar()
+    key = world.key_file(site.json("backup", "init", liar.url("data"), "--paused", **liar.environment)["key"])
+    site.back_up()
+    restore = ("backup", "restore", "--repository", liar.url("data"), "--key", key, "--listen", "127.0.0.1:1")
+    site(*restore, "--data", site.path("in"), "--bucket", liar.url("data/in"), says="deletes both", **liar.environment)
+    apart = site(*restore, "--data", site.path("out"), "--bucket", liar.url("out"), **liar.environment)
+    expect("deletes both" not in apart.text, "the restore warns of a prefix beside the repository")
+
+
+@test
 def a_repository_that_contains_the_models_must_not_be_emptied(world):
     """The server has two names. Then the repository moves."""
     site, liar = fresh(world, QUICK), world.liar()

@@ -148,12 +148,15 @@ public struct BackupSummary: Codable, Sendable, Hashable {
     /// The versions that it lacks because the cluster had lost parts of them; nil unless it is incomplete. After 64
     /// versions, `*@*` stands for the rest.
     public var lackingVersions: [String]?
+    /// True if the cluster lacked parts of an orphan of a failover, and else nil. The backup still counts as complete.
+    public var lacksOrphan: Bool?
 
     package init(_ backup: BackupManifest, proven: BackupLevel? = nil, damage: String? = nil) {
         (id, cluster, clusterID, kind) = (backup.id, backup.cluster, backup.timeline.owner.hex, backup.kind)
         (timeMilliseconds, milliseconds) = (backup.time, backup.milliseconds)
         (revision, hash, exclude, versions) = (backup.revision, backup.hash.hex, backup.patterns, backup.versions)
         lackingVersions = backup.lacking.isEmpty ? nil : backup.lacking
+        lacksOrphan = backup.dropped?.contains(BackupContents.Version.orphanLabel) == true ? true : nil
         (bytes, sentBytes, release) = (backup.bytes, backup.sentBytes, backup.release)
         (self.proven, self.damage) = (proven, damage)
     }
@@ -382,6 +385,8 @@ public struct RestoreResult: Codable, Sendable {
     public var unsavedVersions: [String] = []
     /// Versions of which the repository has lost parts.
     public var damagedVersions: [String] = []
+    /// True if the repository lacks weights of an orphan of a failover that nobody has left out, and else nil.
+    public var lacksOrphan: Bool?
     /// The address of the saved cluster's bucket, which may have the versions that the backup lacks; nil without one.
     public var bucket: String?
     /// The address of `RestoreOptions.bucket`. The new cluster uses it in place of `bucket`.

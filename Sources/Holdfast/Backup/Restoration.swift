@@ -269,6 +269,7 @@ struct Restoration: Sendable {
             // Nobody can pull a deleted version anyway.
             func lacks(_ list: WritableKeyPath<RestoreResult, [String]>) {
                 if !version.deleted { result[keyPath: list].append(version.label) }
+                if version.isOrphan, list != \.excludedVersions { result.lacksOrphan = true }
             }
             guard let list = sources[version.upload]?.list else {
                 lacks(sources[version.upload] == nil ? \.unsavedVersions : \.excludedVersions)
@@ -319,8 +320,10 @@ struct Restoration: Sendable {
             }
         }
         let missing = lost.withLock { $0 }
-        for (version, chunks) in wanted where !version.deleted {
+        for (version, chunks) in wanted {
             let isWhole = !chunks.contains { missing.contains($0.hash) }
+            if version.isOrphan, !isWhole { result.lacksOrphan = true }
+            guard !version.deleted else { continue }
             if isWhole { result.versions += 1 } else { result.damagedVersions.append(version.label) }
         }
         result.bytes = progress.now.bytes

@@ -146,6 +146,7 @@ struct BackupList: AsyncParsableCommand {
             backup.damage.map { "WARNING: Backup \(backup.id) is damaged. \($0)" }
         }.suffix(5)
         lines += catalog.backups.compactMap(\.incompleteWarning).suffix(5)
+        lines += catalog.backups.compactMap(\.orphanWarning).suffix(1)
         return lines + (own?.warnings ?? [])
     }
 }
@@ -156,6 +157,10 @@ extension BackupSummary {
         lackingVersions.map {
             "WARNING: Backup \(id) is incomplete. The cluster lacked parts of \($0.joined(separator: ", "))."
         }
+    }
+
+    var orphanWarning: String? {
+        lacksOrphan.map { _ in "WARNING: Backup \(id) lacks the weights of an orphan. See: holdfast site orphans list" }
     }
 }
 
@@ -225,6 +230,7 @@ struct BackupShow: AsyncParsableCommand {
             ]
             if backup.isGivenUp == true { lines.append("history   given up in a forced promotion") }
             if let warning = backup.incompleteWarning { lines.append(warning) }
+            if let warning = backup.orphanWarning { lines.append(warning) }
             for (id, settings) in nodes {
                 lines.append(
                     "node \(id)\(String(repeating: " ", count: max(1, 5 - id.count)))\(settings["listen", default: ""])"

@@ -72,7 +72,7 @@ struct BackupRestore: AsyncParsableCommand {
         options.onBucketKey = {
             StandardError.text("This is the bucket's key. Save it in a file, away from the cluster:\n  \($0)")
         }
-        try await place.each(global, isSingle: true) { backups, _ in
+        try await place.each(global, isSingle: true) { backups, own in
             let result = try await BackupCommand.showing("backup restore", json: global.json) {
                 try await backups.restore(point, into: data, options, progress: $0)
             }
@@ -86,6 +86,13 @@ struct BackupRestore: AsyncParsableCommand {
                         + "what was being read.")
             }
             for case let text? in [result.warning, result.shortfall] { StandardError.line("WARNING: \(text)") }
+            if let models = result.newBucket, let url = own?.url ?? place.repository {
+                for warning in BackupLocation.warnings(models: models, backups: url) { StandardError.text(warning) }
+            }
+            if result.lacksOrphan == true {
+                StandardError.line(
+                    "WARNING: The repository lacks the weights of an orphan, so no replay can bring it back.")
+            }
             let remedy = result.bucket == nil ? ". Push them again" : ""
             SnapshotCommand.warn(result.excludedVersions, "These versions were left out of the backup" + remedy)
             SnapshotCommand.warn(result.unsavedVersions, "No backup has saved these versions" + remedy)

@@ -62,6 +62,7 @@ struct BackupRun: AsyncParsableCommand {
         ]
         if !made.exclude.isEmpty { lines.append("It leaves out the bytes of \(made.exclude.joined(separator: ", ")).") }
         if let warning = made.incompleteWarning { lines.append(warning + " Push that again, or delete it.") }
+        if let warning = made.orphanWarning { lines.append(warning) }
         return lines
     }
 }

@@ -28,7 +28,7 @@ public struct SnapshotSummary: Sendable, Hashable {
     /// Bytes of the file.
     public var fileBytes: UInt64
     /// After a save or a restore: the versions, `NAME@VERSION`, that lack chunks. Nobody can pull them from a restored
-    /// cluster until they are pushed again. A save also has `an orphan` for each such version of a failover.
+    /// cluster until they are pushed again. `an orphan` stands for a version that a failover has given up.
     public var lackingModels: [String] = []
 
     /// - Parameter present: how many chunks have their bytes in the file.

@@ -86,7 +86,8 @@ extension HoldfastNode {
         let result = try await Restoration(plan: RestorePlan(file.backup), reader: file.repository).restore(
             into: directory, options)
         (summary.lineage, summary.cluster, summary.members) = (result.clusterID, result.cluster, [id])
-        summary.lackingModels = result.excludedVersions
+        summary.lackingModels =
+            result.excludedVersions + (result.lacksOrphan == true ? [BackupContents.Version.orphanLabel] : [])
         return summary
     }
 }
@@ -136,7 +137,7 @@ private struct SnapshotFile {
             chunks: leftOut.reduce(names.count) { $0 + Int(clamping: $1.chunks) }, present: names.count,
             chunkBytes: backup.exclude.isEmpty ? bytes : nil)
         if backup.exclude.isEmpty {
-            summary.lackingModels = leftOut.filter { !$0.deleted || $0.name.isEmpty }.map(\.label)
+            summary.lackingModels = leftOut.filter { !$0.deleted || $0.isOrphan }.map(\.label)
         }
         return summary
     }
