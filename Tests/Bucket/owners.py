@@ -167,3 +167,17 @@ def a_leader_that_the_bucket_refuses_hands_over(world):
     home.liar.hook = lambda request: (
         (403, "InvalidAccessKeyId") if request.source == environment["HOLDFAST_SOURCE"] else None)
     expect(home.store(site, "m@1"), "nothing was stored")
+
+
+@test
+def a_take_over_ends_the_ownership_of_a_clone_that_has_not_written(world):
+    """Until one of the two changes something, both are owners."""
+    site, home, _ = owner_of(world, "m@1", settings=QUICK)
+    site("bucket", "take-over", says="was the owner already")
+    clone = wake(cloned(site, QUICK))
+    condition(site, "bucket-shared")
+    site("bucket", "take-over")
+    clone.publish("b@1")
+    condition(clone, "bucket-read-only")
+    home.store(site, "a@1")
+    same(status(site)["isOwn"], True, "the cluster that took over owns the bucket")

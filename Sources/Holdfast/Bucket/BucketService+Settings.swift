@@ -51,7 +51,11 @@ extension BucketService {
                     .permissionDenied,
                     "\(address) allows no deletions, so it would only grow. Allow them, and try again.")
             }
-            if standing == .owner { return (unclaimed, probe.findings + place.findings) }
+            // A clone that has changed nothing yet is an owner too. Only a new era ends that, and a new era costs space.
+            let isContested = standing == .owner && wish.takesOver ? try await isShared(bucket) : false
+            if standing == .owner, !isContested {
+                return (unclaimed, probe.findings + place.findings + (wish.takesOver ? [Self.wasOwner] : []))
+            }
             let claim = BucketClaim(era: max(place.era, old?.era ?? 0) + 1, random: random())
             try await mayLeaveKey(isKeyUnknown) { () throws(HoldfastError) in
                 try await bucket.put(claim)
@@ -81,6 +85,18 @@ extension BucketService {
             now = try await status()
         }
         return BucketSetup(url: location.url, hasSentKey: isKeyUnknown, findings: findings, status: now)
+    }
+
+    private static let wasOwner =
+        "This cluster was the owner already, and no other cluster holds the bucket. A clone that starts later can still "
+        + "become the owner."
+
+    /// Whether the bucket has a hold of another cluster.
+    private func isShared(_ bucket: ChunkBucket) async throws(HoldfastError) -> Bool {
+        let (opened, record) = (LeadersBucket(bucket: bucket, node: node), try record())
+        return try await node.answering { () throws(ReplicaCore.Refusal) in
+            try await keeper.hasOtherHolds(in: opened, record)
+        }
     }
 
     private static let unreadHolds =

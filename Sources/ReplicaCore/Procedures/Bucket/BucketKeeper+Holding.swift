@@ -135,6 +135,12 @@ extension BucketKeeper {
         return (holds, try await read(record) { try $0.ledger(in: $1) })
     }
 
+    /// Whether another cluster has a hold in the bucket, even one that has expired.
+    package func hasOtherHolds(in bucket: any OpenBucket, _ record: BucketRecord) async throws(Refusal) -> Bool {
+        let (holds, ledger) = try await holds(in: bucket, record)
+        return !holds.allSatisfy(ledger.renewal.isOwn)
+    }
+
     /// Writes a hold on all objects at the new address for each other cluster. A cluster replaces it when it moves.
     /// Returns the number of these holds.
     ///
