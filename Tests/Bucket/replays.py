@@ -133,6 +133,9 @@ def a_backup_and_its_restore_tell_of_an_orphan_that_they_lack(world):
     restore = ("backup", "restore", "--listen", "127.0.0.1:1", *place.options, "--data")
     expect("lacksOrphan" not in old.json("backup", "run"), "a whole backup lacks an orphan")
     expect("lacksOrphan" not in old.json(*restore, old.path("whole")), "a whole restore lacks an orphan")
+    without = names_only(old, "names")
+    old("backup", "restore", "--listen", "127.0.0.1:1", *without.options, "--data", old.path("moved"),
+        "--bucket", home.liar.url("new"), status="failure", says="an orphan")
     drop_cache(old, old.nodes[0])
     home.liar.change(dict.fromkeys(objects))
     place = new_repository(old, "second")

@@ -385,7 +385,7 @@ public struct RestoreResult: Codable, Sendable {
     public var unsavedVersions: [String] = []
     /// Versions of which the repository has lost parts.
     public var damagedVersions: [String] = []
-    /// True if the repository lacks weights of an orphan of a failover that nobody has left out, and else nil.
+    /// True if the repository lacks weights of an orphan of a failover, and else nil.
     public var lacksOrphan: Bool?
     /// The address of the saved cluster's bucket, which may have the versions that the backup lacks; nil without one.
     public var bucket: String?

@@ -115,7 +115,8 @@ struct Restoration: Sendable {
 
     /// A cluster has one bucket. So a new one cuts it off from the versions that only the old one has.
     private static func requireNoOtherBucket(_ result: RestoreResult) throws(HoldfastError) {
-        let lacking = result.excludedVersions + result.unsavedVersions + result.damagedVersions
+        var lacking = result.excludedVersions + result.unsavedVersions + result.damagedVersions
+        if result.lacksOrphan == true { lacking.append(BackupContents.Version.orphanLabel) }
         guard let old = result.bucket, !lacking.isEmpty else { return }
         throw HoldfastError(
             .preconditionFailed,
@@ -269,7 +270,7 @@ struct Restoration: Sendable {
             // Nobody can pull a deleted version anyway.
             func lacks(_ list: WritableKeyPath<RestoreResult, [String]>) {
                 if !version.deleted { result[keyPath: list].append(version.label) }
-                if version.isOrphan, list != \.excludedVersions { result.lacksOrphan = true }
+                if version.isOrphan { result.lacksOrphan = true }
             }
             guard let list = sources[version.upload]?.list else {
                 lacks(sources[version.upload] == nil ? \.unsavedVersions : \.excludedVersions)

@@ -91,7 +91,7 @@ struct BackupRestore: AsyncParsableCommand {
             }
             if result.lacksOrphan == true {
                 StandardError.line(
-                    "WARNING: The repository lacks the weights of an orphan, so no replay can bring it back.")
+                    "WARNING: The repository lacks the weights of an orphan of a failover.")
             }
             let remedy = result.bucket == nil ? ". Push them again" : ""
             SnapshotCommand.warn(result.excludedVersions, "These versions were left out of the backup" + remedy)

@@ -164,7 +164,8 @@ struct BackupVerify: AsyncParsableCommand {
         }
         if let reason = verdict.unrecorded { lines.append("The repository did not take the proof. \(reason)") }
         if verdict.hasFoundDamage {
-            lines.append("If the cluster still has those parts, the next backup repairs them: holdfast backup run")
+            lines.append(
+                "If the repository lacks parts that the cluster has, the next backup repairs them: holdfast backup run")
         }
         return lines
     }
