@@ -2,15 +2,15 @@
 
 from conditions import condition
 from doubles import fresh, wake
-from homes import QUICK, Home, runs_out
+from homes import BRIEF, QUICK, Home, runs_out
 from sites import follow
 from weights import await_standby
-from world import same, test
+from world import eventually, expect, same, test
 
 
-def parted(world):
+def parted(world, settings=QUICK):
     """A primary with a bucket and the version base@1, whose standby is down."""
-    old, new = world.site(settings=QUICK), world.site(settings=QUICK)
+    old, new = world.site(settings=settings), world.site(settings=QUICK)
     home = Home(old)
     follow(new, old)
     home.store(old, "base@1")
@@ -45,6 +45,24 @@ def an_import_skips_a_dropped_orphan(world):
     other = fresh(world)
     other("bucket", "import", home.url, "--key", home.key)
     same(list(other.versions()), ["base@1"], "the versions are")
+
+
+@test
+def a_purge_spares_an_orphan_unless_it_is_named(world):
+    """The site with the orphan is silent, and another cluster has taken its bucket over."""
+    old, new, home = parted(world, BRIEF)
+    objects = home.store(old, "undone@1")
+    fail_over(old, new)
+    eventually("the record said so", lambda: any(name.endswith("orphaned") for name in list(home.liar.objects)))
+    old.nodes[0].kill()
+    other = fresh(world, BRIEF)
+    other("bucket", "import", home.url, "--key", home.key)
+    other("bucket", "take-over")
+    eventually("the old site's hold had ended", lambda: sum("holds/" in name for name in list(home.liar.objects)) == 1)
+    other("bucket", "purge", "--yes", says="made it an orphan")
+    home.has_not_deleted(objects)
+    other("bucket", "purge", "undone@1", "--yes")
+    expect(not set(objects) & set(home.liar.objects), "the purge has left the orphan that it was told to remove")
 
 
 @test

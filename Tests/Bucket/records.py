@@ -158,7 +158,7 @@ def an_import_skips_what_a_rejoin_has_undone(world):
     site("site", "rejoin", "--timeout", 60)
     await_standby(other, site)
     stored(site)
-    eventually("the records said so", lambda: sum(name.endswith("deleted") for name in below(home, "versions/")) == 2)
+    eventually("the records said so", lambda: sum(name.endswith("orphaned") for name in below(home, "versions/")) == 2)
     found = fresh(world).json("bucket", "import", home.url, "--key", home.key)
     same((found["imported"], found["deleted"]), (["m@a", "m@b"], ["m@b", "undone@1"]), "imported and skipped are")
 

@@ -187,9 +187,13 @@ extension BucketService {
             let near = left.filter { meant.contains($0.name) }
             check.findings?.append(
                 "\(near.isEmpty ? "" : "WARNING: ")NOT erased: \(SiteService.list((near.isEmpty ? left : near).map(\.fullName).sorted())). "
-                    + "They were deleted without --now or by a former owner, or a rejoin has undone them. "
-                    + "Remove them with: holdfast bucket purge"
+                    + "They were deleted without --now or by a former owner. Remove them with: holdfast bucket purge"
             )
+        }
+        for name in swept.versions.values.filter({ $0.isOrphaned && !$0.isChosen }).map(\.stored.fullName).sorted() {
+            check.findings?.append(
+                "\(name) is NOT erased, because a failover has made it an orphan. If no site will replay it, remove it "
+                    + "with: holdfast bucket purge \(name)")
         }
         if try await mayHaveOldVersions(record) {
             // The grace period or an earlier check may have deleted them.

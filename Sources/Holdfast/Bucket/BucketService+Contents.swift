@@ -81,7 +81,9 @@ extension BucketPurge {
         let holds = sweep.holders.sorted().map(BucketHold.label)
         let versions = sweep.versions.values.map { version in
             let reason: String? =
-                if !version.isChosen {
+                if !version.isChosen, version.isOrphaned {
+                    "A failover has made it an orphan. If no site will replay it, purge it by its name."
+                } else if !version.isChosen {
                     version.stored.record.isDeleted
                         ? "The question did not list it. Purge again." : "Nobody has deleted it."
                 } else if version.obstacles.contains(.held) {

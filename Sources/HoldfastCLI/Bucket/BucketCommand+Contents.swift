@@ -84,7 +84,9 @@ extension BucketCommand {
             } else {
                 var lines =
                     found.imported.map { "Imported \($0)." }
-                    + found.deleted.map { "Skipped \($0): the bucket's owner has deleted it." }
+                    + found.deleted.map {
+                        "Skipped \($0): the bucket's owner has deleted it, or a failover has undone it."
+                    }
                 lines += found.passedOver.map { "Skipped \($0) of another history." }
                 lines += found.failed.map { "FAILED: \($0.name): \($0.reason)" }
                 lines += [

@@ -7,10 +7,14 @@ package struct RecordedVersion: Sendable, Hashable {
             case removing
             /// Freed by `delete --now`, or when the time for an undelete was over.
             case erased, freed
-            case deleted, listed
+            case deleted
+            /// A rejoin has undone it. Nobody has deleted it, and its site may still replay it.
+            case orphaned
+            case listed
 
             var isErased: Bool { self == .erased || self == .removing }
             var isFreed: Bool { isErased || self == .freed }
+            var isDeleted: Bool { isFreed || self == .deleted }
         }
 
         static let folder = "versions/"

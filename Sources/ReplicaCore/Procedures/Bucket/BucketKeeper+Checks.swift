@@ -247,7 +247,7 @@ extension BucketKeeper {
             // Its deletion may have begun meanwhile.
             guard recorded == nil || !lost.isEmpty, try await bucket.records(of: entry.key)[entry.key]?.last == entry
             else { continue }
-            damaged.append((recorded?.version.fullName ?? entry.name, entry.state != .listed))
+            damaged.append((recorded?.version.fullName ?? entry.name, entry.state.isDeleted))
         }
         return damaged
     }

@@ -161,8 +161,8 @@ extension BucketKeeper {
         }
     }
 
-    /// Records as deleted the versions that a rewind has undone, so that an import skips them. Returns the records that it
-    /// could not read.
+    /// Records which versions a rewind has undone, so that an import skips them. Returns the records that it could not
+    /// read.
     @discardableResult
     private func withdrawUndone(
         _ records: [UInt64: [RecordedVersion.Entry]], besides versions: [StoredVersion], _ record: BucketRecord,
@@ -177,7 +177,7 @@ extension BucketKeeper {
             guard let old, undone.contains(old.version.record.upload) else { continue }
             try await confirm(record, bucket)
             var new = entry
-            (new.sequence, new.state) = (entry.sequence + 1, .deleted)
+            (new.sequence, new.state) = (entry.sequence + 1, .orphaned)
             do throws(Refusal) {
                 _ = try await bucket.putRecord(old.encoded(), as: new)
             } catch {

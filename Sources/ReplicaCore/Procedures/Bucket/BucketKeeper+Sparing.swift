@@ -47,7 +47,7 @@ extension BucketKeeper {
                         && settings.isOver(settings.graceMilliseconds, since: recorded.clock, at: clock)
                 case .erased: isKept[key] == false && state.isErased
                 case .all:
-                    (state != .listed || recorded.version.isAmong(sweep.names))
+                    (state.isDeleted || recorded.version.isAmong(sweep.names))
                         && sweep.confirmed?.contains(recorded.version.fullName) != false
                 }
             new.append(

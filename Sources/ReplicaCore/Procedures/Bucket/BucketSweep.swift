@@ -33,8 +33,10 @@ package struct BucketSweep: Sendable {
         /// Why other objects of it stay.
         package var obstacles: Set<Obstacle> = []
 
-        /// Whether its record says that somebody has deleted it, or that a rejoin has undone it.
-        package var isDeleted: Bool { entries.last?.state != .listed }
+        /// Whether its record says that somebody has deleted it.
+        package var isDeleted: Bool { entries.last?.state.isDeleted == true }
+        /// Whether its record says that a rejoin has undone it.
+        package var isOrphaned: Bool { entries.last?.state == .orphaned }
     }
 
     package enum Obstacle: Sendable {
