@@ -1,10 +1,13 @@
 """A wrong guess about who owns the bucket loses no model, also after a grace period."""
 
+import shutil
+import signal
 import threading
 
 from conditions import condition, no_condition, seldom
-from doubles import (apart, attached, cloned, copied, fresh, holding, in_terminal, names_only, owner_of,
+from doubles import (apart, asleep, attached, cloned, copied, fresh, holding, in_terminal, names_only, owner_of,
                      reads_all_from_the_bucket, recovered, restored, source, wake)
+from histories import UNNEEDED
 from homes import BRIEF, QUICK, Home, status, stored
 from node import Node
 from ports import free_ports
@@ -181,3 +184,18 @@ def a_take_over_ends_the_ownership_of_a_clone_that_has_not_written(world):
     condition(clone, "bucket-read-only")
     home.store(site, "a@1")
     same(status(site)["isOwn"], True, "the cluster that took over owns the bucket")
+
+
+@test
+def a_take_over_at_a_new_clone_ends_the_ownership_of_its_original(world):
+    """The original has not renewed its hold since the image was made, so the clone knows that hold as its own."""
+    site, home, _ = owner_of(world, "m@1", settings=QUICK)
+    node = holding(site, home).nodes[0]
+    image = Node(node.number, *free_ports(), site.path("copy"))
+    node.process.send_signal(signal.SIGSTOP)
+    shutil.copytree(node.directory, image.directory, ignore=UNNEEDED)
+    (image.directory / "bucket-origin").unlink()
+    wake(asleep(world, image, site.token, site.state, QUICK))("bucket", "take-over")
+    node.process.send_signal(signal.SIGCONT)
+    site.publish("a@1")
+    condition(site, "bucket-read-only")

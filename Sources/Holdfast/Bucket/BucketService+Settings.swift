@@ -91,7 +91,7 @@ extension BucketService {
         "This cluster was the owner already, and no other cluster holds the bucket. A clone that starts later can still "
         + "become the owner."
 
-    /// Whether the bucket has a hold of another cluster.
+    /// Whether the bucket may have a hold of another cluster.
     private func isShared(_ bucket: ChunkBucket) async throws(HoldfastError) -> Bool {
         let (opened, record) = (LeadersBucket(bucket: bucket, node: node), try record())
         return try await node.answering { () throws(ReplicaCore.Refusal) in

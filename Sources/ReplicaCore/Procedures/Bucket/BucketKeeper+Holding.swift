@@ -135,10 +135,13 @@ extension BucketKeeper {
         return (holds, try await read(record) { try $0.ledger(in: $1) })
     }
 
-    /// Whether another cluster has a hold in the bucket, even one that has expired.
+    /// Whether the bucket has any hold but this leader's. That of an earlier leader may be the hold of a clone's original.
     package func hasOtherHolds(in bucket: any OpenBucket, _ record: BucketRecord) async throws(Refusal) -> Bool {
         let (holds, ledger) = try await holds(in: bucket, record)
-        return !holds.allSatisfy(ledger.renewal.isOwn)
+        return !holds.allSatisfy {
+            ledger.renewal.term == node.ledTerm && $0.id == ledger.renewal.id
+                && ledger.renewal.isOwn(id: $0.id, hold: $0.hold)
+        }
     }
 
     /// Writes a hold on all objects at the new address for each other cluster. A cluster replaces it when it moves.
