@@ -1,8 +1,10 @@
 """What a forced promotion leaves in the bucket of the old primary."""
 
+import re
+
 from conditions import condition
-from doubles import fresh, wake
-from homes import BRIEF, QUICK, Home, runs_out
+from doubles import attached, fresh, names_only, restored, wake
+from homes import BRIEF, QUICK, Home, runs_out, stored
 from sites import follow
 from weights import await_standby
 from world import eventually, expect, same, test
@@ -47,18 +49,90 @@ def an_import_skips_a_dropped_orphan(world):
     same(list(other.versions()), ["base@1"], "the versions are")
 
 
+def await_orphaned(home):
+    eventually("a record said so", lambda: any(name.endswith("orphaned") for name in list(home.liar.objects)))
+
+
+def take_over_alone(site, home):
+    site("bucket", "take-over")
+    eventually("the other holds had ended", lambda: sum("holds/" in name for name in list(home.liar.objects)) == 1)
+    return site
+
+
+def heir_of(world, home):
+    other = fresh(world)
+    other("bucket", "import", home.url, "--key", home.key)
+    return take_over_alone(other, home)
+
+
+@test
+def a_purge_spares_an_orphan_that_was_stored_after_the_rejoin(world):
+    """It was still waiting for the bucket at the failover."""
+    old, new, home = parted(world, BRIEF)
+    before = set(home.names)
+    home.liar.hook = lambda request: "denied" if request.method == "PUT" and "chunks/" in request.name else None
+    old.publish("undone@1")
+    fail_over(old, new)
+    home.liar.hook = None
+    await_orphaned(home)
+    old.nodes[0].kill()
+    objects = set(home.names) - before
+    heir_of(world, home)("bucket", "purge", "--yes", says="undone@1 stays")
+    home.has_not_deleted(objects)
+
+
+@test
+def a_restored_deletion_does_not_overwrite_the_record_of_an_orphan(world):
+    """The deletion was undone after the backup."""
+    old, new, home = parted(world, BRIEF)
+    objects = home.store(old, "undone@1")
+    old("model", "delete", "undone@1")
+    place = names_only(old)
+    old("model", "undelete", "undone@1")
+    old("bucket", "check")
+    fail_over(old, new)
+    await_orphaned(home)
+    old.nodes[0].kill()
+    second = attached(restored(world, place, old.state), home)
+    second("bucket", "take-over")
+    second("bucket", "check")
+    second.nodes[0].kill()
+    heir_of(world, home)("bucket", "purge", "--yes", says="undone@1 stays")
+    home.has_not_deleted(objects)
+
+
+@test
+def a_purge_does_not_choose_between_two_versions_with_one_name(world):
+    """Both sites have pushed m@2. A repeated command must not go on to the other one."""
+    old, new, home = parted(world, BRIEF)
+    place, state = names_only(old), old.state
+    orphan = home.store(old, "m@2")
+    fail_over(old, new)
+    await_orphaned(home)
+    before = set(home.names)
+    new.publish("m@2")
+    await_standby(new, old)
+    stored(old)
+    old("bucket", "check")
+    namesake = set(home.names) - before
+    old.nodes[0].kill()
+    other = take_over_alone(attached(restored(world, place, state), home), home)
+    content = re.search(r"which is an orphan, add --content (\w+)", other("bucket", "purge", "m@2", "--yes").text)[1]
+    home.has_not_deleted(orphan | namesake)
+    for _ in range(2):
+        other("bucket", "purge", "m@2", "--content", content, "--yes")
+    same((orphan & set(home.names), namesake - set(home.names)), (set(), set()), "left and lost are")
+
+
 @test
 def a_purge_spares_an_orphan_unless_it_is_named(world):
     """The site with the orphan is silent, and another cluster has taken its bucket over."""
     old, new, home = parted(world, BRIEF)
     objects = home.store(old, "undone@1")
     fail_over(old, new)
-    eventually("the record said so", lambda: any(name.endswith("orphaned") for name in list(home.liar.objects)))
+    await_orphaned(home)
     old.nodes[0].kill()
-    other = fresh(world, BRIEF)
-    other("bucket", "import", home.url, "--key", home.key)
-    other("bucket", "take-over")
-    eventually("the old site's hold had ended", lambda: sum("holds/" in name for name in list(home.liar.objects)) == 1)
+    other = heir_of(world, home)
     other("bucket", "purge", "--yes", says="made it an orphan")
     home.has_not_deleted(objects)
     other("bucket", "purge", "undone@1", "--yes")

@@ -192,8 +192,8 @@ extension BucketService {
         }
         for name in swept.versions.values.filter({ $0.isOrphaned && !$0.isChosen }).map(\.stored.fullName).sorted() {
             check.findings?.append(
-                "\(name) is NOT erased, because a failover has made it an orphan. If no site will replay it, remove it "
-                    + "with: holdfast bucket purge \(name)")
+                "A failover has left the orphan \(name), which is NOT erased. If no site will replay it, drop it. Then "
+                    + "type: holdfast bucket purge \(name)")
         }
         if try await mayHaveOldVersions(record) {
             // The grace period or an earlier check may have deleted them.

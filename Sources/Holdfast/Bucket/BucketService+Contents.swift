@@ -21,6 +21,12 @@ extension BucketService {
         }
         var asked = BucketSweep(.all)
         (asked.names, asked.confirmed, asked.isDry) = (wish.names, wish.confirmed, wish.isDryRun)
+        if let text = wish.content {
+            guard let id = UInt64(text, radix: 16), !wish.names.isEmpty else {
+                throw HoldfastError(.invalidArgument, "--content needs a version's name, and an ID of 16 hex digits.")
+            }
+            asked.contents = [id]
+        }
         let holds = try await status()?.holds?.map(\.id) ?? []
         for hold in wish.holds {
             guard holds.contains(hold.lowercased()), let id = UInt64(hold, radix: 16) else {
@@ -81,8 +87,11 @@ extension BucketPurge {
         let holds = sweep.holders.sorted().map(BucketHold.label)
         let versions = sweep.versions.values.map { version in
             let reason: String? =
-                if !version.isChosen, version.isOrphaned {
-                    "A failover has made it an orphan. If no site will replay it, purge it by its name."
+                if version.isAmbiguous {
+                    "Another version has its name too. To purge this one, which \(version.isOrphaned ? "is" : "is not") an "
+                        + "orphan, add --content \(BucketHold.label(version.stored.contentID))."
+                } else if !version.isChosen, version.isOrphaned {
+                    "A failover has made it an orphan. If no site will replay it, drop it and purge it by its name."
                 } else if !version.isChosen {
                     version.stored.record.isDeleted
                         ? "The question did not list it. Purge again." : "Nobody has deleted it."

@@ -17,6 +17,8 @@ extension BucketCommand {
 
         @Argument(help: ArgumentHelp("Also delete these, which only the bucket has.", valueName: "name[@version]"))
         var models: [String] = []
+        @Option(help: ArgumentHelp("Choose among versions that have one name.", valueName: "id"))
+        var content: String?
         @Option(help: ArgumentHelp("End the hold of a cluster that is gone for good.", valueName: "id"))
         var hold: [String] = []
         @Flag(help: "Only list what would go.")
@@ -29,6 +31,7 @@ extension BucketCommand {
         func run() async throws {
             var wish = BucketPurge.Wish()
             (wish.names, wish.holds, wish.isDryRun) = (try BucketCommand.names(models), hold, dryRun || !yes)
+            wish.content = content
             var purge = try await ask(wish)
             let isEmpty = purge.objects == 0 && hold.isEmpty && purge.versions.allSatisfy { $0.staysBecause != nil }
             if !dryRun, !yes, !isEmpty {

@@ -62,6 +62,9 @@ extension StoredVersion {
     /// `NAME@VERSION`.
     package var fullName: String { "\(name)@\(version)" }
 
+    /// Tells it from another version with its name.
+    package var contentID: UInt64 { record.root.word0 }
+
     /// Whether a list of `NAME` and `NAME@VERSION` has it.
     func isAmong(_ names: [String]) -> Bool { names.contains(name) || names.contains(fullName) }
 

@@ -21,14 +21,33 @@ package struct Orphan: Sendable, Hashable {
 
     /// The versions that it published or undeleted. It keeps their chunks.
     var versions: [ModelRecord] {
+        get throws(DecodeError) { try namedVersions.map(\.record) }
+    }
+
+    private var namedVersions: [StoredVersion] {
         get throws(DecodeError) {
-            var records: [ModelRecord] = []
-            for case .put(.system, let key, let value, _) in try entry.decoded().effects
-            where ModelName.decode(key) != nil {
-                records.append(try ModelRecord(decoding: value))
+            var found: [StoredVersion] = []
+            for case .put(.system, let key, let value, _) in try entry.decoded().effects {
+                guard let (name, version) = ModelName.decode(key) else { continue }
+                found.append(
+                    StoredVersion(
+                        name: name, version: version, record: try ModelRecord(decoding: value),
+                        publishedRevision: revision, modRevision: revision))
             }
-            return records.filter { !$0.isDeleted }
+            return found.filter { !$0.record.isDeleted }
         }
+    }
+
+    /// The undone version that an upload has brought; nil if no orphan has it. It may read all orphans.
+    static func version(broughtBy upload: UploadID, rows: borrowing some RowReader & ~Copyable) throws -> StoredVersion?
+    {
+        var page = try list(limit: 100, rows: rows)
+        while let last = page.last {
+            let versions = try page.flatMap { try $0.orphan.namedVersions }
+            if let found = versions.first(where: { $0.record.upload == upload }) { return found }
+            page = try list(after: last.rewind, revision: last.orphan.revision, limit: 100, rows: rows)
+        }
+        return nil
     }
 
     /// Up to `limit` orphans after one, in the order of their rewinds, and in each by revision;

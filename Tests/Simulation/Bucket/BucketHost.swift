@@ -33,7 +33,8 @@ struct BucketHost<Node: Services>: BucketServices, @unchecked Sendable {
             if isThorough { sweep = BucketSweep(.all) }
             do throws(Refusal) {
                 if bucket.dice.chance(perMille: 500) || isThorough {
-                    sweep.names = try await keeper.sweep(dry, record).versions.values.map(\.stored.fullName).sorted()
+                    let left = try await keeper.sweep(dry, record).versions.values.map(\.stored)
+                    (sweep.names, sweep.contents) = (left.map(\.fullName).sorted(), left.map(\.contentID).sorted())
                 }
                 let held = try await keeper.sweep(sweep, record).heldObjects
                 bucket.tally.held += Int(held)

@@ -6,6 +6,8 @@ public struct BucketPurge: Codable, Sendable, Hashable {
     public struct Wish: Codable, Sendable, Hashable {
         /// `NAME` or `NAME@VERSION`: versions that only the bucket has, and that go although nobody has deleted them.
         public var names: [String] = []
+        /// Chooses among versions that have one name. `Version.staysBecause` tells their IDs.
+        public var content: String?
         /// The IDs of silent holds whose clusters are gone for good.
         public var holds: [String] = []
         /// Deletes nothing.

@@ -31,7 +31,7 @@ extension BucketKeeper {
             outcome.failed.append((name, "This record is damaged, or its owner has just replaced it."))
         }
         if let history,
-            !all.contains(where: { $0.histories.contains(history) || $0.version.record.root.word0 == history })
+            !all.contains(where: { $0.histories.contains(history) || $0.version.contentID == history })
         {
             throw Refusal(.notFound, "The bucket has no history \(BucketHold.label(history)).")
         }
@@ -45,10 +45,10 @@ extension BucketKeeper {
             }
             var found = found.sorted { $0.version.record.time < $1.version.record.time }
             let isOfHistory = found.contains { each in each.histories.contains { $0 == history } }
-            let decided = found.filter { $0.version.record.root.word0 == history }.map(\.version.version)
+            let decided = found.filter { $0.version.contentID == history }.map(\.version.version)
             func loses(_ each: Found) -> Bool {
                 if isOfHistory { return !each.histories.contains { $0 == history } }
-                return decided.contains(each.version.version) && each.version.record.root.word0 != history
+                return decided.contains(each.version.version) && each.version.contentID != history
             }
             outcome.passedOver += found.filter(loses).map(\.version.fullName)
             found.removeAll(where: loses)
@@ -107,7 +107,7 @@ extension BucketKeeper {
     private func rivalry(in found: [Found]) -> String? {
         let groups = Dictionary(grouping: found.map(\.version), by: \.fullName).filter { $0.value.count > 1 }
         guard let (name, rivals) = groups.min(by: { $0.key < $1.key }) else { return nil }
-        let ids = rivals.map { BucketHold.label($0.record.root.word0) }.joined(separator: ", ")
+        let ids = rivals.map { BucketHold.label($0.contentID) }.joined(separator: ", ")
         return
             "Its histories differ. \(name) has these contents, the oldest first: \(ids). Name that version, and choose "
             + "one with --history ID."

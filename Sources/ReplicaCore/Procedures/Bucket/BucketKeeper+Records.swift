@@ -139,56 +139,6 @@ extension BucketKeeper {
         }.map(\.fullName)
     }
 
-    /// Call it before orphans are dropped. After that, nothing tells their versions from those of another cluster.
-    package func recordUndone(_ record: BucketRecord) async throws(Refusal) {
-        guard hasMarks, record.takesChunks, try await !undoneUploads(record).isEmpty else { return }
-        let bucket = try await host.open(record)
-        let records = try await bucket.records()
-        guard
-            let entry = try await withdrawUndone(records, besides: try await versions(record).all, record, bucket).first
-        else { return }
-        throw Refusal(
-            .unavailable,
-            "The bucket's object \(entry.name) cannot be read, and may be the record of an orphan. Try again. If it is "
-                + "lost for good, delete it.")
-    }
-
-    private func undoneUploads(_ record: BucketRecord) async throws(Refusal) -> Set<UploadID> {
-        try await read(record) { _, rows in
-            let state = try AppliedState(loading: rows)
-            return Set(try ModelReader.kept(at: state, rows: rows).map(\.record.upload))
-                .subtracting(try ModelReader.list(at: ReadPoint(state), rows: rows).map(\.record.upload))
-        }
-    }
-
-    /// Records which versions a rewind has undone, so that an import skips them. Returns the records that it could not
-    /// read.
-    @discardableResult
-    private func withdrawUndone(
-        _ records: [UInt64: [RecordedVersion.Entry]], besides versions: [StoredVersion], _ record: BucketRecord,
-        _ bucket: any OpenBucket
-    ) async throws(Refusal) -> [RecordedVersion.Entry] {
-        let (undone, known) = (try await undoneUploads(record), Set(versions.map(bucket.key(of:))))
-        let unknown = records.values.compactMap(\.last).filter { !known.contains($0.key) && $0.state == .listed }
-        var unread: [RecordedVersion.Entry] = []
-        for entry in unknown.sorted(by: { $0.key < $1.key }) where !undone.isEmpty {
-            let old = try await bucket.soundRecord(entry)
-            if old == nil { unread.append(entry) }
-            guard let old, undone.contains(old.version.record.upload) else { continue }
-            try await confirm(record, bucket)
-            var new = entry
-            (new.sequence, new.state) = (entry.sequence + 1, .orphaned)
-            do throws(Refusal) {
-                _ = try await bucket.putRecord(old.encoded(), as: new)
-            } catch {
-                // A damaged record would hide the older one from the next attempt.
-                if error == .writeLost { try await bucket.delete([new.name]) }
-                throw error
-            }
-        }
-        return unread
-    }
-
     /// What a former owner has freed stays that owner's, so only a purge or an erasure removes it.
     private func says(_ entry: RecordedVersion.Entry, _ state: RecordedVersion.Entry.State, _ record: BucketRecord)
         -> Bool
@@ -214,14 +164,8 @@ extension BucketKeeper {
             guard let version = try ModelReader.version(known.name, known.version, at: revision, rows: rows),
                 version.record.root == known.record.root
             else { return nil }
-            var new = RecordedVersion(
-                version: version,
-                signed: try ModelReader.endorsement(known.name, known.version, at: revision, rows: rows),
-                histories: [now.claim], clock: try now.ledger(in: rows).clock, rows: [])
-            for chunk in try ModelReader.chunks(of: version.record, rows: rows) {
-                let none = BucketRow(BucketObject(chunk: chunk, generation: 0, random: 0), rawBytes: 0, storedBytes: 0)
-                new.rows.append(try now.row(of: chunk, in: rows) ?? none)
-            }
+            let signed = try ModelReader.endorsement(known.name, known.version, at: revision, rows: rows)
+            let new = try RecordedVersion(version, signed: signed, of: now, in: rows)
             return (new, try version.recordedState(in: rows))
         }
         guard case (var new, let state)? = found else { return }
@@ -251,7 +195,7 @@ extension BucketKeeper {
                 throw .unreadable(last)
             }
             if let last = entries.last,
-                state != .listed && last.state == .listed || state == .erased && !last.state.isErased,
+                state.isDeleted && !last.state.isDeleted || state == .erased && !last.state.isErased,
                 try await isOutdated(deletionOf: new.version, as: state, beside: old, era: last.era, record)
             {
                 guard old != nil else { throw .unreadable(last) }
@@ -305,6 +249,22 @@ extension BucketKeeper {
     /// The version that an upload has brought; nil if it is open, aborted or undone.
     func version(of id: UploadID, number: UInt64, _ record: BucketRecord) async throws(Refusal) -> StoredVersion? {
         try await read(record) { _, rows in try ModelReader.version(broughtBy: id, number: number, rows: rows) }
+    }
+}
+
+extension RecordedVersion {
+    /// The first record of a version, as the rows have it.
+    init(
+        _ version: StoredVersion, signed: Endorsement, of record: BucketRecord,
+        in rows: borrowing some RowReader & ~Copyable
+    ) throws {
+        self.init(
+            version: version, signed: signed, histories: [record.claim], clock: try record.ledger(in: rows).clock,
+            rows: [])
+        for chunk in try ModelReader.chunks(of: version.record, rows: rows) {
+            let none = BucketRow(BucketObject(chunk: chunk, generation: 0, random: 0), rawBytes: 0, storedBytes: 0)
+            self.rows.append(try record.row(of: chunk, in: rows) ?? none)
+        }
     }
 }
 

@@ -47,7 +47,7 @@ extension BucketKeeper {
                         && settings.isOver(settings.graceMilliseconds, since: recorded.clock, at: clock)
                 case .erased: isKept[key] == false && state.isErased
                 case .all:
-                    (state.isDeleted || recorded.version.isAmong(sweep.names))
+                    (state.isDeleted || sweep.isNamed(recorded.version))
                         && sweep.confirmed?.contains(recorded.version.fullName) != false
                 }
             new.append(
@@ -59,6 +59,15 @@ extension BucketKeeper {
                     Set(recorded.rows.map { bucket.tag(of: $0.object.chunk) }),
                     settings.isOver(settings.graceMillisecondsMax, since: recorded.clock, at: clock)
                 ))
+        }
+        // After a failover or a restore, two histories may have given one name to different files.
+        let all = sweep.versions.merging(new.map { ($0.key, $0.version) }) { $1 }.values
+        let namesakes = Dictionary(grouping: all.filter { !$0.isDeleted }, by: \.stored.fullName)
+        for (place, version) in new.map(\.version).enumerated()
+        where sweep.reach == .all && sweep.contents.isEmpty && version.isChosen && !version.isDeleted
+            && namesakes[version.stored.fullName, default: []].count > 1
+        {
+            (new[place].version.isChosen, new[place].version.isAmbiguous) = (false, true)
         }
         let asked = new.indices.filter { new[$0].version.isChosen && !(sweep.reach == .due && new[$0].isPastLimit) }
         let promises = asked.isEmpty ? [] : await host.backups(lacking: asked.map { new[$0].version.stored })

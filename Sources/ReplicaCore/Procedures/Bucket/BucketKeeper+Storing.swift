@@ -101,6 +101,8 @@ extension BucketKeeper {
         if hasMarks, let bucket, let version = try await version(of: upload.id, number: upload.number, record) {
             // `keepRecording` reports such a record, which must not keep other versions from being stored.
             _ = try await unlessUnreadable { () throws(Refusal) in try await writeRecord(of: version, record, bucket) }
+        } else if hasMarks, let bucket {
+            try await recordOrphan(of: upload.id, record, bucket)
         }
         try await propose(.whole(upload.id, number: upload.number, losses: losses), record)
     }

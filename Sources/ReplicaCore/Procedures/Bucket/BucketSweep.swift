@@ -23,6 +23,8 @@ package struct BucketSweep: Sendable {
         package let isPartial: Bool
         /// Whether the sweep is meant to remove it.
         package var isChosen: Bool
+        /// Whether it stays because another version that nobody has deleted has its name too.
+        package var isAmbiguous = false
         /// The backups that list it, and lack its bytes.
         package var backups: [String] = []
         package var bytes: UInt64 = 0
@@ -60,6 +62,8 @@ package struct BucketSweep: Sendable {
     /// Versions that go although nobody has deleted them, and holds that do not count.
     package var names: [String] = []
     package var endedHolds: [UInt64] = []
+    /// Limits `names` to the versions with these `contentID`s. Without it, a name that two versions have means neither.
+    package var contents: [UInt64] = []
     /// The only versions that may go, if somebody has confirmed a list.
     package var confirmed: [String]?
     package var isDry = false
@@ -109,5 +113,12 @@ package struct BucketSweep: Sendable {
         self.bytes += bytes
         if let key = chosen[tag]?.first { versions[key]?.bytes += bytes }
         for key in chosen[tag] ?? [] { versions[key]?.losesObjects = true }
+    }
+}
+
+extension BucketSweep {
+    /// Whether the operator has named this version.
+    func isNamed(_ version: StoredVersion) -> Bool {
+        version.isAmong(names) && (contents.isEmpty || contents.contains(version.contentID))
     }
 }
