@@ -54,7 +54,7 @@ extension BucketService {
             // A clone that has changed nothing yet is an owner too. Only a new era ends that, and a new era costs space.
             let isContested = standing == .owner && wish.takesOver ? try await isShared(bucket) : false
             if standing == .owner, !isContested {
-                return (unclaimed, probe.findings + place.findings + (wish.takesOver ? [Self.wasOwner] : []))
+                return (unclaimed, probe.findings + place.findings)
             }
             let claim = BucketClaim(era: max(place.era, old?.era ?? 0) + 1, random: random())
             try await mayLeaveKey(isKeyUnknown) { () throws(HoldfastError) in
@@ -84,12 +84,10 @@ extension BucketService {
                 hasMoved: old != nil && old?.url != location.url, isForced: wish.isForced == true)
             now = try await status()
         }
-        return BucketSetup(url: location.url, hasSentKey: isKeyUnknown, findings: findings, status: now)
+        var setup = BucketSetup(url: location.url, hasSentKey: isKeyUnknown, findings: findings, status: now)
+        if wish.takesOver, case .set(_, _, nil) = command { setup.wasOwner = true }
+        return setup
     }
-
-    private static let wasOwner =
-        "This cluster was the owner already, and no other cluster holds the bucket. A clone that starts later can still "
-        + "become the owner."
 
     /// Whether the bucket may have a hold of another cluster.
     private func isShared(_ bucket: ChunkBucket) async throws(HoldfastError) -> Bool {

@@ -243,7 +243,13 @@ struct BucketCommand: AsyncParsableCommand {
                 try await store.takeOverBucket(location)
             }
             if global.json { return StandardOutput.json(["url": setup.url]) }
-            Report.print(["This cluster owns \(setup.url) now.", Self.change] + setup.findings.map { "- " + $0 })
+            let lines =
+                setup.wasOwner == true
+                ? [
+                    "This cluster was the owner already, so nothing has changed. A silent clone can still become the owner."
+                ]
+                : ["This cluster owns \(setup.url) now.", Self.change]
+            Report.print(lines + setup.findings.map { "- " + $0 })
         }
     }
 

@@ -90,6 +90,8 @@ public struct BucketSetup: Codable, Sendable, Hashable {
     public var findings: [String]
     /// The status just afterwards; nil from a leader of release 0.2.0.
     public var status: BucketStatus?
+    /// True if a take-over has changed nothing, because no other cluster holds the bucket; else nil.
+    public var wasOwner: Bool?
 }
 
 /// What `Store.checkBucket` has found.
