@@ -219,3 +219,20 @@ def a_restored_deletion_does_not_undo_the_restore_of_a_version_that_was_waiting(
     first.publish("m@1")
     home.outlast_grace(restored_twice(world, first, home))
     same(fresh(world).json("bucket", "import", home.url, "--key", home.key)["imported"], ["m@1"], "it has imported")
+
+
+@test
+def a_purge_of_a_name_spares_a_former_owners_version_with_that_name(world):
+    """The new owner has used the name again. It lists its own version, and then erases it."""
+    former, home, objects = owner_of(world, "m@1")
+    former.nodes[0].kill()
+    site = fresh(world)
+    site("bucket", "set", home.url, "--key", home.key)
+    site("bucket", "take-over")
+    home.store(site, "m@1")
+    eventually("the other hold had ended", lambda: sum("holds/" in name for name in list(home.liar.objects)) == 1)
+    site("bucket", "purge", "m@1", "--yes", says="add --content")
+    site.delete("m@1")
+    site("bucket", "purge", "m@1", "--yes", says="add --content")
+    site("bucket", "purge", "m@1", "--content", "0" * 16, "--yes", status=3, says="No such version")
+    home.has_not_deleted(objects)

@@ -4,7 +4,7 @@ import re
 
 from conditions import condition
 from doubles import attached, fresh, names_only, restored, wake
-from homes import BRIEF, QUICK, Home, runs_out, stored
+from homes import BRIEF, QUICK, Home, stored
 from sites import follow
 from weights import await_standby
 from world import eventually, expect, same, test
@@ -18,8 +18,12 @@ def parted(world, settings=QUICK):
     home.store(old, "base@1")
     await_standby(old, new)
     new.token = old.token
+    eventually("the standby knew the token", lambda: new("cluster", "status", "--timeout", 2, status=None).status == 0)
     new.nodes[0].kill()
     return old, new, home
+
+
+def records(home): return {name for name in list(home.liar.objects) if "versions/" in name}
 
 
 def fail_over(old, new):
@@ -31,16 +35,14 @@ def fail_over(old, new):
 
 @test
 def an_import_skips_a_dropped_orphan(world):
-    """The drop fails while the bucket takes no record, and while the record is damaged."""
+    """The drop fails while the bucket takes no record. It replaces a damaged one."""
     old, new, home = parted(world)
+    before = records(home)
     home.store(old, "undone@1")
     home.liar.hook = lambda request: "denied" if request.method == "PUT" and "versions/" in request.name else None
     fail_over(old, new)
     old("site", "orphans", "drop", "--through", 10**15, status="failure", says="denies access")
-    records = {name: data for name, data in list(home.liar.objects.items()) if "versions/" in name}
-    home.liar.change(dict.fromkeys(records, b"damaged"))
-    runs_out(old, "site", "orphans", "drop", "--through", 10**15, status="failure", says="record of an orphan")
-    home.liar.change(records)
+    home.liar.change(dict.fromkeys(records(home) - before, b"damaged"))
     home.liar.hook = None
     old("site", "orphans", "drop", "--through", 10**15)
     old.nodes[0].kill()
@@ -102,6 +104,37 @@ def a_restored_deletion_does_not_overwrite_the_record_of_an_orphan(world):
 
 
 @test
+def a_purge_spares_a_version_whose_undelete_is_an_orphan(world):
+    """The bucket took no record of the undelete."""
+    old, new, home = parted(world, BRIEF)
+    objects = home.names
+    old("model", "delete", "base@1")
+    await_standby(old, wake(new))
+    old("bucket", "check")
+    new.nodes[0].kill()
+    home.liar.hook = lambda request: "denied" if request.method == "PUT" and "versions/" in request.name else None
+    old("model", "undelete", "base@1")
+    fail_over(old, new)
+    home.liar.hook = None
+    await_orphaned(home)
+    old.nodes[0].kill()
+    heir_of(world, home)("bucket", "purge", "--yes", says="base@1 stays")
+    home.has_not_deleted(objects)
+
+
+@test
+def a_check_writes_the_lost_record_of_an_orphan_again(world):
+    """Without it, another owner would purge the orphan."""
+    old, new, home = parted(world)
+    home.store(old, "undone@1")
+    fail_over(old, new)
+    await_orphaned(home)
+    home.liar.change(dict.fromkeys(records(home)))
+    old("bucket", "check", "--all")
+    await_orphaned(home)
+
+
+@test
 def a_purge_does_not_choose_between_two_versions_with_one_name(world):
     """Both sites have pushed m@2. A repeated command must not go on to the other one."""
     old, new, home = parted(world, BRIEF)
@@ -119,8 +152,8 @@ def a_purge_does_not_choose_between_two_versions_with_one_name(world):
     other = take_over_alone(attached(restored(world, place, state), home), home)
     content = re.search(r"which is an orphan, add --content (\w+)", other("bucket", "purge", "m@2", "--yes").text)[1]
     home.has_not_deleted(orphan | namesake)
-    for _ in range(2):
-        other("bucket", "purge", "m@2", "--content", content, "--yes")
+    for status in (0, 3):
+        other("bucket", "purge", "m@2", "--content", content, "--yes", status=status)
     same((orphan & set(home.names), namesake - set(home.names)), (set(), set()), "left and lost are")
 
 

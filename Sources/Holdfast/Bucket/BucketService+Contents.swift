@@ -22,8 +22,8 @@ extension BucketService {
         var asked = BucketSweep(.all)
         (asked.names, asked.confirmed, asked.isDry) = (wish.names, wish.confirmed, wish.isDryRun)
         if let text = wish.content {
-            guard let id = UInt64(text, radix: 16), !wish.names.isEmpty else {
-                throw HoldfastError(.invalidArgument, "--content needs a version's name, and an ID of 16 hex digits.")
+            guard text.count == 16, let id = UInt64(text, radix: 16), wish.names.count == 1 else {
+                throw HoldfastError(.invalidArgument, "--content needs one name, and an ID of 16 hex digits.")
             }
             asked.contents = [id]
         }

@@ -38,16 +38,14 @@ package struct Orphan: Sendable, Hashable {
         }
     }
 
-    /// The undone version that an upload has brought; nil if no orphan has it. It may read all orphans.
-    static func version(broughtBy upload: UploadID, rows: borrowing some RowReader & ~Copyable) throws -> StoredVersion?
-    {
-        var page = try list(limit: 100, rows: rows)
+    /// The `versions` of all orphans, with their names.
+    static func allVersions(in rows: borrowing some RowReader & ~Copyable) throws -> [StoredVersion] {
+        var (found, page) = ([StoredVersion](), try list(limit: 100, rows: rows))
         while let last = page.last {
-            let versions = try page.flatMap { try $0.orphan.namedVersions }
-            if let found = versions.first(where: { $0.record.upload == upload }) { return found }
+            found += try page.flatMap { try $0.orphan.namedVersions }
             page = try list(after: last.rewind, revision: last.orphan.revision, limit: 100, rows: rows)
         }
-        return nil
+        return found
     }
 
     /// Up to `limit` orphans after one, in the order of their rewinds, and in each by revision;

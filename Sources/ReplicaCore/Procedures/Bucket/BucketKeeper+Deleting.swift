@@ -73,6 +73,10 @@ extension BucketKeeper {
                 "The bucket has nothing of \(name) to purge. If this cluster lists it, type first: holdfast model delete "
                     + "\(name) --now")
         }
+        if !sweep.contents.isEmpty, !sweep.versions.values.contains(where: { sweep.isNamed($0.stored) }) {
+            throw Refusal(
+                .notFound, "No such version with this content can be purged. Leave out --content to see the IDs.")
+        }
         var (found, parts) = ([Candidate](), [BucketPart?]())
         let marked = try await read(record) { try $0.ledger(in: $1).markedObjects }
         let others = UInt64(sweep.chosen.count + sweep.spared.count)

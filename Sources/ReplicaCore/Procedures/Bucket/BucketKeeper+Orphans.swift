@@ -1,68 +1,57 @@
-// The records of versions that a rejoin has undone.
+// The records of versions that a rejoin has undone. An import skips those, and a purge spares them.
 extension BucketKeeper {
-    /// Gives a record to an orphan that was stored only after the rejoin. Without one, another owner would purge it.
-    func recordOrphan(of upload: UploadID, _ record: BucketRecord, _ bucket: any OpenBucket) async throws(Refusal) {
-        let found = try await read(record) { now, rows in
-            guard let version = try Orphan.version(broughtBy: upload, rows: rows) else { return RecordedVersion?.none }
-            return try RecordedVersion(version, signed: Endorsement(), of: now, in: rows)
-        }
-        guard let found, case let key = bucket.key(of: found.version), try await bucket.records(of: key)[key] == nil
-        else { return }
-        try await putOrphaned(
-            found, as: .init(key: key, era: record.era, sequence: 1, state: .orphaned), record, bucket)
-    }
-
     /// Call it before orphans are dropped. After that, nothing tells their versions from those of another cluster.
     package func recordUndone(_ record: BucketRecord) async throws(Refusal) {
-        guard hasMarks, record.takesChunks, try await !undoneUploads(record).isEmpty else { return }
+        guard hasMarks, record.takesChunks else { return }
+        let orphans = try await orphanedVersions(record)
+        guard !orphans.isEmpty else { return }
         let bucket = try await host.open(record)
-        let records = try await bucket.records()
-        guard
-            let entry = try await withdrawUndone(records, besides: try await versions(record).all, record, bucket).first
-        else { return }
-        throw Refusal(
-            .unavailable,
-            "The bucket's object \(entry.name) cannot be read, and may be the record of an orphan. Try again. If it is "
-                + "lost for good, delete it.")
+        for version in orphans { try await recordOrphan(version, record, bucket) }
     }
 
-    private func undoneUploads(_ record: BucketRecord) async throws(Refusal) -> Set<UploadID> {
+    /// The versions that orphans keep, unless the rows list them again or somebody has erased them since.
+    func orphanedVersions(_ record: BucketRecord) async throws(Refusal) -> [StoredVersion] {
         try await read(record) { _, rows in
-            let state = try AppliedState(loading: rows)
-            return Set(try ModelReader.kept(at: state, rows: rows).map(\.record.upload))
-                .subtracting(try ModelReader.list(at: ReadPoint(state), rows: rows).map(\.record.upload))
+            let revision = try AppliedState(loading: rows).revision
+            return try Orphan.allVersions(in: rows).compactMap { orphan in
+                guard let known = try ModelReader.version(orphan.name, orphan.version, at: revision, rows: rows),
+                    known.record.root == orphan.record.root
+                else { return orphan }
+                guard known.record.isDeleted, try known.recordedState(in: rows) != .erased else { return nil }
+                // With the same upload, the rejoin has undone an undelete.
+                return known.record.upload == orphan.record.upload ? known : orphan
+            }
         }
     }
 
-    /// Records which versions a rewind has undone, so that an import skips them. Returns the records that it could not
-    /// read.
-    @discardableResult
-    func withdrawUndone(
-        _ records: [UInt64: [RecordedVersion.Entry]], besides versions: [StoredVersion], _ record: BucketRecord,
-        _ bucket: any OpenBucket
-    ) async throws(Refusal) -> [RecordedVersion.Entry] {
-        let (undone, known) = (try await undoneUploads(record), Set(versions.map(bucket.key(of:))))
-        let unknown = records.values.compactMap(\.last).filter { !known.contains($0.key) && $0.state == .listed }
-        var unread: [RecordedVersion.Entry] = []
-        for entry in unknown.sorted(by: { $0.key < $1.key }) where !undone.isEmpty {
-            let old = try await bucket.soundRecord(entry)
-            if old == nil { unread.append(entry) }
-            guard let old, undone.contains(old.version.record.upload) else { continue }
-            var new = entry
-            (new.sequence, new.state) = (entry.sequence + 1, .orphaned)
-            try await putOrphaned(old, as: new, record, bucket)
-        }
-        return unread
-    }
-
-    private func putOrphaned(
-        _ version: RecordedVersion, as entry: RecordedVersion.Entry, _ record: BucketRecord, _ bucket: any OpenBucket
+    /// Gives one of `orphanedVersions` a sound record that says so.
+    ///
+    /// - Parameter isStored: the bucket has all its chunks, though the rows do not say so yet.
+    func recordOrphan(
+        _ version: StoredVersion, isStored: Bool = false, _ record: BucketRecord, _ bucket: any OpenBucket
     ) async throws(Refusal) {
+        let key = bucket.key(of: version)
+        let last = try await bucket.records(of: key)[key]?.last
+        var found: RecordedVersion?
+        if let last {
+            guard !last.state.isErased else { return }
+            found = try await bucket.soundRecord(last)
+            // Another cluster's undelete may be behind a record that lists a deleted version.
+            if found != nil, last.state == .orphaned || last.state == .listed && version.record.isDeleted { return }
+        } else if !isStored {
+            let (id, number) = (version.record.upload, version.record.uploadNumber)
+            guard try await read(record, { try $0.hasWhole(id, number: number, in: $1) }) else { return }
+        }
+        let content = try await read(record) { [found] in
+            try found ?? RecordedVersion(version, signed: Endorsement(), of: $0, in: $1)
+        }
+        let entry = RecordedVersion.Entry(
+            key: key, era: max(record.era, last?.era ?? 0), sequence: (last?.sequence ?? 0) + 1, state: .orphaned)
         try await confirm(record, bucket)
         do throws(Refusal) {
-            _ = try await bucket.putRecord(version.encoded(), as: entry)
+            _ = try await bucket.putRecord(content.encoded(), as: entry)
         } catch {
-            // The next attempt would take a damaged record for a sound one.
+            // A damaged record would hide the older one from the next attempt.
             if error == .writeLost { try await bucket.delete([entry.name]) }
             throw error
         }

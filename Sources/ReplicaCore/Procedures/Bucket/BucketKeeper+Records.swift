@@ -69,7 +69,9 @@ extension BucketKeeper {
         }
         if let failure { throw failure }
         let unsound = Set(failed)
-        for version in versions {
+        let orphans = try await orphanedVersions(record)
+        let orphaned = Set(orphans.map(bucket.key(of:)))
+        for version in versions where !orphaned.contains(bucket.key(of: version)) {
             let (entries, isKept) = (records[bucket.key(of: version)] ?? [], version.isKept(at: point))
             var (isDamaged, isStale) = (false, false)
             if let newest = entries.last {
@@ -100,7 +102,9 @@ extension BucketKeeper {
             if isDamaged, fault == nil { repaired.append(version.fullName) }
             unreadable = unreadable ?? fault
         }
-        try await withdrawUndone(records, besides: versions, record, bucket)
+        for orphan in orphans where verifies || records[bucket.key(of: orphan)]?.last?.state != .orphaned {
+            try await recordOrphan(orphan, record, bucket)
+        }
         if let unreadable { throw unreadable }
         return repaired
     }

@@ -61,11 +61,11 @@ extension BucketKeeper {
                 ))
         }
         // After a failover or a restore, two histories may have given one name to different files.
-        let all = sweep.versions.merging(new.map { ($0.key, $0.version) }) { $1 }.values
-        let namesakes = Dictionary(grouping: all.filter { !$0.isDeleted }, by: \.stored.fullName)
+        let all = versions + sweep.versions.values.map(\.stored) + new.map(\.version.stored)
+        let contents = Dictionary(grouping: all, by: \.fullName).mapValues { Set($0.map(\.contentID)) }
         for (place, version) in new.map(\.version).enumerated()
         where sweep.reach == .all && sweep.contents.isEmpty && version.isChosen && !version.isDeleted
-            && namesakes[version.stored.fullName, default: []].count > 1
+            && contents[version.stored.fullName] != [version.stored.contentID]
         {
             (new[place].version.isChosen, new[place].version.isAmbiguous) = (false, true)
         }

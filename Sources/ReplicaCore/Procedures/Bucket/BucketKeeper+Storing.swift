@@ -102,7 +102,9 @@ extension BucketKeeper {
             // `keepRecording` reports such a record, which must not keep other versions from being stored.
             _ = try await unlessUnreadable { () throws(Refusal) in try await writeRecord(of: version, record, bucket) }
         } else if hasMarks, let bucket {
-            try await recordOrphan(of: upload.id, record, bucket)
+            for orphan in try await orphanedVersions(record) where orphan.record.upload == upload.id {
+                try await recordOrphan(orphan, isStored: true, record, bucket)
+            }
         }
         try await propose(.whole(upload.id, number: upload.number, losses: losses), record)
     }

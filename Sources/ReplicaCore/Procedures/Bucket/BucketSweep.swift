@@ -23,7 +23,7 @@ package struct BucketSweep: Sendable {
         package let isPartial: Bool
         /// Whether the sweep is meant to remove it.
         package var isChosen: Bool
-        /// Whether it stays because another version that nobody has deleted has its name too.
+        /// Whether it stays because another version has its name too, in the bucket or in the rows.
         package var isAmbiguous = false
         /// The backups that list it, and lack its bytes.
         package var backups: [String] = []
@@ -62,7 +62,7 @@ package struct BucketSweep: Sendable {
     /// Versions that go although nobody has deleted them, and holds that do not count.
     package var names: [String] = []
     package var endedHolds: [UInt64] = []
-    /// Limits `names` to the versions with these `contentID`s. Without it, a name that two versions have means neither.
+    /// Limits `names` to the versions with these `contentID`s. Without it, a shared name means only deleted versions.
     package var contents: [UInt64] = []
     /// The only versions that may go, if somebody has confirmed a list.
     package var confirmed: [String]?
