@@ -104,9 +104,9 @@ def a_restored_deletion_does_not_overwrite_the_record_of_an_orphan(world):
 
 
 @test
-def a_purge_spares_a_version_whose_undelete_is_an_orphan(world):
-    """The bucket took no record of the undelete."""
-    old, new, home = parted(world, BRIEF)
+def a_running_site_holds_a_version_whose_undelete_is_an_orphan(world):
+    """The record says that it is deleted, because the bucket took no record of the undelete."""
+    old, new, home = parted(world)
     objects = home.names
     old("model", "delete", "base@1")
     await_standby(old, wake(new))
@@ -116,10 +116,31 @@ def a_purge_spares_a_version_whose_undelete_is_an_orphan(world):
     old("model", "undelete", "base@1")
     fail_over(old, new)
     home.liar.hook = None
-    await_orphaned(home)
-    old.nodes[0].kill()
-    heir_of(world, home)("bucket", "purge", "--yes", says="base@1 stays")
+    new("model", "delete", "base@1", "--now")
+    await_standby(new, old)
+    other = fresh(world)
+    other("bucket", "set", home.url, "--key", home.key)
+    other("bucket", "take-over")
+    other("bucket", "purge", "--yes", says="Another cluster holds")
     home.has_not_deleted(objects)
+
+
+@test
+def an_undropped_orphan_keeps_its_record_and_leaves_that_of_an_import(world):
+    """A purge names it. Then another cluster imports it, and the old site takes the bucket back."""
+    old, new, home = parted(world)
+    home.store(old, "undone@1")
+    fail_over(old, new)
+    await_orphaned(home)
+    old("bucket", "purge", "undone@1", "--yes", says="drop it")
+    other = fresh(world)
+    other("bucket", "import", home.url, "undone@1", "--key", home.key)
+    other("bucket", "take-over")
+    other("bucket", "check")
+    old("bucket", "take-over")
+    old("bucket", "check")
+    same(fresh(world).json("bucket", "import", home.url, "--key", home.key)["imported"], ["base@1", "undone@1"],
+         "the import has brought")
 
 
 @test

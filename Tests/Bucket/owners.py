@@ -177,6 +177,7 @@ def a_take_over_ends_the_ownership_of_a_clone_that_has_not_written(world):
     """Until one of the two changes something, both are owners."""
     site, home, _ = owner_of(world, "m@1", settings=QUICK)
     site("bucket", "take-over", says="was the owner already")
+    same(site.json("bucket", "take-over")["wasOwner"], True, "wasOwner is")
     clone = wake(cloned(site, QUICK))
     condition(site, "bucket-shared")
     site("bucket", "take-over")

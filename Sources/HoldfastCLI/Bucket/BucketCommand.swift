@@ -225,6 +225,11 @@ struct BucketCommand: AsyncParsableCommand {
         @OptionGroup(title: "Global options")
         var global: GlobalOptions
 
+        private struct Document: Encodable {
+            var url: String
+            var wasOwner: Bool?
+        }
+
         private static let change =
             "It stores its new models there. The former owner only reads, and keeps its new models on its disks. "
             + "Nothing is deleted."
@@ -242,7 +247,9 @@ struct BucketCommand: AsyncParsableCommand {
             let setup = try await global.withStore(showing: "bucket take-over") { store, _ in
                 try await store.takeOverBucket(location)
             }
-            if global.json { return StandardOutput.json(["url": setup.url]) }
+            if global.json {
+                return StandardOutput.json(Document(url: setup.url, wasOwner: setup.wasOwner))
+            }
             let lines =
                 setup.wasOwner == true
                 ? [

@@ -9,17 +9,12 @@ extension BucketKeeper {
         for version in orphans { try await recordOrphan(version, record, bucket) }
     }
 
-    /// The versions that orphans keep, unless the rows list them again or somebody has erased them since.
+    /// The versions that only orphans have. The record of every other version says what the rows say.
     func orphanedVersions(_ record: BucketRecord) async throws(Refusal) -> [StoredVersion] {
         try await read(record) { _, rows in
             let revision = try AppliedState(loading: rows).revision
-            return try Orphan.allVersions(in: rows).compactMap { orphan in
-                guard let known = try ModelReader.version(orphan.name, orphan.version, at: revision, rows: rows),
-                    known.record.root == orphan.record.root
-                else { return orphan }
-                guard known.record.isDeleted, try known.recordedState(in: rows) != .erased else { return nil }
-                // With the same upload, the rejoin has undone an undelete.
-                return known.record.upload == orphan.record.upload ? known : orphan
+            return try Orphan.allVersions(in: rows).filter {
+                try ModelReader.version($0.name, $0.version, at: revision, rows: rows)?.record.root != $0.record.root
             }
         }
     }
@@ -36,8 +31,8 @@ extension BucketKeeper {
         if let last {
             guard !last.state.isErased else { return }
             found = try await bucket.soundRecord(last)
-            // Another cluster's undelete may be behind a record that lists a deleted version.
-            if found != nil, last.state == .orphaned || last.state == .listed && version.record.isDeleted { return }
+            // With another upload, it is the record of a cluster that has imported or pushed the version itself.
+            if let found, last.state == .orphaned || found.version.record.upload != version.record.upload { return }
         } else if !isStored {
             let (id, number) = (version.record.upload, version.record.uploadNumber)
             guard try await read(record, { try $0.hasWhole(id, number: number, in: $1) }) else { return }

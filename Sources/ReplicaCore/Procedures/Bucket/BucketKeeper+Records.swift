@@ -69,9 +69,7 @@ extension BucketKeeper {
         }
         if let failure { throw failure }
         let unsound = Set(failed)
-        let orphans = try await orphanedVersions(record)
-        let orphaned = Set(orphans.map(bucket.key(of:)))
-        for version in versions where !orphaned.contains(bucket.key(of: version)) {
+        for version in versions {
             let (entries, isKept) = (records[bucket.key(of: version)] ?? [], version.isKept(at: point))
             var (isDamaged, isStale) = (false, false)
             if let newest = entries.last {
@@ -102,7 +100,8 @@ extension BucketKeeper {
             if isDamaged, fault == nil { repaired.append(version.fullName) }
             unreadable = unreadable ?? fault
         }
-        for orphan in orphans where verifies || records[bucket.key(of: orphan)]?.last?.state != .orphaned {
+        for orphan in try await orphanedVersions(record)
+        where verifies || records[bucket.key(of: orphan)]?.last?.state != .orphaned {
             try await recordOrphan(orphan, record, bucket)
         }
         if let unreadable { throw unreadable }

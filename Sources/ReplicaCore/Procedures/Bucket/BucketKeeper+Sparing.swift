@@ -29,6 +29,7 @@ extension BucketKeeper {
         let clock = try await read(record) { try $0.ledger(in: $1).clock }
         let known = Dictionary(versions.map { (bucket.key(of: $0), $0) }) { $0.isKept(at: point) ? $0 : $1 }
         let isKept = known.mapValues { $0.isKept(at: point) }
+        let undropped = sweep.names.isEmpty ? [] : Set(try await orphanedVersions(record).map(bucket.key(of:)))
         var new: [(key: UInt64, version: BucketSweep.Version, tags: Set<UInt64>, isPastLimit: Bool)] = []
         for (key, entries) in records.sorted(by: { $0.key < $1.key }) where isKept[key] != true {
             guard let entry = entries.last, sweep.versions[key]?.entries.last != entry else { continue }
@@ -47,7 +48,7 @@ extension BucketKeeper {
                         && settings.isOver(settings.graceMilliseconds, since: recorded.clock, at: clock)
                 case .erased: isKept[key] == false && state.isErased
                 case .all:
-                    (state.isDeleted || sweep.isNamed(recorded.version))
+                    (state.isDeleted || sweep.isNamed(recorded.version) && !undropped.contains(key))
                         && sweep.confirmed?.contains(recorded.version.fullName) != false
                 }
             new.append(
