@@ -3,7 +3,7 @@
 import re
 
 from conditions import condition
-from doubles import attached, fresh, names_only, restored, wake
+from doubles import attached, fresh, names_only, owner_of, restored, wake
 from homes import BRIEF, QUICK, Home, stored
 from sites import follow
 from weights import await_standby
@@ -14,13 +14,18 @@ def parted(world, settings=QUICK):
     """A primary with a bucket and the version base@1, whose standby is down."""
     old, new = world.site(settings=settings), world.site(settings=QUICK)
     home = Home(old)
-    follow(new, old)
     home.store(old, "base@1")
+    part(old, new)
+    return old, new, home
+
+
+def part(old, new):
+    """Makes `new` the standby, lets it catch up, and stops it."""
+    follow(new, old)
     await_standby(old, new)
     new.token = old.token
     eventually("the standby knew the token", lambda: new("cluster", "status", "--timeout", 2, status=None).status == 0)
     new.nodes[0].kill()
-    return old, new, home
 
 
 def records(home): return {name for name in list(home.liar.objects) if "versions/" in name}
@@ -141,6 +146,29 @@ def an_undropped_orphan_keeps_its_record_and_leaves_that_of_an_import(world):
     old("bucket", "check")
     same(fresh(world).json("bucket", "import", home.url, "--key", home.key)["imported"], ["base@1", "undone@1"],
          "the import has brought")
+
+
+@test
+def a_former_owners_deletion_does_not_count_for_an_orphan_with_the_same_files(world):
+    """The heir's push was undone before it had a record."""
+    former, home, _ = owner_of(world, "m@1")
+    content = former.state.models["m@1"]
+    former("model", "delete", "m@1")
+    former("bucket", "check")
+    former.nodes[0].kill()
+    old, new = world.site(settings=BRIEF), world.site(settings=QUICK)
+    old("bucket", "set", home.url, "--key", home.key)
+    old("bucket", "take-over")
+    part(old, new)
+    home.liar.hook = lambda request: "denied" if request.method == "PUT" and "versions/" in request.name else None
+    old.publish("m@1", content=content)
+    fail_over(old, new)
+    home.liar.hook = None
+    await_orphaned(home)
+    old.nodes[0].kill()
+    objects = home.names
+    heir_of(world, home)("bucket", "purge", "--yes", says="m@1 stays")
+    home.has_not_deleted(objects)
 
 
 @test

@@ -28,12 +28,15 @@ extension BucketKeeper {
         let key = bucket.key(of: version)
         let last = try await bucket.records(of: key)[key]?.last
         var found: RecordedVersion?
-        if let last {
-            guard !last.state.isErased else { return }
-            found = try await bucket.soundRecord(last)
-            // With another upload, it is the record of a cluster that has imported or pushed the version itself.
-            if let found, last.state == .orphaned || found.version.record.upload != version.record.upload { return }
-        } else if !isStored {
+        if let last { found = try await bucket.soundRecord(last) }
+        // Another upload is that of a cluster that has imported or pushed the same files. Its deletion is not the orphan's.
+        let isForeign = found.map { $0.version.record.upload != version.record.upload } == true
+        if let state = last?.state {
+            if found != nil, state == .orphaned { return }
+            if isForeign ? state == .listed : state.isErased { return }
+        }
+        if isForeign { found = nil }
+        if last == nil || isForeign, !isStored {
             let (id, number) = (version.record.upload, version.record.uploadNumber)
             guard try await read(record, { try $0.hasWhole(id, number: number, in: $1) }) else { return }
         }
