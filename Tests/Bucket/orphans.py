@@ -2,7 +2,7 @@
 
 import re
 
-from conditions import condition
+from conditions import condition, seldom
 from doubles import attached, fresh, names_only, owner_of, restored, wake
 from homes import BRIEF, QUICK, Home, stored
 from sites import follow
@@ -169,6 +169,30 @@ def a_former_owners_deletion_does_not_count_for_an_orphan_with_the_same_files(wo
     objects = home.names
     heir_of(world, home)("bucket", "purge", "--yes", says="m@1 stays")
     home.has_not_deleted(objects)
+
+
+@test
+def dropping_an_older_orphan_keeps_the_bytes_of_a_newer_one(world):
+    """One failover undoes a retirement. The next one undoes an undelete of the same version."""
+    old, new, home = parted(world)
+    objects = home.names
+    old("model", "retire", "base@1")
+    fail_over(old, new)
+    await_standby(new, old)
+    first = re.search(r"(\d+) \d+ \w+ base@1", old("site", "orphans", "list").text)[1]
+    eventually("the sites switched", lambda: new("site", "switchover", status=None).status == 0)
+    old("model", "delete", "base@1")
+    await_standby(old, new)
+    new.nodes[0].kill()
+    old("model", "undelete", "base@1")
+    fail_over(old, new)
+    old("site", "orphans", "drop", "--through", first)
+    new("model", "delete", "base@1", "--now")
+    await_standby(new, old)
+    old("bucket", "check", says="base@1 is NOT erased")
+    home.has_not_deleted(objects)
+    old("site", "orphans", "drop", "--through", 10**15)
+    seldom("a check erased it", lambda: old("bucket", "check") and not home.names)
 
 
 @test

@@ -148,17 +148,18 @@ extension Applier {
             }
             return UInt64(rows.count) < Limits.rewindRevisionsMax
         }
-        var pins: [[UInt8]] = []
-        for version in versions {
-            let pin = RowKey.orphanPin(version.upload, number: version.uploadNumber)
-            // If the publish was undone too, the pin belongs to that orphan.
-            let pinned = version.state == .published ? version : try group.overlay.value(ModelRecord.self, at: pin)
-            if pinned?.state == version.state {
-                pins.append(pin)
-            }
+        for row in rows { group.overlay.delete(row) }
+        func pin(of version: ModelRecord) -> [UInt8] { RowKey.orphanPin(version.upload, number: version.uploadNumber) }
+        if featureVersion < FeatureVersion.fifth {
+            versions.removeAll { $0.state != .published }
+        } else if !versions.isEmpty {
+            // All orphans of one version share its pin.
+            group.overlay.settle()
+            let left = Set(try Orphan.allVersions(in: group.overlay).map { pin(of: $0.record) })
+            versions.removeAll { left.contains(pin(of: $0)) }
         }
-        for row in rows + pins { group.overlay.delete(row) }
-        if !pins.isEmpty { group.output.compacted = state.compactRevision }
+        for version in versions { group.overlay.delete(pin(of: version)) }
+        if !versions.isEmpty { group.output.compacted = state.compactRevision }
         return .deleted(revision: state.revision, count: UInt64(rows.count))
     }
 }

@@ -39,10 +39,14 @@ package struct Orphan: Sendable, Hashable {
     }
 
     /// The `versions` of all orphans, with their names.
-    static func allVersions(in rows: borrowing some RowReader & ~Copyable) throws -> [StoredVersion] {
+    static func allVersions(in rows: borrowing some RowReader & ~Copyable) throws(RowError) -> [StoredVersion] {
         var (found, page) = ([StoredVersion](), try list(limit: 100, rows: rows))
         while let last = page.last {
-            found += try page.flatMap { try $0.orphan.namedVersions }
+            do throws(DecodeError) {
+                for each in page { found += try each.orphan.namedVersions }
+            } catch {
+                throw .corrupted("an orphan", error)
+            }
             page = try list(after: last.rewind, revision: last.orphan.revision, limit: 100, rows: rows)
         }
         return found
