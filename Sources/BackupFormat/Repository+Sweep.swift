@@ -115,13 +115,14 @@ extension Repository {
 
     /// Step 7: what crashed runs have left, and markers of objects that are gone.
     private func removeLeftovers(withObjects: Bool) async throws(HoldfastError) {
-        let manifests = try await vault.names(in: "backups/")
+        // People also keep files of their own in a folder with this name.
+        let manifests = try await vault.names(in: "backups/").filter { $0.count == 16 && $0.allSatisfy(\.isHexDigit) }
         let unclaimed = Set(manifests).subtracting(try await vault.names(in: "needs/"))
         try await vault.delete(
             unclaimed.subtracting(try await proven(among: unclaimed)).sorted().map { "backups/" + $0 })
         guard withObjects else { return }
         try await vault.removeLeftovers()
-        let (records, markers) = (try await records(), try await vault.list("damaged/").map(\.name))
+        let (records, markers) = (try await records(), try await vault.names(in: "damaged/").map { "damaged/" + $0 })
         guard !records.isEmpty || !markers.isEmpty else { return }
         let (recorded, suspects) = (Set(records.values.flatMap(\.objects)), Set(markers))
         var present: Set<String> = []

@@ -93,9 +93,11 @@ package final class Vault: Sendable {
         }
     }
 
-    /// The names in a folder, without the folder.
+    /// The names in a folder, without the folder. Another repository or a cluster's models may lie at or below it, and
+    /// no sweep may see their objects.
     func names(in folder: String) async throws(HoldfastError) -> [String] {
         try await list(folder).map { String($0.name.dropFirst(folder.count)) }
+            .filter { !$0.contains("/") && $0 != RepositoryHead.name }
     }
 
     func get(_ name: String, bytesMax: Int) async throws(HoldfastError) -> ByteBuffer? {
