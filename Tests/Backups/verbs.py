@@ -130,3 +130,33 @@ def only_an_administrator_decides_where_backups_go_and_when_they_end(world):
         for verb in allowed:
             site("backup", *verb, HOLDFAST_TOKEN=token)
     expect(not elsewhere.exists() and len(world.listed(place)) == 4, "a refused command has changed something")
+
+
+@test
+def a_sweep_deletes_nothing_of_others_in_the_folders_of_its_repository(world):
+    """Another repository, a cluster's models or a person's file may lie there."""
+    site, place = world.site(), world.bucket()
+    site.adopt(place)
+    first = site.back_up()["id"]
+    site.back_up()
+    others = {f"{place.prefix}{folder}/{name}": b"not ours"
+              for folder in ("backups", "needs", "deleting", "proofs", "marks", "damaged", "objects", "feed", "probes")
+              for name in ("repository", "chunks/a.b.c", "prod/backups/0123456789abcdef", "objects/a-b.1.8")}
+    others[place.prefix + "backups/mine.tar"] = b"not ours"
+    place.liar.change(others)
+    site("backup", "verify", "--level", "all")
+    site("backup", "forget", first)
+    site.back_up()
+    same(sorted(others.keys() - place.liar.objects.keys()), [], "the sweeps have deleted")
+
+
+@test
+def an_extract_that_leaves_a_version_alone_says_if_it_has_other_files(world):
+    """A restored cluster may have used the number again."""
+    site, place = world.site(), world.folder()
+    site.adopt(place)
+    site.publish("m@1")
+    site.back_up()
+    site.publish("other@1")
+    site("backup", "extract", "--model", "m@1", "--as", "other@1", "--if-absent", says="OTHER files")
+    expect("hasOtherFiles" not in site.json("backup", "extract", "--model", "m@1", "--if-absent"), "m@1 differs from itself")

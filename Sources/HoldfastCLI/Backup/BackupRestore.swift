@@ -236,11 +236,14 @@ struct BackupExtract: AsyncParsableCommand {
             ] + result.keys.map { "  " + $0 }
                 + (changed > result.keys.count ? ["  and \(changed - result.keys.count) more"] : [])
         }
+        if result.hasOtherFiles == true {
+            return ["Nothing was extracted, because \(target) exists. It has OTHER files than \(source) in the backup."]
+        }
         if result.added == 0 {
             return [
                 "The cluster has \(source) already" + (source == target ? "." : ", as \(target).")
                     + (ifAbsent
-                        ? ""
+                        ? " Its bytes were not checked."
                         : dryRun
                             ? " This would send any bytes that it lacks."
                             : " None of its bytes is missing now: any that it lacked came from the backup.")

@@ -24,6 +24,8 @@ public struct ExtractResult: Codable, Sendable {
     public var source: String?
     /// The version that it is in the cluster. In a dry run, a new version has no number.
     public var target: String?
+    /// True if `isIfAbsent` has left `target` alone although it has other files than `source`; else nil.
+    public var hasOtherFiles: Bool?
     /// The aliases that named the version. They are not set again.
     public var aliases: [String] = []
     /// How many keys or versions were added.
@@ -66,6 +68,7 @@ extension Store {
             let named = present.last { (target.version ?? $0.version) == $0.version }
             if let kept = options.isIfAbsent ? named ?? same : options.isDryRun ? same : nil {
                 (result.target, result.unchanged) = (kept.reference.description, 1)
+                if kept.root != version.root.hex { result.hasOtherFiles = true }
                 return result
             }
             if let same { target = named?.root == same.root ? named?.reference ?? target : same.reference }
