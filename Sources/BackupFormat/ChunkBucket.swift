@@ -194,7 +194,7 @@ package struct ChunkBucket: Sendable {
 
     /// The claims in the bucket. Throws `unauthenticated` if they were made with another key.
     package func claims() async throws(HoldfastError) -> [BucketClaim] {
-        let names = try await vault.list("owners/").map(\.name)
+        let names = try await claimNames()
         let claims = names.filter(vault.isSealed).compactMap { name -> BucketClaim? in
             let numbers = name.dropFirst("owners/".count).split(separator: ".").compactMap { UInt64($0, radix: 16) }
             return numbers.count == 4 ? BucketClaim(era: numbers[0], random: numbers[1], progress: numbers[2]) : nil
@@ -209,7 +209,11 @@ package struct ChunkBucket: Sendable {
 
     /// The name of a claim that was made with another key, if there is one.
     package func foreignClaim() async throws(HoldfastError) -> String? {
-        try await vault.list("owners/").map(\.name).first { !vault.isSealed(name: $0) }
+        try await claimNames().first { !vault.isSealed(name: $0) }
+    }
+
+    private func claimNames() async throws(HoldfastError) -> [String] {
+        try await vault.names(in: "owners/").map { "owners/" + $0 }
     }
 
     /// Call it after the first claim in an empty place. If somebody with another key has come meanwhile, it takes the
