@@ -236,3 +236,19 @@ def a_purge_of_a_name_spares_a_former_owners_version_with_that_name(world):
     site("bucket", "purge", "m@1", "--yes", says="add --content")
     site("bucket", "purge", "m@1", "--content", "0" * 16, "--yes", status=3, says="No such version")
     home.has_not_deleted(objects)
+
+
+@test
+def an_import_reports_the_damage_that_a_check_has_found(world):
+    """The import itself reads too little to find a wrong bit."""
+    former, home, objects, _ = owner_of(world, "bad@1", "good@1", settings=QUICK)
+    former.nodes[0].kill()
+    name = max(objects, key=lambda name: len(home.liar.objects[name]))
+    data = home.liar.objects[name]
+    home.liar.change({name: data[:-100] + bytes([data[-100] ^ 1]) + data[-99:]})
+    site = fresh(world, QUICK)
+    site("bucket", "set", home.url, "--key", home.key)
+    site("bucket", "check", "--all", status=1, says="bad@1")
+    found = site.json("bucket", "import", home.url, "--key", home.key, status=1)
+    same([each["name"] for each in found["failed"]], ["bad@1"], "the import names")
+    seldom("the status named it", lambda: "bad@1" in site("status", status=None).text)

@@ -55,6 +55,7 @@ extension BucketService {
         let damaged = try await node.answering { () throws(ReplicaCore.Refusal) in
             try await keeper.damagedVersionsWithoutRows(record)
         }
+        state.withLock { $0.damagedWithoutRows = Set(damaged.map(\.name)) }
         let count = UInt64(damaged.count)
         // A reader may have counted the same versions by their rows.
         check.badObjects = record.isOwn ? check.badObjects + count : max(check.badObjects, count)

@@ -55,10 +55,34 @@ extension BucketService {
         let outcome = try await node.answering { () throws(ReplicaCore.Refusal) in
             try await keeper.importVersions(wish.names, history: history, record)
         }
+        var failed = outcome.failed.map { BucketImport.Failure(name: $0.subject, reason: $0.reason) }
+        for name in state.withLock({ $0.damagedWithoutRows.intersection(outcome.imported) }).sorted() {
+            guard let reason = try await firstDamage(of: name) else { continue }
+            failed.append(.init(name: name, reason: "The cluster lists it now, but it cannot be pulled. \(reason)"))
+        }
         return BucketImport(
             imported: outcome.imported, present: outcome.present, deleted: outcome.deleted,
-            passedOver: outcome.passedOver,
-            failed: outcome.failed.map { BucketImport.Failure(name: $0.subject, reason: $0.reason) })
+            passedOver: outcome.passedOver, failed: failed)
+    }
+
+    /// Reads a version from the bucket until an object is bad. That makes the rows and the status show it too.
+    private func firstDamage(of name: String) async throws(HoldfastError) -> String? {
+        let chunks = try await node.answering { () throws(ReplicaCore.Refusal) in
+            try await node.read { rows in
+                let all = try ModelReader.list(at: ReadPoint(AppliedState(loading: rows)), rows: rows)
+                return try all.filter { $0.fullName == name }.flatMap {
+                    try ModelReader.chunks(of: $0.record, rows: rows)
+                }
+            }
+        }
+        for chunk in chunks {
+            do throws(HoldfastError) {
+                _ = try await node.chunks.fetcher.bucket.read(chunk)
+            } catch {
+                return error.message
+            }
+        }
+        return nil
     }
 
     func sweep(_ wish: BucketSweep, _ record: BucketRecord) async throws(HoldfastError) -> BucketSweep {

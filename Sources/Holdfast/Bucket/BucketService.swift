@@ -20,6 +20,8 @@ final class BucketService: Sendable {
         var renewal: (term: UInt64?, secrets: Identifier?, result: Result<BucketLedger, ReplicaCore.Refusal>)?
         /// While an import runs: whether the leader has tried to hold everything for it.
         var isHeldForImport: Bool?
+        /// The versions without rows that the last full check has found damaged. An import reads these again.
+        var damagedWithoutRows: Set<String> = []
         /// Why the leader cannot delete what is due.
         var sweepFailure: String?
         /// Why it cannot update the records.
