@@ -243,12 +243,15 @@ def an_import_reports_the_damage_that_a_check_has_found(world):
     """The import itself reads too little to find a wrong bit."""
     former, home, objects, _ = owner_of(world, "bad@1", "good@1", settings=QUICK)
     former.nodes[0].kill()
-    name = max(objects, key=lambda name: len(home.liar.objects[name]))
-    data = home.liar.objects[name]
-    home.liar.change({name: data[:-100] + bytes([data[-100] ^ 1]) + data[-99:]})
+    sound = {name: data for name in objects if len(data := home.liar.objects[name]) > 10_000}
+    home.liar.change({name: data[:-100] + bytes([data[-100] ^ 1]) + data[-99:] for name, data in sound.items()})
     site = fresh(world, QUICK)
     site("bucket", "set", home.url, "--key", home.key)
     site("bucket", "check", "--all", status=1, says="bad@1")
     found = site.json("bucket", "import", home.url, "--key", home.key, status=1)
     same([each["name"] for each in found["failed"]], ["bad@1"], "the import names")
     seldom("the status named it", lambda: "bad@1" in site("status", status=None).text)
+    same(status(site)["badObjects"], 2, "the bad objects are")
+    site("bucket", "import", home.url, "--key", home.key, status=1, says="bad@1")
+    home.liar.change(sound)
+    site("bucket", "import", home.url, "--key", home.key)

@@ -56,8 +56,9 @@ extension BucketService {
             try await keeper.importVersions(wish.names, history: history, record)
         }
         var failed = outcome.failed.map { BucketImport.Failure(name: $0.subject, reason: $0.reason) }
-        for name in state.withLock({ $0.damagedWithoutRows.intersection(outcome.imported) }).sorted() {
-            guard let reason = try await firstDamage(of: name) else { continue }
+        for name in state.withLock({ $0.damagedWithoutRows.intersection(outcome.imported + outcome.present) }).sorted()
+        {
+            guard let reason = try await damage(of: name) else { continue }
             failed.append(.init(name: name, reason: "The cluster lists it now, but it cannot be pulled. \(reason)"))
         }
         return BucketImport(
@@ -65,8 +66,8 @@ extension BucketService {
             passedOver: outcome.passedOver, failed: failed)
     }
 
-    /// Reads a version from the bucket until an object is bad. That makes the rows and the status show it too.
-    private func firstDamage(of name: String) async throws(HoldfastError) -> String? {
+    /// Reads all objects of a version, so that the rows and the status show each bad one. Returns the first one's error.
+    private func damage(of name: String) async throws(HoldfastError) -> String? {
         let chunks = try await node.answering { () throws(ReplicaCore.Refusal) in
             try await node.read { rows in
                 let all = try ModelReader.list(at: ReadPoint(AppliedState(loading: rows)), rows: rows)
@@ -75,14 +76,16 @@ extension BucketService {
                 }
             }
         }
+        var first: String?
         for chunk in chunks {
             do throws(HoldfastError) {
                 _ = try await node.chunks.fetcher.bucket.read(chunk)
             } catch {
-                return error.message
+                guard error.code == .notFound else { throw error }
+                first = first ?? error.message
             }
         }
-        return nil
+        return first
     }
 
     func sweep(_ wish: BucketSweep, _ record: BucketRecord) async throws(HoldfastError) -> BucketSweep {
