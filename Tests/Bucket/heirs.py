@@ -1,8 +1,10 @@
 """A new owner's deletions may be older than the records, and a former owner's objects may have none."""
 
+import threading
+
 from conditions import seldom
 from doubles import attached, fresh, names_only, new_repository, owner_of, recovered, restored, wake
-from homes import BRIEF, QUICK, status
+from homes import BRIEF, QUICK, status, stored
 from world import eventually, expect, same, test
 
 
@@ -238,13 +240,61 @@ def a_purge_of_a_name_spares_a_former_owners_version_with_that_name(world):
     home.has_not_deleted(objects)
 
 
+def with_wrong_bit(data): return data[:-100] + bytes([data[-100] ^ 1]) + data[-99:]
+
+
+@test
+def a_full_check_reads_an_object_that_it_has_found_itself(world):
+    """The object is away when a restored cluster gets the key, and comes back with a wrong bit."""
+    former, home = owner_of(world, settings=QUICK)
+    home.liar.hook = lambda request: "denied" if request.method == "PUT" and "chunks/" in request.name else None
+    former.publish("m@1")
+    place = names_only(former)
+    home.liar.hook = None
+    stored(former)
+    records_say(home, "listed")
+    former.nodes[0].kill()
+    name, = home.largest(1)
+    data = home.liar.objects[name]
+    home.liar.change({name: None})
+    site = attached(restored(world, place, former.state, settings=QUICK), home)
+    site("bucket", "check", status=1)
+    home.liar.change({name: with_wrong_bit(data)})
+    site("bucket", "check", "--all", status=1, says="m@1 cannot be pulled")
+
+
+@test
+def a_full_check_reads_the_versions_that_are_imported_meanwhile(world):
+    """The bucket holds the check up at one version, and the other one has a wrong bit."""
+    former, home, *versions = owner_of(world, "a@1", "b@1", settings=QUICK)
+    records_say(home, "listed", "listed")
+    former.nodes[0].kill()
+    site = fresh(world, QUICK)
+    site("bucket", "set", home.url, "--key", home.key)
+    first, imported = [], threading.Event()
+
+    def hold_up(request):
+        if request.method == "GET" and any(request.name in each for each in versions) and not first:
+            first.append(request.name)
+            imported.wait(60)
+    home.liar.hook = hold_up
+    check = site.begin("bucket", "check", "--all")
+    eventually("the check read an object", lambda: first)
+    other = next(each for each in versions if first[0] not in each)
+    name = max(other, key=lambda name: len(home.liar.objects[name]))
+    home.liar.change({name: with_wrong_bit(home.liar.objects[name])})
+    site("bucket", "import", home.url, "--key", home.key)
+    imported.set()
+    check.end(status=1)
+
+
 @test
 def an_import_reports_the_damage_that_a_check_has_found(world):
     """The import itself reads too little to find a wrong bit."""
     former, home, objects, _ = owner_of(world, "bad@1", "good@1", settings=QUICK)
     former.nodes[0].kill()
     sound = {name: data for name in objects if len(data := home.liar.objects[name]) > 10_000}
-    home.liar.change({name: data[:-100] + bytes([data[-100] ^ 1]) + data[-99:] for name, data in sound.items()})
+    home.liar.change({name: with_wrong_bit(data) for name, data in sound.items()})
     site = fresh(world, QUICK)
     site("bucket", "set", home.url, "--key", home.key)
     site("bucket", "check", "--all", status=1, says="bad@1")

@@ -19,6 +19,20 @@ extension BucketService {
     }
 
     private func check(_ record: BucketRecord, readsAll: Bool) async throws(HoldfastError) -> BucketCheck {
+        // An import gives rows to objects that it does not read, so both halves of the check could pass them by.
+        let imports = state.withLock { $0.isHeldForImport == nil ? $0.imports : nil }
+        var check = try await checkOnce(record, readsAll: readsAll)
+        guard readsAll, state.withLock({ $0.imports }) != imports else { return check }
+        try await changing.take(1)
+        changing.give(1)
+        let again = try await findBadObjects(try await currentRecord(), readsAll: true)
+        check.badObjects = max(check.badObjects, again.badObjects)
+        let known = Set(check.findings ?? [])
+        check.findings? += (again.findings ?? []).filter { !known.contains($0) }
+        return check
+    }
+
+    private func checkOnce(_ record: BucketRecord, readsAll: Bool) async throws(HoldfastError) -> BucketCheck {
         var check = try await findBadObjects(record, readsAll: readsAll)
         guard record.isOwn, node.state.featureVersion >= FeatureVersion.fifth else {
             let why = record.isOwn ? "not every node is upgraded yet" : "this cluster only reads the bucket"
@@ -106,10 +120,14 @@ extension BucketService {
     }
 
     private func findBadObjects(_ record: BucketRecord, readsAll: Bool) async throws(HoldfastError) -> BucketCheck {
+        let hasKey = try await link.opened(record) != nil
         let findings = try await node.answering { () throws(ReplicaCore.Refusal) in
             do throws(ReplicaCore.Refusal) {
                 var findings = try await keeper.list(record)
-                if readsAll { findings.bad += try await keeper.readAll(record, isPaced: false) }
+                guard readsAll else { return findings }
+                // Only objects with rows are read, and finding an object reads too little of it.
+                if hasKey { try await keeper.findLost(record) }
+                findings.bad += try await keeper.readAll(record, isPaced: false)
                 return findings
             } catch {
                 link.noteFailure()
@@ -118,7 +136,6 @@ extension BucketService {
         }
         var check = BucketCheck(objects: findings.objects, deletedObjects: 0, badObjects: findings.bad, heldObjects: 0)
         // A chunk without a row can be lost too, as after a restore.
-        let hasKey = try await link.opened(record) != nil
         let lost = try await node.answering { () throws(ReplicaCore.Refusal) in
             if hasKey { try await keeper.findLost(record) }
             return try await keeper.lostVersions(record)

@@ -49,21 +49,36 @@ extension BucketService {
         // No purge may run meanwhile.
         try await changing.take(1)
         defer { changing.give(1) }
-        state.withLock { $0.isHeldForImport = false }
+        state.withLock { ($0.isHeldForImport, $0.imports) = (false, $0.imports + 1) }
         defer { state.withLock { $0.isHeldForImport = nil } }
         while node.leads, state.withLock({ $0.isHeldForImport == false }), await node.sleeps(.milliseconds(20)) {}
         let outcome = try await node.answering { () throws(ReplicaCore.Refusal) in
             try await keeper.importVersions(wish.names, history: history, record)
         }
-        var failed = outcome.failed.map { BucketImport.Failure(name: $0.subject, reason: $0.reason) }
-        for name in state.withLock({ $0.damagedWithoutRows.intersection(outcome.imported + outcome.present) }).sorted()
-        {
-            guard let reason = try await damage(of: name) else { continue }
-            failed.append(.init(name: name, reason: "The cluster lists it now, but it cannot be pulled. \(reason)"))
-        }
+        let failed =
+            outcome.failed.map { BucketImport.Failure(name: $0.subject, reason: $0.reason) }
+            + (try await knownDamage(among: outcome.imported + outcome.present, record))
         return BucketImport(
             imported: outcome.imported, present: outcome.present, deleted: outcome.deleted,
             passedOver: outcome.passedOver, failed: failed)
+    }
+
+    /// Those of these versions that a check has found damaged, and that still cannot be pulled.
+    private func knownDamage(among names: [String], _ record: BucketRecord) async throws(HoldfastError)
+        -> [BucketImport.Failure]
+    {
+        var found: [BucketImport.Failure] = []
+        for name in state.withLock({ $0.damagedWithoutRows.intersection(names) }).sorted() {
+            guard let reason = try await damage(of: name) else { continue }
+            found.append(.init(name: name, reason: "The cluster lists it now, but it cannot be pulled. \(reason)"))
+        }
+        guard !found.isEmpty else { return [] }
+        // A node or another object may have the chunk.
+        let lost = try await node.answering { () throws(ReplicaCore.Refusal) in
+            try await keeper.findLost(record)
+            return try await keeper.lostVersions(record)
+        }
+        return found.filter { lost.contains($0.name) }
     }
 
     /// Reads all objects of a version, so that the rows and the status show each bad one. Returns the first one's error.

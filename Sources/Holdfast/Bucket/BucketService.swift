@@ -22,6 +22,8 @@ final class BucketService: Sendable {
         var isHeldForImport: Bool?
         /// The versions without rows that the last full check has found damaged. An import reads these again.
         var damagedWithoutRows: Set<String> = []
+        /// How many imports have begun.
+        var imports = 0
         /// Why the leader cannot delete what is due.
         var sweepFailure: String?
         /// Why it cannot update the records.
