@@ -60,7 +60,8 @@ extension BucketKeeper {
 
         let isImporting = host.isImporting
         var hold = try await needs(record, bucket, recorded: holder.recorded)
-        if isImporting { hold.needsEverything = true }
+        // The versions of a running seed have rows, but are not listed yet.
+        if isImporting || node.state.isSeeding { hold.needsEverything = true }
         var ledger = old
         (hold.token, ledger.clock) = (host.random() | 1, old.clock.plus(step))
         let tokens = old.renewal.tokens.enumerated().filter { place, token in
