@@ -122,9 +122,19 @@ extension World {
         }
         // An inherited object is no reason to give up a second copy.
         let inherited = Set(rows.filter { !record.counts($0, since: nil) }.map(\.object.chunk))
-        let strays = Set((bucket.places[record.url]?.objects ?? [:]).filter { !inherited.contains($1.chunk) }.keys)
+        // Until an orphan is dropped, its record keeps every copy of its chunks.
+        guard let orphaned = try? Self.orphanedChunks(in: leader.rows) else { return "the orphans cannot be read" }
+        let spared = inherited.union(orphaned)
+        let strays = Set((bucket.places[record.url]?.objects ?? [:]).filter { !spared.contains($1.chunk) }.keys)
             .subtracting(rows.map { SimulatedBucket.name(of: $0.object) })
         return strays.min().map { "object \($0) has no row" }
+    }
+
+    private static func orphanedChunks(in rows: SimulatedRows) throws -> [ChunkID] {
+        let state = try AppliedState(loading: rows)
+        let listed = Set(try ModelReader.list(at: ReadPoint(state), rows: rows).map(\.record.upload))
+        return try ModelReader.kept(at: state, rows: rows).map(\.record).filter { !listed.contains($0.upload) }
+            .flatMap { try ModelReader.chunks(of: $0, rows: rows) }
     }
 
     /// Gives a survivor the rows of an older backup and the chunks of its versions, as a restore does.
