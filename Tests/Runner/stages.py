@@ -63,7 +63,7 @@ def style():
 
 def seeds():
     return [Part(["Tests/Runner/seeds", kind], environment={"HOLDFAST_BIN": str(OPTIMISED)})
-            for kind in ("one", "two", "spares", "bucket")]
+            for kind in ("one", "two", "spares", "bucket", "buckets")]
 
 
 def campaign():
@@ -106,7 +106,7 @@ LONG = [
     Stage("optimised", "the fast program, and a release of it", Phase.BUILD_OPTIMISED,
           script("Tests/Runner/optimise", seconds_max=BUILD_SECONDS_MAX),
           packages=("binutils", "libsnappy-dev", "liblz4-dev", "libbz2-dev", "libgflags-dev")),
-    Stage("seeds", "400 simulated clusters, 100 pairs of sites", Phase.COMPUTE, seeds, ("optimised",)),
+    Stage("seeds", "400 simulated clusters, 200 pairs of sites", Phase.COMPUTE, seeds, ("optimised",)),
     Stage("campaign", "clients and faults on real processes", Phase.WAIT, campaign, ("build",),
           ("iproute2", "nftables")),
     tests("disasters", "two sites, damage and liars, in one process", Phase.WAIT),
