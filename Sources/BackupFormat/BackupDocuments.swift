@@ -148,7 +148,7 @@ package struct BackupContents: Codable, Sendable {
         package var fetched: FetchedVersion? { FetchedVersion(name: name, version: version, labels: notes.labels) }
         package var isOrphan: Bool { name.isEmpty }
         package var label: String { isOrphan ? Self.orphanLabel : "\(name)@\(version)" }
-        /// A cluster no longer has the name of a version that a failover has given up.
+        /// What messages call an orphan. A backup does not record an orphan's name.
         package static let orphanLabel = "an orphan"
     }
 

@@ -10,7 +10,7 @@ internal import Synchronization
 /// *then* reads the claims. So at least one of the two sees the other (`Docs/Design/Backups.md`).
 ///
 /// Invariants:
-/// 1. A backup with a manifest and a claim has all of its objects.
+/// 1. If a backup's manifest and claim both exist, all its objects exist too.
 /// 2. A backup that was reported as done stays until somebody forgets it.
 /// 3. A restore that has its claim finds everything.
 ///

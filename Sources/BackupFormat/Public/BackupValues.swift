@@ -148,7 +148,7 @@ public struct BackupSummary: Codable, Sendable, Hashable {
     /// The versions that it lacks because the cluster had lost parts of them; nil unless it is incomplete. After 64
     /// versions, `*@*` stands for the rest.
     public var lackingVersions: [String]?
-    /// True if the cluster lacked parts of an orphan of a failover, and else nil. The backup still counts as complete.
+    /// True if the backup lacks an orphan's weights, and nil otherwise. Such a backup still counts as complete.
     public var lacksOrphan: Bool?
 
     package init(_ backup: BackupManifest, proven: BackupLevel? = nil, damage: String? = nil) {
@@ -385,7 +385,7 @@ public struct RestoreResult: Codable, Sendable {
     public var unsavedVersions: [String] = []
     /// Versions of which the repository has lost parts.
     public var damagedVersions: [String] = []
-    /// True if the repository lacks weights of an orphan of a failover, and else nil.
+    /// True if the repository lacks an orphan's weights, and nil otherwise.
     public var lacksOrphan: Bool?
     /// The address of the saved cluster's bucket, which may have the versions that the backup lacks; nil without one.
     public var bucket: String?

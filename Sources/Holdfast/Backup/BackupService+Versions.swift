@@ -43,8 +43,8 @@ extension BackupService {
         return labels
     }
 
-    /// Finds, for each version, the backups that list it but lack its bytes. Times and revisions do not
-    /// show that. Another cluster has its own clock and revisions, and a disk that was set back reuses revisions.
+    /// Finds the backups that list each version but lack its bytes. Comparing times or revisions is not enough:
+    /// another cluster has its own clock and revisions, and a disk that was set back reuses revisions.
     ///
     /// - Parameter known: for each version, the backups that count already.
     private func backups(

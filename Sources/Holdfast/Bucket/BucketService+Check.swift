@@ -19,7 +19,7 @@ extension BucketService {
     }
 
     private func check(_ record: BucketRecord, readsAll: Bool) async throws(HoldfastError) -> BucketCheck {
-        // An import gives rows to objects that it does not read, so both halves of the check could pass them by.
+        // An import adds rows without reading their objects. So if one runs meanwhile, the check reads again.
         let imports = state.withLock { $0.isHeldForImport == nil ? $0.imports : nil }
         var check = try await checkOnce(record, readsAll: readsAll)
         guard readsAll, state.withLock({ $0.imports }) != imports else { return check }
@@ -125,7 +125,7 @@ extension BucketService {
             do throws(ReplicaCore.Refusal) {
                 var findings = try await keeper.list(record)
                 guard readsAll else { return findings }
-                // Only objects with rows are read, and finding an object reads too little of it.
+                // `readAll` reads only objects that have rows, so the missing rows come first.
                 if hasKey { try await keeper.findLost(record) }
                 findings.bad += try await keeper.readAll(record, isPaced: false)
                 return findings
@@ -205,7 +205,7 @@ extension BucketService {
             let near = left.filter { meant.contains($0.name) }
             check.findings?.append(
                 "\(near.isEmpty ? "" : "WARNING: ")NOT erased: \(SiteService.list((near.isEmpty ? left : near).map(\.fullName).sorted())). "
-                    + "They were deleted without --now or by a former owner. Remove them with: holdfast bucket purge"
+                    + "Somebody deleted them without --now, or a former owner did. Remove them with: holdfast bucket purge"
             )
         }
         for name in swept.versions.values.filter({ $0.isOrphaned && !$0.isChosen }).map(\.stored.fullName).sorted() {

@@ -63,7 +63,7 @@ extension BucketService {
             passedOver: outcome.passedOver, failed: failed)
     }
 
-    /// Those of these versions that a check has found damaged, and that still cannot be pulled.
+    /// Returns each of the named versions that a check has found damaged and that still cannot be pulled.
     private func knownDamage(among names: [String], _ record: BucketRecord) async throws(HoldfastError)
         -> [BucketImport.Failure]
     {

@@ -160,7 +160,8 @@ struct BackupVerify: AsyncParsableCommand {
         if let gaps = verdict.archiveGaps {
             lines.append(
                 "WARNING: The archive has \(Report.count(gaps.count, "gap")), so some moments cannot be "
-                    + "restored. The schedule was paused, or pieces are lost. See: holdfast backup list")
+                    + "restored. Somebody paused the schedule, or the repository has lost pieces. See: holdfast backup list"
+            )
         }
         if let reason = verdict.unrecorded { lines.append("The repository did not take the proof. \(reason)") }
         if verdict.hasFoundDamage {

@@ -8,7 +8,7 @@ package struct RecordedVersion: Sendable, Hashable {
             /// Freed by `delete --now`, or when the time for an undelete was over.
             case erased, freed
             case deleted
-            /// A rejoin has undone it. Nobody has deleted it, and its site may still replay it.
+            /// A rejoin has undone the version's push. The site that has the orphan may still replay it.
             case orphaned
             case listed
 

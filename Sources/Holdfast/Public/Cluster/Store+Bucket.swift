@@ -90,7 +90,7 @@ public struct BucketSetup: Codable, Sendable, Hashable {
     public var findings: [String]
     /// The status just afterwards; nil from a leader of release 0.2.0.
     public var status: BucketStatus?
-    /// True if a take-over has changed nothing, because no other cluster holds the bucket; else nil.
+    /// True if the cluster was already the only owner, so that the take-over changed nothing. Nil otherwise.
     public var wasOwner: Bool?
 }
 

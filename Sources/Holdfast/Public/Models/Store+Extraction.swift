@@ -24,7 +24,7 @@ public struct ExtractResult: Codable, Sendable {
     public var source: String?
     /// The version that it is in the cluster. In a dry run, a new version has no number.
     public var target: String?
-    /// True if `isIfAbsent` has left `target` alone although it has other files than `source`; else nil.
+    /// True if `target` exists with different files, so that `isIfAbsent` skipped the extract. Nil otherwise.
     public var hasOtherFiles: Bool?
     /// The aliases that named the version. They are not set again.
     public var aliases: [String] = []

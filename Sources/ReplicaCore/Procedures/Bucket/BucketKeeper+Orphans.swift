@@ -21,7 +21,7 @@ extension BucketKeeper {
 
     /// Gives one of `orphanedVersions` a sound record that says so.
     ///
-    /// - Parameter isStored: the bucket has all its chunks, though the rows do not say so yet.
+    /// - Parameter isStored: true if the caller has just seen that the bucket has every chunk of the version.
     func recordOrphan(
         _ version: StoredVersion, isStored: Bool = false, _ record: BucketRecord, _ bucket: any OpenBucket
     ) async throws(Refusal) {
@@ -49,7 +49,7 @@ extension BucketKeeper {
         do throws(Refusal) {
             _ = try await bucket.putRecord(content.encoded(), as: entry)
         } catch {
-            // A damaged record would hide the older one from the next attempt.
+            // The next attempt reads only the newest record, so a damaged one must go.
             if error == .writeLost { try await bucket.delete([entry.name]) }
             throw error
         }

@@ -61,7 +61,7 @@ extension BucketKeeper {
                     settings.isOver(settings.graceMillisecondsMax, since: recorded.clock, at: clock)
                 ))
         }
-        // After a failover or a restore, two histories may have given one name to different files.
+        // Two versions with different files can have the same name, as after a failover or a restore.
         let all = versions + sweep.versions.values.map(\.stored) + new.map(\.version.stored)
         let contents = Dictionary(grouping: all, by: \.fullName).mapValues { Set($0.map(\.contentID)) }
         for (place, version) in new.map(\.version).enumerated()
