@@ -60,7 +60,7 @@ extension Repository {
         pieces: [StoredCopy] = [], withObjects: Bool = true, isDead: (BackupClaim) -> Bool
     ) async throws(HoldfastError) -> UInt64 {
         let inventory = withObjects ? try await remember() : Inventory()
-        let runs = try await vault.names(in: "needs/")
+        let runs = try await ownNames(in: "needs/")
         let finished = Set(try await vault.names(in: "backups/"))
         var dead: [String] = []
         for run in runs where !finished.contains(run) {
@@ -89,7 +89,7 @@ extension Repository {
             defer { (rest, dead) = (Array(rest.dropFirst(unneeded.count))[...], []) }
             let finishedNow = Set(try await vault.names(in: "backups/"))
             try await vault.delete(dead.filter { !finishedNow.contains($0) }.map { "needs/" + $0 })
-            try await add(try await vault.names(in: "needs/"), finished: finishedNow, to: &needed)
+            try await add(try await ownNames(in: "needs/"), finished: finishedNow, to: &needed)
             let leaving = unneeded.filter { !needed.names.contains($0.name) }
             try await vault.delete(leaving.map(\.storedName).sorted())
             try await vault.delete([record])
@@ -115,14 +115,15 @@ extension Repository {
 
     /// Step 7: what crashed runs have left, and markers of objects that are gone.
     private func removeLeftovers(withObjects: Bool) async throws(HoldfastError) {
-        // People also keep files of their own in a folder with this name.
-        let manifests = try await vault.names(in: "backups/").filter { $0.count == 16 && $0.allSatisfy(\.isHexDigit) }
+        let manifests = try await ownNames(in: "backups/")
         let unclaimed = Set(manifests).subtracting(try await vault.names(in: "needs/"))
         try await vault.delete(
             unclaimed.subtracting(try await proven(among: unclaimed)).sorted().map { "backups/" + $0 })
         guard withObjects else { return }
         try await vault.removeLeftovers()
-        let (records, markers) = (try await records(), try await vault.names(in: "damaged/").map { "damaged/" + $0 })
+        let records = try await records()
+        let markers = try await vault.names(in: "damaged/")
+            .filter { StoredCopy($0.replacing("_", with: "/"), bytes: 0) != nil }.map { "damaged/" + $0 }
         guard !records.isEmpty || !markers.isEmpty else { return }
         let (recorded, suspects) = (Set(records.values.flatMap(\.objects)), Set(markers))
         var present: Set<String> = []
@@ -138,6 +139,11 @@ extension Repository {
         }
         let marked = Set(present.map(StoredCopy.marker))
         try await vault.delete(over.keys.sorted().map { "deleting/" + $0 } + markers.filter { !marked.contains($0) })
+    }
+
+    /// The names of runs and sweeps in a folder. People also keep files of their own in folders with such names.
+    func ownNames(in folder: String) async throws(HoldfastError) -> [String] {
+        try await vault.names(in: folder).filter { Hex.decode($0.trimmingPrefix("restore-"))?.count == 8 }
     }
 
     /// The objects that some runs need.

@@ -102,7 +102,7 @@ package final class Repository: Sendable {
 
     /// The backups that exist, in the order of their IDs. Keeps (1): the claims are listed last.
     package func listed() async throws(HoldfastError) -> [String] {
-        let manifests = try await vault.names(in: "backups/")
+        let manifests = try await ownNames(in: "backups/")
         let claims = Set(try await vault.names(in: "needs/"))
         var unclaimed = try await proven(among: Set(manifests).subtracting(claims))
         // `forget` may have come between the two listings.
@@ -224,7 +224,7 @@ package final class Repository: Sendable {
     /// record counts as empty.
     func records() async throws(HoldfastError) -> [String: DeletionRecord] {
         var records: [String: DeletionRecord] = [:]
-        for name in try await vault.names(in: "deleting/") {
+        for name in try await ownNames(in: "deleting/") {
             do throws(HoldfastError) {
                 records[name] = try await vault.readListed(
                     DeletionRecord.self, at: "deleting/" + name, bytesMax: BackupLimits.largeBytesMax)
