@@ -1,5 +1,6 @@
 """A new owner's deletions may be older than the records, and a former owner's objects may have none."""
 
+import os
 import threading
 
 from conditions import seldom
@@ -283,7 +284,7 @@ def a_full_check_reads_the_versions_that_are_imported_meanwhile(world):
     other = next(each for each in versions if first[0] not in each)
     name = max(other, key=lambda name: len(home.liar.objects[name]))
     home.liar.change({name: with_wrong_bit(home.liar.objects[name])})
-    site("bucket", "import", home.url, "--key", home.key)
+    site("bucket", "import", home.url, "--key", home.key, status=1, says="damaged")
     imported.set()
     check.end(status=1)
 
@@ -300,8 +301,26 @@ def an_import_reports_the_damage_that_a_check_has_found(world):
     site("bucket", "check", "--all", status=1, says="bad@1")
     found = site.json("bucket", "import", home.url, "--key", home.key, status=1)
     same([each["name"] for each in found["failed"]], ["bad@1"], "the import names")
-    seldom("the status named it", lambda: "bad@1" in site("status", status=None).text)
-    same(status(site)["badObjects"], 2, "the bad objects are")
+    same(found["imported"], ["good@1"], "the import has brought back")
     site("bucket", "import", home.url, "--key", home.key, status=1, says="bad@1")
     home.liar.change(sound)
     site("bucket", "import", home.url, "--key", home.key)
+
+
+@test
+def an_import_reports_a_later_version_that_shares_a_damaged_object(world):
+    """The check has never seen that version."""
+    former, home = owner_of(world, settings=QUICK)
+    content = {"w.bin": os.urandom(30_000)}
+    name = max(home.store(former, "m@1", content=content), key=lambda name: len(home.liar.objects[name]))
+    home.liar.change({name: with_wrong_bit(home.liar.objects[name])})
+    records_say(home, "listed")
+    site = fresh(world, QUICK)
+    site("bucket", "set", home.url, "--key", home.key)
+    site("bucket", "check", "--all", status=1, says="m@1")
+    damaged = home.liar.objects[name]
+    home.store(former, "m@2", content=content | {"notes": b"new"})
+    records_say(home, "listed", "listed")
+    former.nodes[0].kill()
+    expect(home.liar.objects.get(name) == damaged, "the owner has replaced the object")
+    site("bucket", "import", home.url, "--key", home.key, "m@2", status=1, says="damaged")

@@ -9,6 +9,8 @@ extension BucketService {
     /// freed.
     func check(readsAll: Bool) async throws(HoldfastError) -> BucketCheck {
         let record = try await currentRecord()
+        if readsAll { state.withLock { $0.fullChecks += 1 } }
+        defer { if readsAll { state.withLock { $0.fullChecks -= 1 } } }
         do throws(HoldfastError) {
             return try await check(record, readsAll: readsAll)
         } catch {
@@ -19,20 +21,6 @@ extension BucketService {
     }
 
     private func check(_ record: BucketRecord, readsAll: Bool) async throws(HoldfastError) -> BucketCheck {
-        // An import adds rows without reading their objects. So if one runs meanwhile, the check reads again.
-        let imports = state.withLock { $0.isHeldForImport == nil ? $0.imports : nil }
-        var check = try await checkOnce(record, readsAll: readsAll)
-        guard readsAll, state.withLock({ $0.imports }) != imports else { return check }
-        try await changing.take(1)
-        changing.give(1)
-        let again = try await findBadObjects(try await currentRecord(), readsAll: true)
-        check.badObjects = max(check.badObjects, again.badObjects)
-        let known = Set(check.findings ?? [])
-        check.findings? += (again.findings ?? []).filter { !known.contains($0) }
-        return check
-    }
-
-    private func checkOnce(_ record: BucketRecord, readsAll: Bool) async throws(HoldfastError) -> BucketCheck {
         var check = try await findBadObjects(record, readsAll: readsAll)
         guard record.isOwn, node.state.featureVersion >= FeatureVersion.fifth else {
             let why = record.isOwn ? "not every node is upgraded yet" : "this cluster only reads the bucket"
@@ -69,7 +57,7 @@ extension BucketService {
         let damaged = try await node.answering { () throws(ReplicaCore.Refusal) in
             try await keeper.damagedVersionsWithoutRows(record)
         }
-        state.withLock { $0.damagedWithoutRows = Set(damaged.map(\.name)) }
+        state.withLock { $0.damagedChunks = Set(damaged.flatMap(\.chunks)) }
         let count = UInt64(damaged.count)
         // A reader may have counted the same versions by their rows.
         check.badObjects = record.isOwn ? check.badObjects + count : max(check.badObjects, count)

@@ -1,4 +1,3 @@
-internal import ChunkReplication
 internal import NIOCore
 internal import ReplicaCore
 internal import Synchronization
@@ -49,58 +48,16 @@ extension BucketService {
         // No purge may run meanwhile.
         try await changing.take(1)
         defer { changing.give(1) }
-        state.withLock { ($0.isHeldForImport, $0.imports) = (false, $0.imports + 1) }
+        state.withLock { $0.isHeldForImport = false }
         defer { state.withLock { $0.isHeldForImport = nil } }
         while node.leads, state.withLock({ $0.isHeldForImport == false }), await node.sleeps(.milliseconds(20)) {}
         let outcome = try await node.answering { () throws(ReplicaCore.Refusal) in
             try await keeper.importVersions(wish.names, history: history, record)
         }
-        let failed =
-            outcome.failed.map { BucketImport.Failure(name: $0.subject, reason: $0.reason) }
-            + (try await knownDamage(among: outcome.imported + outcome.present, record))
+        let failed = outcome.failed.map { BucketImport.Failure(name: $0.subject, reason: $0.reason) }
         return BucketImport(
             imported: outcome.imported, present: outcome.present, deleted: outcome.deleted,
             passedOver: outcome.passedOver, failed: failed)
-    }
-
-    /// Returns each of the named versions that a check has found damaged and that still cannot be pulled.
-    private func knownDamage(among names: [String], _ record: BucketRecord) async throws(HoldfastError)
-        -> [BucketImport.Failure]
-    {
-        var found: [BucketImport.Failure] = []
-        for name in state.withLock({ $0.damagedWithoutRows.intersection(names) }).sorted() {
-            guard let reason = try await damage(of: name) else { continue }
-            found.append(.init(name: name, reason: "The cluster lists it now, but it cannot be pulled. \(reason)"))
-        }
-        guard !found.isEmpty else { return [] }
-        // A node or another object may have the chunk.
-        let lost = try await node.answering { () throws(ReplicaCore.Refusal) in
-            try await keeper.findLost(record)
-            return try await keeper.lostVersions(record)
-        }
-        return found.filter { lost.contains($0.name) }
-    }
-
-    /// Reads all objects of a version, so that the rows and the status show each bad one. Returns the first one's error.
-    private func damage(of name: String) async throws(HoldfastError) -> String? {
-        let chunks = try await node.answering { () throws(ReplicaCore.Refusal) in
-            try await node.read { rows in
-                let all = try ModelReader.list(at: ReadPoint(AppliedState(loading: rows)), rows: rows)
-                return try all.filter { $0.fullName == name }.flatMap {
-                    try ModelReader.chunks(of: $0.record, rows: rows)
-                }
-            }
-        }
-        var first: String?
-        for chunk in chunks {
-            do throws(HoldfastError) {
-                _ = try await node.chunks.fetcher.bucket.read(chunk)
-            } catch {
-                guard error.code == .notFound else { throw error }
-                first = first ?? error.message
-            }
-        }
-        return first
     }
 
     func sweep(_ wish: BucketSweep, _ record: BucketRecord) async throws(HoldfastError) -> BucketSweep {

@@ -20,10 +20,10 @@ final class BucketService: Sendable {
         var renewal: (term: UInt64?, secrets: Identifier?, result: Result<BucketLedger, ReplicaCore.Refusal>)?
         /// While an import runs: whether the leader has tried to hold everything for it.
         var isHeldForImport: Bool?
-        /// The versions without rows that the last full check has found damaged. An import reads these again.
-        var damagedWithoutRows: Set<String> = []
-        /// How many imports have begun.
-        var imports = 0
+        /// The chunks without rows that the last full check has found damaged.
+        var damagedChunks: Set<ChunkID> = []
+        /// How many full checks run.
+        var fullChecks = 0
         /// Why the leader cannot delete what is due.
         var sweepFailure: String?
         /// Why it cannot update the records.
@@ -246,6 +246,10 @@ extension BucketService: BucketServices {
             node.log(.warning, "The leader cannot tell which backups need the bucket.", ["reason": error.message])
             return versions.map { _ in ["(unknown: this cluster cannot read a repository, or lacks its key)"] }
         }
+    }
+
+    func needsFullRead(_ chunk: ChunkID) -> Bool {
+        state.withLock { $0.fullChecks > 0 || $0.damagedChunks.contains(chunk) }
     }
 
     var isImporting: Bool { state.withLock { $0.isHeldForImport != nil } }

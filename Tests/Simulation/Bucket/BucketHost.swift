@@ -61,6 +61,7 @@ struct BucketHost<Node: Services>: BucketServices, @unchecked Sendable {
     func noteRenewal(_ result: Result<BucketLedger, Refusal>, of record: BucketRecord, forImport: Bool) {}
     func noteSweep(_ failure: Refusal?) {}
     func noteRecording(_ failure: Refusal?) {}
+    func needsFullRead(_ chunk: ChunkID) -> Bool { false }
     var isImporting: Bool { false }
 
     func hasEverything(_ member: UInt64, leaving: [UInt64]) async -> Bool {

@@ -219,15 +219,15 @@ extension BucketKeeper {
     }
 
     /// Reads the objects of the recorded versions that this cluster does not keep. An import or a restore may need them.
-    /// Returns those with a chunk that has no sound object, and whether somebody has deleted each.
+    /// Returns those with a chunk that has no sound object, whether somebody has deleted each, and those chunks.
     package func damagedVersionsWithoutRows(_ record: BucketRecord) async throws(Refusal)
-        -> [(name: String, isDeleted: Bool)]
+        -> [(name: String, isDeleted: Bool, chunks: [ChunkID])]
     {
         let bucket = try await host.open(record)
         let (versions, point) = try await versions(record)
         // A reader has no rows for what a restore has put on its disks.
         let kept = Set(versions.filter { record.isOwn && $0.isKept(at: point) }.map(bucket.key(of:)))
-        var damaged: [(name: String, isDeleted: Bool)] = []
+        var damaged: [(name: String, isDeleted: Bool, chunks: [ChunkID])] = []
         for entry in try await bucket.records().values.compactMap(\.last).sorted(by: { $0.key < $1.key })
         where !kept.contains(entry.key) && entry.state != .removing {
             try node.requireLeader()
@@ -247,7 +247,7 @@ extension BucketKeeper {
             // Its deletion may have begun meanwhile.
             guard recorded == nil || !lost.isEmpty, try await bucket.records(of: entry.key)[entry.key]?.last == entry
             else { continue }
-            damaged.append((recorded?.version.fullName ?? entry.name, entry.state.isDeleted))
+            damaged.append((recorded?.version.fullName ?? entry.name, entry.state.isDeleted, lost))
         }
         return damaged
     }

@@ -59,7 +59,7 @@ extension BucketKeeper {
     }
 
     /// Gives rows to the objects of named chunks, and returns their number. It reads only one byte of an object that has
-    /// the size that a record states, unless its chunk is doubted.
+    /// the size that a record states, unless its chunk is doubted or needs a full read.
     func find(_ chunks: [ChunkID], recorded: [BucketRow], _ record: BucketRecord, _ bucket: any OpenBucket)
         async throws(Refusal) -> Int
     {
@@ -67,21 +67,15 @@ extension BucketKeeper {
         }
         var count = 0
         for piece in chunks.pieces(of: settings.batch) {
-            let (found, failure) = await piece.gather(window: settings.window) { chunk throws(Refusal) -> BucketRow? in
-                let isDoubted = try await read(record) { try $0.row(of: chunk, in: $1)?.isDoubted == true }
-                let all = try await bucket.list(of: chunk).sorted { $0.generation > $1.generation }
-                for listed in all {
-                    let object = BucketObject(chunk: chunk, generation: listed.generation, random: listed.random)
-                    if !isDoubted, let size = sizes[chunk], size.storedBytes == listed.readableBytes {
-                        // A server may list what it cannot read.
-                        let row = BucketRow(object, rawBytes: size.rawBytes, storedBytes: size.storedBytes)
-                        if try await bucket.isReadable(row) { return row }
-                    } else if let row = try await bucket.row(of: object) {
-                        return row
-                    }
+            func look(trusting trusted: [ChunkID]) async -> ([BucketRow], Refusal?) {
+                await piece.gather(window: settings.window) { chunk throws(Refusal) in
+                    try await row(of: chunk, like: trusted.contains(chunk) ? sizes[chunk] : nil, record, bucket)
                 }
-                return nil
             }
+            let trusted = piece.filter { !host.needsFullRead($0) }
+            var (found, failure) = await look(trusting: trusted)
+            // A full check that has begun meanwhile may be past these rows already.
+            if trusted.contains(where: host.needsFullRead) { (found, failure) = await look(trusting: []) }
             if !found.isEmpty { try await propose(.found(found), record) }
             // An owner takes no object back that it may have marked, because a late deletion could hit it.
             var (now, left) = try await withoutRows(found, record)
@@ -94,6 +88,23 @@ extension BucketKeeper {
         }
         if count > 0 { try await propose(.hurry([]), record) }
         return count
+    }
+
+    private func row(of chunk: ChunkID, like size: BucketRow?, _ record: BucketRecord, _ bucket: any OpenBucket)
+        async throws(Refusal) -> BucketRow?
+    {
+        let isDoubted = try await read(record) { try $0.row(of: chunk, in: $1)?.isDoubted == true }
+        for listed in try await bucket.list(of: chunk).sorted(by: { $0.generation > $1.generation }) {
+            let object = BucketObject(chunk: chunk, generation: listed.generation, random: listed.random)
+            if !isDoubted, let size, size.storedBytes == listed.readableBytes {
+                // A server may list what it cannot read.
+                let row = BucketRow(object, rawBytes: size.rawBytes, storedBytes: size.storedBytes)
+                if try await bucket.isReadable(row) { return row }
+            } else if let row = try await bucket.row(of: object) {
+                return row
+            }
+        }
+        return nil
     }
 
     private func withoutRows(_ found: [BucketRow], _ record: BucketRecord) async throws(Refusal) -> (
