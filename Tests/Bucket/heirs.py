@@ -4,7 +4,7 @@ import os
 import threading
 
 from conditions import seldom
-from doubles import attached, fresh, names_only, new_repository, owner_of, recovered, restored, wake
+from doubles import attached, fresh, names_only, new_repository, owner_of, recovered, restored, source, wake
 from homes import BRIEF, QUICK, status, stored
 from world import eventually, expect, same, test
 
@@ -287,6 +287,31 @@ def a_full_check_reads_the_versions_that_are_imported_meanwhile(world):
     site("bucket", "import", home.url, "--key", home.key, status=1, says="damaged")
     imported.set()
     check.end(status=1)
+
+
+@test
+def a_full_check_follows_a_record_that_is_replaced_meanwhile(world):
+    """The owner deletes a damaged version while a reader's check is at its first object."""
+    owner, home, objects = owner_of(world, "m@1", settings=QUICK)
+    records_say(home, "listed")
+    name = max(objects, key=lambda name: len(home.liar.objects[name]))
+    home.liar.change({name: with_wrong_bit(home.liar.objects[name])})
+    site = fresh(world, QUICK)
+    site("bucket", "set", home.url, "--key", home.key)
+    reads, replaced = threading.Event(), threading.Event()
+
+    def hold_up(request):
+        if request.method == "GET" and request.name in objects and request.source == source(site):
+            reads.set()
+            replaced.wait(60)
+    home.liar.hook = hold_up
+    check = site.begin("bucket", "check", "--all")
+    eventually("the check read an object", reads.is_set)
+    owner("model", "delete", "m@1")
+    records_say(home, "deleted")
+    replaced.set()
+    check.end(status=1)
+    expect("m@1 is damaged" in check.text, check.text)
 
 
 @test

@@ -228,28 +228,40 @@ extension BucketKeeper {
         // A reader has no rows for what a restore has put on its disks.
         let kept = Set(versions.filter { record.isOwn && $0.isKept(at: point) }.map(bucket.key(of:)))
         var damaged: [(name: String, isDeleted: Bool, chunks: [ChunkID])] = []
-        for entry in try await bucket.records().values.compactMap(\.last).sorted(by: { $0.key < $1.key })
-        where !kept.contains(entry.key) && entry.state != .removing {
-            try node.requireLeader()
-            let recorded = try await bucket.soundRecord(entry)
-            // A version may have been freed before all of it was stored.
-            let stored = (recorded?.rows ?? []).filter { $0.storedBytes > 0 || !entry.state.isFreed }
-            let chunks = Set(stored.map(\.object.chunk)).sorted()
-            let (lost, failure) = await chunks.gather(window: settings.window) { chunk throws(Refusal) -> ChunkID? in
-                if try await read(record, { try $0.row(of: chunk, in: $1)?.isDoubted == false }) { return nil }
-                for listed in try await bucket.list(of: chunk) {
-                    let object = BucketObject(chunk: chunk, generation: listed.generation, random: listed.random)
-                    if try await bucket.row(of: object) != nil { return nil }
-                }
-                return chunk
+        for listed in try await bucket.records().values.compactMap(\.last).sorted(by: { $0.key < $1.key })
+        where !kept.contains(listed.key) {
+            var newest = Optional(listed)
+            while let entry = newest, entry.state != .removing {
+                try node.requireLeader()
+                let recorded = try await bucket.soundRecord(entry)
+                // A version may have been freed before all of it was stored.
+                let stored = (recorded?.rows ?? []).filter { $0.storedBytes > 0 || !entry.state.isFreed }
+                let lost = try await withoutSoundObjects(Set(stored.map(\.object.chunk)).sorted(), record, bucket)
+                guard recorded == nil || !lost.isEmpty else { break }
+                // An owner may have replaced the record meanwhile, and may have begun to delete the version.
+                newest = try await bucket.records(of: entry.key)[entry.key]?.last
+                guard newest == entry else { continue }
+                damaged.append((recorded?.version.fullName ?? entry.name, entry.state.isDeleted, lost))
+                break
             }
-            if let failure { throw failure }
-            // Its deletion may have begun meanwhile.
-            guard recorded == nil || !lost.isEmpty, try await bucket.records(of: entry.key)[entry.key]?.last == entry
-            else { continue }
-            damaged.append((recorded?.version.fullName ?? entry.name, entry.state.isDeleted, lost))
         }
         return damaged
+    }
+
+    /// Reads the objects of the chunks that have no trusted row.
+    private func withoutSoundObjects(_ chunks: [ChunkID], _ record: BucketRecord, _ bucket: any OpenBucket)
+        async throws(Refusal) -> [ChunkID]
+    {
+        let (lost, failure) = await chunks.gather(window: settings.window) { chunk throws(Refusal) -> ChunkID? in
+            if try await read(record, { try $0.row(of: chunk, in: $1)?.isDoubted == false }) { return nil }
+            for listed in try await bucket.list(of: chunk) {
+                let object = BucketObject(chunk: chunk, generation: listed.generation, random: listed.random)
+                if try await bucket.row(of: object) != nil { return nil }
+            }
+            return chunk
+        }
+        if let failure { throw failure }
+        return lost
     }
 
     private func doubt(_ objects: [BucketObject], in bucket: any OpenBucket, _ record: BucketRecord)
