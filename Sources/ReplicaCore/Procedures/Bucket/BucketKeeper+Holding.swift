@@ -60,8 +60,7 @@ extension BucketKeeper {
 
         let isImporting = host.isImporting
         var hold = try await needs(record, bucket, recorded: holder.recorded)
-        // The versions of a running seed have rows, but are not listed yet.
-        if isImporting || node.state.isSeeding { hold.needsEverything = true }
+        if isImporting { hold.needsEverything = true }
         var ledger = old
         (hold.token, ledger.clock) = (host.random() | 1, old.clock.plus(step))
         let tokens = old.renewal.tokens.enumerated().filter { place, token in
@@ -191,6 +190,8 @@ extension BucketKeeper {
             var hold = BucketHold(
                 intervalMilliseconds: settings.holdMilliseconds, graceMilliseconds: settings.graceMilliseconds,
                 era: now.isOwn ? now.era : 0, needsEverything: false)
+            // The versions of a running seed have rows, but are not listed yet.
+            hold.needsEverything = try rows.value(SeedRecord.self, at: RowKey.seed) != nil
             let state = try AppliedState(loading: rows)
             var covered: Set<UploadID> = []
             for version in try ModelReader.list(at: ReadPoint(state), rows: rows)
