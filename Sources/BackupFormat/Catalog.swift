@@ -176,6 +176,9 @@ package struct Catalog: Sendable {
                 if let place {
                     own.fromMilliseconds = ranges[place].range.fromMilliseconds
                     own.fromRevision = ranges[place].range.fromRevision
+                    if !backup.lacking.isEmpty {
+                        own.modelsUntilMilliseconds = ranges[place].range.modelsUntilMilliseconds
+                    }
                     ranges[place] = (own, backup)
                 } else {
                     ranges.append((own, backup))
@@ -209,7 +212,8 @@ package struct Catalog: Sendable {
             clusterID: backup.timeline.owner.hex, timeline: backup.timeline.name,
             fromMilliseconds: max(time, min(backup.time, backup.lastWrite)),
             keysUntilMilliseconds: later.filter { $0 < horizon }.reduce(time, max),
-            modelsUntilMilliseconds: time, fromRevision: backup.revision, throughRevision: revision)
+            modelsUntilMilliseconds: backup.lacking.isEmpty ? time : 0, fromRevision: backup.revision,
+            throughRevision: revision)
     }
 
     /// The backups whose clock was ahead, as the reader's clock or a later backup shows. Each has the time of its last

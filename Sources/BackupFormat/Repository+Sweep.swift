@@ -141,7 +141,7 @@ extension Repository {
         try await vault.delete(over.keys.sorted().map { "deleting/" + $0 } + markers.filter { !marked.contains($0) })
     }
 
-    /// The names of runs and sweeps in a folder. People also keep files of their own in folders with such names.
+    /// The names of runs, proofs and sweeps in a folder. People also keep their own files in folders with such names.
     func ownNames(in folder: String) async throws(HoldfastError) -> [String] {
         try await vault.names(in: folder).filter { Hex.decode($0.trimmingPrefix("restore-"))?.count == 8 }
     }

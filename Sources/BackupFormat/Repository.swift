@@ -114,7 +114,7 @@ package final class Repository: Sendable {
     func proven(among runs: Set<String>) async throws(HoldfastError) -> Set<String> {
         guard !runs.isEmpty else { return [] }
         let proofs = try await documents(
-            try await vault.names(in: "proofs/"), in: "proofs/", known: memory.withLock { $0.proofs })
+            try await ownNames(in: "proofs/"), in: "proofs/", known: memory.withLock { $0.proofs })
         return runs.intersection(proofs.found.values.flatMap { $0.passed + $0.failed.keys })
     }
 
@@ -123,7 +123,7 @@ package final class Repository: Sendable {
         let ids = try await listed()
         let manifests = try await documents(ids, in: "backups/", known: memory.withLock { $0.manifests })
         let proofs = try await documents(
-            try await vault.names(in: "proofs/"), in: "proofs/", known: memory.withLock { $0.proofs })
+            try await ownNames(in: "proofs/"), in: "proofs/", known: memory.withLock { $0.proofs })
         memory.withLock { ($0.manifests, $0.proofs) = (manifests.found, proofs.found) }
         // The marks come first, so that the pieces reach at least as far.
         let (markNames, marks, withheldMarks) = try await marks()

@@ -40,6 +40,14 @@ import Testing
         }
     }
 
+    @Test func `a range whose backups are all incomplete has no moment with all models`() {
+        var catalog = Catalog.archived
+        catalog.backups[0].exclude = ["lost@1"]
+        #expect(catalog.ranges.map(\.modelsUntilMilliseconds) == [0])
+        catalog.add("whole", at: 3_000, revision: 30)
+        #expect(catalog.ranges.map(\.modelsUntilMilliseconds) == [3_000])
+    }
+
     @Test func `a range ends at a gap, and a mark counts only if the archive has its revision`() {
         var catalog = Catalog.archived
         catalog.mark(30, at: 3_500, published: 25)

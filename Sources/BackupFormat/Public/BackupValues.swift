@@ -172,7 +172,8 @@ public struct MomentRange: Codable, Sendable, Hashable {
     public var fromMilliseconds: UInt64
     /// Every write that was acknowledged before this time can be restored.
     public var keysUntilMilliseconds: UInt64
-    /// The same for the bytes of models. It is earlier while a new version is on its way.
+    /// The same for the bytes of models. It is earlier while a new version is on its way, and 0 if every backup of
+    /// the range is incomplete.
     public var modelsUntilMilliseconds: UInt64
     /// Its first revision.
     public var fromRevision: Revision

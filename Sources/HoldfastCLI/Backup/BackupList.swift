@@ -99,7 +99,9 @@ struct BackupList: AsyncParsableCommand {
             lines.append(
                 "  from \(Units.time(milliseconds: range.fromMilliseconds + 999)) until \(Units.time(milliseconds: range.keysUntilMilliseconds))"
                     + (hasSeveral ? " of \(range.clusterID.prefix(8))" : ""))
-            if range.modelsUntilMilliseconds < range.keysUntilMilliseconds {
+            if range.modelsUntilMilliseconds == 0 {
+                lines.append("    but every backup of that time lacks models")
+            } else if range.modelsUntilMilliseconds < range.keysUntilMilliseconds {
                 lines.append(
                     "    with all models only until \(Units.time(milliseconds: range.modelsUntilMilliseconds))")
             }
