@@ -83,10 +83,7 @@ struct ModelFollow: AsyncParsableCommand {
         let once = once
         do {
             try await Interrupt.cancelling(within: .seconds(10)) {
-                try await follower.run { event in
-                    printer.print(event)
-                    if event.fetchedBytes != nil { Task { try await Self.releaseCode() } }
-                }
+                try await follower.run { printer.print($0) }
                 // Whoever waits for the model must not take an interruption for success.
                 if once, Task.isCancelled { throw ExitCode(ExitStatus.interrupted) }
             }
@@ -95,21 +92,6 @@ struct ModelFollow: AsyncParsableCommand {
             throw error
         }
         await connection.stop()
-    }
-
-    /// A start and a fetch touch about 30 MB of code, which an idle follower does not need. This unmaps those pages, so
-    /// the kernel may reclaim them. The next switch maps its own again, in about 0.4 ms.
-    private static func releaseCode() async throws {
-        try await Task.sleep(for: .seconds(1))
-        let maps = try Input.exactFile("/proc/self/maps", limit: 1 << 20, what: "the mappings")
-        for line in maps.split(separator: UInt8(ascii: "\n")) where line.contains(UInt8(ascii: "/")) {
-            let words = line.split(separator: UInt8(ascii: " "), maxSplits: 2).map {
-                String(decoding: $0, as: UTF8.self)
-            }
-            let range = words[0].split(separator: "-").compactMap { Int($0, radix: 16) }
-            guard range.count == 2, words[1] == "r-xp" else { continue }
-            madvise(UnsafeMutableRawPointer(bitPattern: range[0]), range[1] - range[0], MADV_DONTNEED)
-        }
     }
 
     private static func stopAtEndOfInput() {
