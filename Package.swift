@@ -186,6 +186,23 @@ if Context.environment["HOLDFAST_FUZZ"] == "1" {
             linkerSettings: [.unsafeFlags(["-sanitize=fuzzer", "-use-ld=lld"])]))
 }
 
+// One optimised build for the program and its tests. Cluster/build names the index that SwiftPM needs to link the tests.
+if let index = Context.environment["HOLDFAST_TEST_INDEX"] {
+    let simulator = ["Simulation", "SimulationProgram", "OrderedTasks"]
+    for target in package.targets where [.regular, .executable, .test].contains(target.type) {
+        // These flags follow SwiftPM's -O, and the last one wins.
+        let flags =
+            if target.isTest {
+                ["-Onone", "-index-store-path", index, "-index-ignore-system-modules"]
+            } else if target.path?.hasPrefix("Tests/") == true, !simulator.contains(target.name) {
+                ["-Onone", "-enable-testing"]
+            } else {
+                ["-enable-testing"]
+            }
+        target.swiftSettings = (target.swiftSettings ?? []) + [.unsafeFlags(flags)]
+    }
+}
+
 // A program that needs nothing but glibc. Cluster/release names a directory with the static libraries.
 if let directory = Context.environment["HOLDFAST_PORTABLE"] {
     let libraries = [
