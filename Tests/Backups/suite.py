@@ -16,7 +16,7 @@ import time
 import traceback
 import unittest
 
-from node import Broken, end_all, program
+from node import Broken, end_all, in_full, program
 from seaweed import Seaweed
 from world import TESTS, World, make_seed
 
@@ -46,6 +46,9 @@ def use_stand_in(work):
 
 def run_test(test, world):
     """Prints the test's line, and returns whether it has passed. None means that it was skipped."""
+    if getattr(test.run, "is_long", False) and not in_full(test.name):
+        world.close()
+        return None
     begin, why = time.monotonic(), None
     try:
         test.run(world)

@@ -32,8 +32,9 @@ def test(function):
 
 
 def long_test(function):
-    """Registers a test, unless HOLDFAST_SHORT=1 asks for the short form."""
-    return function if os.environ.get("HOLDFAST_SHORT") == "1" else test(function)
+    """Registers a test that the short form leaves out."""
+    function.is_long = True
+    return test(function)
 
 
 def expect(holds, otherwise):

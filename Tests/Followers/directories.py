@@ -1,7 +1,6 @@
 """The directory of a follower, and what a pull reuses.
 
-HOLDFAST_SWITCHES is the number of switches under kills (default 1000). Below the default, the test of crashes takes a
-sample of its steps.
+HOLDFAST_SWITCHES is the number of switches under kills: 1,000, or 20 in the short form.
 """
 
 import contextlib
@@ -16,12 +15,11 @@ import unittest
 
 from following import Follower, environment_of
 from harness import QUIET, Client, Local
-from node import until
+from node import in_full, until
 from real_clients import find
 from small_models import gpt2, safetensors
 from world import expect, files_in, same, test
 
-SWITCHES = int(os.environ.get("HOLDFAST_SWITCHES", "1000"))
 CHUNK = 4 << 20
 HOMES = {"plain": ".", "hf": "models--a--b", "triton": "b"}
 
@@ -298,7 +296,7 @@ def a_crash_at_any_step_leaves_a_whole_version(world):
         # strace counts the calls of each thread apart.
         made = [found.groups() for line in lines if (found := re.match(r"(\d+) +(\w+)\(", line))]
         steps = sorted({(call[1], made[:place + 1].count(call)) for place, call in enumerate(made)})
-        for call, count in steps if SWITCHES >= 1000 else world.random.sample(steps, 2):
+        for call, count in steps:
             directory = attempt("-e", f"inject={call}:signal=KILL:when={count}", status=None)[0]
             expect(files_in(in_force(directory, layout)) in versions[1:], f"{layout} is mixed after {call} {count}")
             once(site, "a/b@3", directory, "--layout", layout)
@@ -342,7 +340,7 @@ def no_reader_sees_a_mixture(world):
     thread = threading.Thread(target=reader)
     thread.start()
     try:
-        for number in range(SWITCHES):
+        for number in range(int(os.environ.get("HOLDFAST_SWITCHES") or (1000 if in_full("980 of 1,000 switches") else 20))):
             version = world.random.choice([other for other in range(1, 6) if other != version])
             move(site, version)
             if number % 5 == 0:

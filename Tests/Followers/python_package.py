@@ -1,6 +1,6 @@
 """The Python package, from outside. The programs that use it are in python_users.py.
 
-The short form, which a HOLDFAST_SWITCHES below 1000 asks for, leaves out PyTorch: its import alone takes seconds.
+The short form leaves out PyTorch: its import alone takes seconds.
 """
 
 import os
@@ -15,7 +15,7 @@ from following import PATIENCE, environment_of, python
 from harness import Client, Local, new_token
 from node import processes, until
 from small_models import gguf, safetensors
-from world import expect, same, test
+from world import expect, long_test, same, test
 
 USERS = pathlib.Path(__file__).with_name("python_users.py")
 EXAMPLE = """
@@ -89,6 +89,7 @@ def python_keeps_every_kind_of_array(world):
     run(Local(world), "arrays")
 
 
+@long_test
 def python_pushes_the_tensors_of_pytorch(world):
     """BF16, FP8, gradients, strides and shared storage arrive as safetensors reads them."""
     try:
@@ -96,10 +97,6 @@ def python_pushes_the_tensors_of_pytorch(world):
     except real_clients.Missing as error:
         raise unittest.SkipTest(str(error)) from None
     run(Local(world), "pytorch", packages)
-
-
-if int(os.environ.get("HOLDFAST_SWITCHES", "1000")) >= 1000:
-    test(python_pushes_the_tensors_of_pytorch)
 
 
 @test

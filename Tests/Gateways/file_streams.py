@@ -54,7 +54,7 @@ def a_damaged_chunk_is_mended_and_never_sent(world):
 
 @test
 def readers_that_stall_hold_little_and_starve_nobody(world):
-    """100 downloads stop in the middle of a chunk. Another one ends meanwhile, and the last of them can go on."""
+    """100 downloads stop in the middle of a chunk. Another one ends meanwhile, and each then ends whole or is visibly cut."""
     site = world.site()
     content = site.publish("org/m@1", content={"weights.bin": os.urandom(8 * CHUNK)})["weights.bin"]
     node, door = site.nodes[0], node_door(site)
@@ -67,8 +67,10 @@ def readers_that_stall_hold_little_and_starve_nobody(world):
     # On a slow machine, the node may have cut the first ones by now.
     response, first = stalled[-1]
     expect(first + rest_of(response) == content, "a download that had stalled is wrong")
-    for response, _ in stalled:
-        response.close()
+    for response, first in stalled[:-1]:
+        stated, arrived = int(response.headers["Content-Length"]), first + rest_of(response)
+        same(stated, len(content), "a client cannot see a cut, because the stated length is")
+        expect(content.startswith(arrived), "a download that had stalled has wrong bytes")
 
 
 @test

@@ -21,6 +21,14 @@ class Broken(Exception):
     """A rule did not hold."""
 
 
+def in_full(what):
+    """Whether this run has `what`. The short form, HOLDFAST_SHORT=1, leaves it out and says so."""
+    is_short = os.environ.get("HOLDFAST_SHORT") == "1"
+    if is_short:
+        print(f"SKIPPED         {what}: the short form leaves it out", flush=True)
+    return not is_short
+
+
 def program():
     """The program of HOLDFAST_BIN, else the debug build."""
     place = os.environ.get("HOLDFAST_BIN")

@@ -2,10 +2,12 @@
 
 import concurrent.futures
 import hashlib
+import re
 import shutil
 import subprocess
 
 import archives
+from node import in_full
 from world import HERE, KEEP_EVERYTHING, eventually, expect
 
 FOLDER = HERE / "c1337bc"
@@ -105,14 +107,24 @@ def killed(world):
     """An upgrade that is killed before a rename loses nothing: the old rows stay, or the next start ends it."""
     recorded = archives.unpack(FOLDER, "sites", world.work)
     old = digests(world.work / "east-killed")
-    before = ["upgrading/node.key.new", "identity.new"]
-    for name in [*before, "upgrading/log", "upgrading/rows", "upgrading/trust"]:
-        directory = world.path("copy")
+    trace = world.path("trace")
+
+    def upgrade(directory, *options):
         subprocess.run(["cp", "-a", world.work / "east-killed", directory], check=True)
-        ended = subprocess.run(
-            ["strace", "-f", "-o", "/dev/null", "-P", directory / name,
-             "-einject=/^rename:signal=KILL", world.tools.program, "node", "upgrade", "--data", directory],
-            capture_output=True, check=False)
+        return subprocess.run(
+            ["strace", "-f", "-o", trace, "-etrace=/^rename", *options, world.tools.program, "node", "upgrade",
+             "--data", directory], capture_output=True, check=False)
+
+    whole = world.path("whole")
+    expect(upgrade(whole).returncode == 0, "the upgrade fails without a kill")
+    renamed = list(dict.fromkeys(re.findall(rf'rename\w*\([^"]*"{re.escape(str(whole))}/([^"]+)"', trace.read_text())))
+    before = renamed[:renamed.index("identity.new") + 1]
+    main = ["upgrading/node.key.new", "identity.new", "upgrading/log", "upgrading/rows", "upgrading/trust"]
+    expect(set(main) <= set(renamed), f"the upgrade renames only {renamed}")
+    is_full = in_full(f"kills at {len(renamed) - len(main)} of an upgrade's {len(renamed)} renames")
+    for name in renamed if is_full else main:
+        directory = world.path("copy")
+        ended = upgrade(directory, "-P", directory / name, "-einject=/^rename:signal=KILL")
         expect(ended.returncode in (-9, 137), f"it was not killed at {name}: {ended.stderr}")
         now = digests(directory)
         kept = all(now.get(path) == old[path] for path in old if path.startswith(("rows", "identity")))

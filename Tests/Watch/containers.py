@@ -19,10 +19,10 @@ import unittest
 import real_clients
 from pods import Container, Host, Network, Pod, call, new_volume
 from ports import free_ports
+from node import in_full
 from world import eventually, expect, files_in, same, test
 
 CLUSTER = pathlib.Path(__file__).resolve().parents[2] / "Cluster"
-IS_SHORT = os.environ.get("HOLDFAST_SHORT") == "1"
 AUTHORITIES = "/etc/ssl/certs/ca-certificates.crt"
 
 
@@ -107,10 +107,11 @@ class Image:
         program, context = self.world.program, self.world.path("dist")
         base = self.buildah("from", "scratch")
         root = pathlib.Path(self.buildah("mount", base))
-        if IS_SHORT:
+        if not in_full("Debian as the base of the image"):
             tools = ["/bin/sh", *map(shutil.which, ["cat", "flock", "id", "install", "mv", "realpath", "sleep"])]
             files = [*tools, AUTHORITIES, "/etc/passwd", "/etc/group", "/lib/x86_64-linux-gnu/libgcc_s.so.1"]
         else:
+            need("mmdebstrap")
             call("mmdebstrap", "--variant=apt", "bookworm", root, "deb http://deb.debian.org/debian bookworm main")
             tools = files = []
         # A program that is no release needs more libraries than Debian has.
@@ -258,7 +259,7 @@ def try_kubernetes(world, image):
     nodes.is_ready_with(1, 4, 3)
     Outsider([nodes.pods[1].host], token).finds("1")
     try_serving(nodes, Outsider(nodes.hosts, token))
-    if not IS_SHORT:
+    if in_full("the pods' rolling restart, deleted secret and scaling"):
         try_life_of_a_cluster(nodes, token)
 
     # Two empty pods make no second cluster, whether the others are down or run.
@@ -363,7 +364,7 @@ def try_compose(world, image):
 @test
 def the_image_runs_as_the_manifests_say(world):
     """buildah builds and runs the image. With the manifests' own commands, it forms a cluster, and mends it."""
-    need("buildah", "ip", *([] if IS_SHORT else ["mmdebstrap"]))
+    need("buildah", "ip")
     with built_image(world) as image:
         user = image.run("sh", "-ec", f"test -s {AUTHORITIES}; id -un; id -u")
         same(user.split(), ["holdfast", "10001"], "the user is")

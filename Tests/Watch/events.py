@@ -1,11 +1,10 @@
 """`holdfast events`, and the setting alertCommand."""
 
 import json
-import os
 import shlex
 import signal
 
-from node import until
+from node import in_full, until
 from world import eventually, expect, long_test, same, test
 
 
@@ -75,7 +74,7 @@ def events_and_alerts_outlast_leaders_and_the_quorum(world):
     same(len(watched), len(set(watched)), "with repetitions, the number of watched events is")
     expect({(each["node"], each["number"]) for each in listed} <= set(watched), "the watch has missed events")
 
-    if not os.environ.get("HOLDFAST_SHORT"):
+    if in_full("the end of the alert about backups"):
         site("backup", "schedule", "resume")
         alerts.wait("ended", "backup-stopped")
         same(alerts.states("backup-stopped"), ["began", "ended"], "the alerts about the backups are")

@@ -12,13 +12,12 @@ import urllib.error
 import urllib.parse
 import urllib.request
 
-from node import processes, until
+from node import in_full, processes, until
 from ports import free_ports
 from real_clients import CACHE, Missing, call
 from world import eventually, expect, same, test
 
 FILES = pathlib.Path(__file__).resolve().parents[2] / "Cluster/monitoring"
-SHORT = os.environ.get("HOLDFAST_SHORT") == "1"
 
 
 def prometheus_program(name):
@@ -63,7 +62,9 @@ class Prometheus:
         expect(".example" not in text and "9093" not in text, f"an address of the example is left: {text}")
         (work / "prometheus.yml").write_text(text)
         rules = (FILES / "alerts.yml").read_text()
-        (work / "alerts.yml").write_text(re.sub(r"for: [12]m", "for: 2s", rules) if SHORT else rules)
+        if not in_full("the alerts' real waiting times"):
+            rules = re.sub(r"for: [12]m", "for: 2s", rules)
+        (work / "alerts.yml").write_text(rules)
         with open(work / "log", "w") as log:
             process = subprocess.Popen(
                 [prometheus_program("prometheus"), f"--config.file={work}/prometheus.yml",
@@ -127,7 +128,7 @@ def a_dead_primary_site_pages(world):
     alerts.write_text("")
     east.nodes[0].kill()
     wanted = {("HoldfastPrimaryDown", "west"), ("HoldfastNoLeader", "east"), ("HoldfastNodeDown", "east")}
-    if not SHORT:
+    if in_full("the alert about the RPO"):
         wanted.add(("HoldfastRecoveryPointBeyondGoal", "west"))
     until("the dead primary paged", lambda: server.pages() >= wanted, 400, pause=0.5)
     expect(("HoldfastNoLeader", "west") not in server.pages(), "the standby has a leader")

@@ -14,13 +14,12 @@ import time
 import unittest
 
 from events import events
-from node import until
+from node import in_full, until
 from ports import free_ports
 from wire import CALL, call
 from world import eventually, expect, long_test, same, test
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-IS_SHORT = os.environ.get("HOLDFAST_SHORT") == "1"
 # A pause must not start an election, and only a hand-over may change the leader.
 SETTINGS = {"slowSampleMilliseconds": 50, "slowLearningMilliseconds": 1000, "electionMilliseconds": 3000}
 DELAY = 0.2
@@ -31,7 +30,8 @@ def the_detector_keeps_its_limits_on_simulated_data(world):
     """Slowdowns of three times or more are found in both stages, with at most one false alarm a week."""
     if not shutil.which("swiftc"):
         raise unittest.SkipTest("swiftc is not installed")
-    seed, (episodes, weeks) = os.environ.get("HOLDFAST_TRIAL_SEED", "2"), (120, 0) if IS_SHORT else (600, 4)
+    seed = os.environ.get("HOLDFAST_TRIAL_SEED", "2")
+    episodes, weeks = (600, 4) if in_full("480 of 600 simulated slowdowns, and 3 of 4 weeks") else (120, 1)
     program, plain = world.work / "trial", {name: value for name, value in os.environ.items() if name != "LD_PRELOAD"}
     subprocess.run(["swiftc", "-O", "-wmo", "-parse-as-library", ROOT / "Sources/Holdfast/Watch/SlowDetector.swift",
                     ROOT / "Tests/Watch/SlowTrial.swift", "-o", program], check=True, env=plain)
@@ -48,6 +48,7 @@ def the_detector_keeps_its_limits_on_simulated_data(world):
               f"(95 %: {delays[len(delays) * 95 // 100]} s), false alarms by week {stage['weeks']}", flush=True)
     expect(suspected["quick"] >= 0.95 * large, "too few slowdowns were suspected within 30 s")
     expect(slow["found"] + slow["flapping"] >= 0.99 * (large + flapping), "too few slowdowns were found slow")
+    same(len(slow["weeks"]), weeks, "the simulated weeks are")
     expect(sum(slow["weeks"]) <= weeks, "there was more than one false alarm a week")
 
 

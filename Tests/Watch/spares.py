@@ -7,7 +7,7 @@ from harness import new_token
 from node import Node
 from ports import free_ports
 from sites import follow
-from world import eventually, expect, long_test, same, test
+from world import eventually, expect, same, test
 
 QUICK = {"replaceAfterMilliseconds": "2s"}
 
@@ -130,7 +130,7 @@ def a_spare_is_refused_where_it_cannot_work(world):
     site("automation", "resume", says="There is no spare.")
 
 
-@long_test
+@test
 def a_standby_replaces_a_voter_that_hangs(world):
     """A standby has its own spares and its own pause. A process that hangs counts as gone."""
     primary, standby = world.site(), world.site(3, settings=QUICK)
@@ -148,7 +148,7 @@ def a_standby_replaces_a_voter_that_hangs(world):
     eventually("the standby had the model", lambda: "team/m@v1" in standby.versions("--stale"))
 
 
-@long_test
+@test
 def a_lost_quorum_is_left_to_a_person(world):
     """Spares repair no lost quorum, but a person can recover the cluster from one."""
     site = world.site(3, settings=QUICK)

@@ -11,6 +11,7 @@ from harness import node_door
 from probes import becomes
 from slow_nodes import ROOT, SETTINGS, ask, has_learned
 from throttle import Throttle
+from node import in_full
 from world import eventually, expect, same, test
 
 MEBIBYTE = 1 << 20
@@ -55,7 +56,7 @@ def reads_spread_over_the_given_nodes_of_one_cluster(world):
          "with one address, the reads at the others are")
     eventually("one client reached every node", lambda: min(reads_of_one_client(site)) >= 16)
     # On a busy machine, a short command gives up the node that it has drawn.
-    if not os.environ.get("HOLDFAST_SHORT"):
+    if in_full("short commands that reach every node"):
         eventually("short commands reached every node",
                    lambda: all(growth(site, READS, lambda: [get() for _ in range(12)])))
 
