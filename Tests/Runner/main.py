@@ -57,15 +57,12 @@ def run_phase(chosen, lanes, failed):
 
 
 def run(chosen):
-    """Runs the stages that the report does not have yet. Returns all rows of the report."""
-    rows = report.saved()
-    done = {row.stage for row in rows}
+    """Runs the stages, and returns a row for each."""
+    rows = []
     for phase in Phase:
-        if now := [stage for stage in chosen if stage.phase == phase and stage.name not in done]:
+        if now := [stage for stage in chosen if stage.phase == phase]:
             say(", ".join(stage.name for stage in now))
-            new = run_phase(now, phase.lanes, {row.stage for row in rows if row.failures})
-            report.save(new)
-            rows += new
+            rows += run_phase(now, phase.lanes, {row.stage for row in rows if row.failures})
     return rows
 
 
@@ -73,7 +70,7 @@ def filtered(options):
     """A stage that passes these options to `swift test`."""
     def made():
         flags = subprocess.run(["Cluster/build", "--flags"], capture_output=True, text=True, check=True).stdout.split()
-        program = os.environ.get("HOLDFAST_PROGRAM", str(parts.DEBUG / "holdfast"))
+        program = os.environ.get("HOLDFAST_PROGRAM", str(parts.BUILT / "holdfast"))
         command = ["swift", "test", "--skip-build", *flags, *options]
         part = swift_tests.part(command, "swift test", program, swift_tests.matching(options), is_exact=False)
         return [dataclasses.replace(part, seconds_max=math.inf)]
@@ -86,12 +83,13 @@ def choose(arguments):
         return stages.SHORT
     if arguments[0].startswith("-"):
         return [stages.ALL["build"], stages.ALL["style"], filtered(arguments)]
-    if unknown := [name for name in arguments if name not in stages.ALL and name != "long"]:
+    if unknown := [name for name in arguments if name not in stages.ALL and name not in ("long", "all")]:
         print(f"There is no stage '{unknown[0]}'. See: Tests/run --list", file=sys.stderr)
         sys.exit(64)
-    named = [stages.ALL[name] for name in arguments if name != "long"]
+    named = [stages.ALL[name] for name in arguments if name in stages.ALL]
     long = [stage for stage in stages.LONG if not (stages.IS_SHORT and stage.name in stages.BY_HAND)]
-    return stages.with_needs(named + (long if "long" in arguments else []))
+    groups = {"long": long, "all": stages.SHORT + long}
+    return stages.with_needs(named + [stage for name in arguments for stage in groups.get(name, [])])
 
 
 def listing(chosen):
@@ -113,11 +111,11 @@ def main(arguments):
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, parts.interrupt)
     rows = run(chosen)
-    print(report.text(rows))
+    print(report.text(rows, stages.left_out(chosen)))
     if passed := [row.stage for row in rows if not row.failures]:
         print("\n" + textwrap.fill(f"Passed: {', '.join(passed)}.", 80))
     if not arguments:
-        print(f"`Tests/run long` would add:\n{listing(stages.LONG)}")
+        print("`Tests/run long` runs the stages that were left out.")
     return 1 if any(row.failures for row in rows) else 0
 
 

@@ -12,7 +12,8 @@ import time
 from collections.abc import Callable
 
 REPOSITORY = pathlib.Path(__file__).resolve().parents[2]
-DEBUG = REPOSITORY / ".build/debug"
+# Where `Cluster/build --tests` puts the tests and their program.
+BUILT = REPOSITORY / ".build" / ("release" if os.environ.get("HOLDFAST_ONE_BUILD") == "1" else "debug")
 # Copies, so that no later build changes a program while it is tested.
 OPTIMISED = REPOSITORY / ".build/optimised"
 

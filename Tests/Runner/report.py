@@ -1,9 +1,6 @@
 """The table at the end of a run."""
 
 import dataclasses
-import json
-import os
-import pathlib
 import re
 
 
@@ -26,22 +23,11 @@ class Row:
         self.skipped += outcome.skipped
 
 
-def saved():
-    """The rows of the runs that share the file HOLDFAST_TEST_REPORT."""
-    path = pathlib.Path(os.environ.get("HOLDFAST_TEST_REPORT", os.devnull))
-    return [Row(**json.loads(line)) for line in path.read_text().splitlines()] if path.exists() else []
-
-
-def save(rows):
-    with open(os.environ.get("HOLDFAST_TEST_REPORT", os.devnull), "a") as file:
-        file.write("".join(json.dumps(dataclasses.asdict(row)) + "\n" for row in rows))
-
-
 def minutes(seconds):
     return "{}:{:02}".format(*divmod(round(seconds), 60))
 
 
-def text(rows):
+def text(rows, left_out):
     def line(*cells):
         return "{:<12}{:>7}{:>8}{:>11}  {}".format(*cells).rstrip()
 
@@ -54,7 +40,8 @@ def text(rows):
     lines.append(line("all", sum(row.tests for row in rows) or "", minutes(wall),
                       minutes(sum(row.processor_seconds for row in rows)), ""))
     lines.append("Times are minutes and seconds. Some stages run side by side.")
-    for title, field in (("Skipped", "skipped"), ("Failures", "failures")):
-        found = [f"  {row.stage}: {each}" for row in rows for each in getattr(row, field)]
-        lines += ["", f"{title}:", *found] if found else ["", f"{title}: none"]
+    skipped, failures = ([f"{row.stage}: {each}" for row in rows for each in getattr(row, field)]
+                         for field in ("skipped", "failures"))
+    for title, found in (("Stages left out", left_out), ("Skipped", skipped), ("Failures", failures)):
+        lines += ["", f"{title}:", *(f"  {each}" for each in found)] if found else ["", f"{title}: none"]
     return "\n".join(lines)

@@ -6,12 +6,12 @@ import os
 from collections.abc import Callable
 
 import swift_tests
-from parts import DEBUG, OPTIMISED, Part
+from parts import BUILT, OPTIMISED, Part
 
 BUILD_SECONDS_MAX = 3600
-# CI must end within an hour. So it runs short forms, and leaves these stages to a run by hand.
+# The short form leaves out these stages, which check no safety rule. The last table names them.
 IS_SHORT = os.environ.get("HOLDFAST_SHORT") == "1"
-BY_HAND = ("seeds", "campaign", "rates", "examples", "tour", "disasters", "release")
+BY_HAND = ("examples", "tour", "release")
 
 
 class Phase(enum.IntEnum):
@@ -70,7 +70,7 @@ def campaign():
     minutes = os.environ.get("HOLDFAST_CAMPAIGN_MINUTES", "2")
     if minutes == "0":
         return []
-    return script("Tests/campaign", "--minutes", minutes, programs=DEBUG, seconds_max=1200 + 60 * float(minutes))()
+    return script("Tests/campaign", "--minutes", minutes, programs=BUILT, seconds_max=1200 + 60 * float(minutes))()
 
 
 def examples():
@@ -78,7 +78,7 @@ def examples():
             for name in ("serve", "compute", "federated")]
 
 
-def tests(name, what, phase, program=DEBUG, **options):
+def tests(name, what, phase, program=BUILT, **options):
     """A stage of Swift tests. `swift_tests.HOMES` says which tests it has."""
     needs = ("build", "optimised") if program == OPTIMISED else ("build",)
     return Stage(name, what, phase, lambda: swift_tests.parts(name, program / "holdfast"), needs, **options)
@@ -91,7 +91,7 @@ def outside(name, what, *command, phase=Phase.WAIT, packages=(), **options):
 
 # In each phase, the stages with the longest parts begin first.
 SHORT = [
-    Stage("build", "the unoptimised program and the tests", Phase.BUILD,
+    Stage("build", "the program and the tests", Phase.BUILD,
           script("Cluster/build", "--tests", seconds_max=BUILD_SECONDS_MAX)),
     Stage("style", "format, linters, layers, links, mutation patches", Phase.COMPUTE, style,
           packages=("patch", "shellcheck", "python3-venv")),
@@ -114,7 +114,8 @@ LONG = [
     outside("released", "the stores, verbs and metrics of each release", "Tests/Released/run"),
     outside("sites", "a failover between two sites", "Cluster/two-sites", "--seconds", "2", "--model-bytes",
             str(8 << 20), packages=("iproute2", "nftables")),
-    outside("rates", "the quickstart with the fast program", "Cluster/quickstart", "--optimised"),
+    outside("rates", "the quickstart with the fast program", "Cluster/quickstart", "--optimised",
+            packages=("curl", "python3-venv")),
     outside("release", "the tarball in a bare Debian and Ubuntu", "sh", "-c",
             'exec Tests/release "$HOLDFAST_BIN"/*.tar.gz', packages=("mmdebstrap", "curl", "systemd")),
     outside("backups", "backups and restores from outside", "Tests/Backups/run", phase=Phase.ALONE,
@@ -133,15 +134,20 @@ LONG = [
             packages=("curl", "openssl", "python3-venv")),
     Stage("examples", "Flask, Dask and Flower, with real models", Phase.ALONE, examples, ("optimised",),
           ("curl", "python3-venv")),
-    outside("attacks", "a hostile client against real nodes", "Tests/Hostile/run",
-            *(("--only", "credentials") if IS_SHORT else ()), phase=Phase.ALONE, packages=("openssl",)),
+    outside("attacks", "a hostile client against real nodes", "Tests/Hostile/run", "--seed", "1", phase=Phase.ALONE,
+            packages=("openssl",)),
 ]
 
-# Only by its name. CI runs it first, as a newcomer does.
+# Only by its name. The stage `rates` runs the same script with the fast program.
 QUICKSTART = Stage("quickstart", "a newcomer's first command", Phase.BUILD,
                    script("Cluster/quickstart", seconds_max=BUILD_SECONDS_MAX), packages=("curl", "python3-venv"))
 
 ALL = {stage.name: stage for stage in [QUICKSTART, *SHORT, *LONG]}
+
+
+def left_out(chosen):
+    """A line for each stage that this run does not have."""
+    return [f"{stage.name}: {stage.what}" for stage in [*SHORT, *LONG] if stage not in chosen]
 
 
 def with_needs(chosen):

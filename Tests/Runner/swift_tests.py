@@ -10,10 +10,10 @@ import subprocess
 import sys
 import tempfile
 
-from parts import DEBUG, REPOSITORY, Part
+from parts import BUILT, REPOSITORY, Part
 
 # The built tests run without SwiftPM, which would let only one process run at a time.
-BUNDLE = [str(DEBUG / "HoldfastPackageTests.xctest"), "--testing-library", "swift-testing"]
+BUNDLE = [str(BUILT / "HoldfastPackageTests.xctest"), "--testing-library", "swift-testing"]
 
 CLUSTERS = "HoldfastTests.ClusterTests/"
 

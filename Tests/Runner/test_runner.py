@@ -18,8 +18,7 @@ from stages import Phase, Stage, script
 class RunnerTests(unittest.TestCase):
     def run_stages(self, *chosen):
         with tempfile.TemporaryDirectory() as logs, mock.patch.object(main, "LOGS", pathlib.Path(logs)):
-            own_report = mock.patch.dict(os.environ, HOLDFAST_TEST_REPORT=f"{logs}/report")
-            with own_report, contextlib.redirect_stdout(io.TextIOWrapper(io.BytesIO())):
+            with contextlib.redirect_stdout(io.TextIOWrapper(io.BytesIO())):
                 return {row.stage: row for row in main.run(chosen)}
 
     def test_a_failure_stops_only_the_stages_that_need_the_failed_one(self):
@@ -32,7 +31,17 @@ class RunnerTests(unittest.TestCase):
         self.assertEqual(rows["needy"].failures, ["did not run: the stage broken failed"])
         self.assertIn("cannot start", rows["missing"].failures[0])
         self.assertEqual((rows["free"].failures, rows["free"].tests), ([], 2))
-        self.assertIn("  broken: FAILED: the reason", report.text(list(rows.values())))
+        self.assertIn("  broken: FAILED: the reason", report.text(list(rows.values()), []))
+
+    def test_the_short_form_has_every_safety_check_and_names_what_it_leaves_out(self):
+        with mock.patch.object(stages, "IS_SHORT", True):
+            chosen = main.choose(["all"])
+        names = {stage.name for stage in chosen}
+        self.assertLessEqual({"seeds", "campaign", "disasters", "attacks", "released"}, names)
+        rows = self.run_stages(Stage("short", "", Phase.WAIT, script("echo", "SKIPPED         a part: it is long")))
+        table = report.text(list(rows.values()), stages.left_out(chosen))
+        for line in ("  tour: ", "  examples: ", "  release: ", "  short: a part: it is long"):
+            self.assertIn(line, table)
 
     def test_every_test_is_in_one_process(self):
         tests = ["NewTests.A/a()", "CLITests.B/b()", "FaultTests.FaultTests/C/c()", "FaultTests.FaultTests/d()"]
