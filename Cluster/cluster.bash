@@ -83,6 +83,45 @@ need_programs() {
     holdfast=$programs/holdfast
 }
 
+# need_holdfast [--optimised]: sets $holdfast, and says which program that is. HOLDFAST_BIN comes first, and may also name
+# a wheel or a tarball. Next comes an installed program of this version. Only without both is anything compiled.
+need_holdfast() {
+    local installed wanted found
+    if [[ ${HOLDFAST_BIN:-} == *.whl || ${HOLDFAST_BIN:-} == *.tar.gz ]]; then
+        unpack_program "$HOLDFAST_BIN"
+    elif [[ -z ${HOLDFAST_BIN:-} ]] && installed=$(type -P holdfast) && [[ $installed != "$repository"/.build/* ]]; then
+        wanted=$(grep -oP 'number = "\K[^"]+' "$repository/Sources/HoldfastBase/Public/HoldfastVersion.swift")
+        found=$("$installed" version --json 2>/dev/null | json version 2>/dev/null) || found=unknown
+        if [[ $found == "$wanted" ]]; then
+            HOLDFAST_BIN=${installed%/*}
+        else
+            say "$installed has the version $found, and this repository needs $wanted"
+        fi
+    fi
+    need_programs "$@" holdfast
+    found=$("$holdfast" version --json | json version) || fail "the program $holdfast does not run"
+    say "using holdfast $found at $holdfast"
+}
+
+# unpack_program FILE: sets HOLDFAST_BIN to a directory in the cache with the program of this wheel or tarball.
+unpack_program() {
+    local folder
+    [[ -f $1 ]] || fail "HOLDFAST_BIN is '$1', but there is no such file"
+    folder=$cache/programs/$(sha256sum <"$1" | cut -c 1-16)
+    if [[ ! -x $folder/holdfast ]]; then
+        mkdir -p "$folder"
+        if [[ $1 == *.whl ]]; then
+            python3 -c 'import sys,zipfile; sys.stdout.buffer.write(zipfile.ZipFile(sys.argv[1]).read(sys.argv[2]))' \
+                "$1" holdfast/bin/holdfast
+        else
+            tar -xzOf - --wildcards --no-wildcards-match-slash '*/holdfast' <"$1"
+        fi >"$folder/$$" 2>/dev/null || { rm "$folder/$$" && fail "'$1' is damaged, or is no release of Holdfast"; }
+        chmod +x "$folder/$$"
+        mv "$folder/$$" "$folder/holdfast"
+    fi
+    HOLDFAST_BIN=$folder
+}
+
 # fetch_model [ADVICE]: sets $model_directory to all-MiniLM-L6-v2, which it fetches from Hugging Face once.
 # HF_ENDPOINT names a mirror. ADVICE ends the message if the download fails.
 fetch_model() {
@@ -234,7 +273,14 @@ start_nodes() {
     local id
     for id in 1 2 3; do launch_node "$id"; done
     for id in 1 2 3; do await_node "$id"; done
-    "$holdfast" cluster status --wait ready --timeout 60 "${all_endpoints[@]}" >&2 || fail "the cluster did not get ready"
+    # New nodes need a moment to agree on their feature version, and to report that they are complete.
+    local status deadline=$((SECONDS + 60))
+    until status=$("$holdfast" cluster status --wait complete --timeout 60 --json "${all_endpoints[@]}") &&
+        [[ $status != *upgrade-unfinished* ]]; do
+        ((SECONDS < deadline)) || fail "the cluster did not get ready: $status"
+        sleep 0.1
+    done
+    "$holdfast" cluster status "${all_endpoints[@]}" >&2
 }
 
 # kill_node ID: kill -9, as a power cut would end it.

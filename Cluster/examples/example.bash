@@ -17,8 +17,18 @@ need_python() {
 
 # run_example FILE ARGUMENT…: installs and builds what is missing, and replaces this script by a file of the example.
 run_example() {
+    # shellcheck disable=SC2119 # The arguments are for the example.
+    need_holdfast
+    # The command of a wheel is a Python script, and our PYTHONPATH would hide the wheel from it.
+    if [[ $(head -c 2 "$holdfast") == '#!' ]]; then
+        local starter
+        starter=$cache/programs/$(sha256sum <<<"$holdfast" | cut -c 1-16)/holdfast
+        mkdir -p "${starter%/*}"
+        printf '#!/usr/bin/env bash\nPYTHONPATH= exec %q "$@"\n' "$holdfast" >"$starter"
+        chmod +x "$starter"
+        holdfast=$starter
+    fi
     need_python
-    need_programs holdfast
     HOLDFAST_PROGRAM=$holdfast exec "$python" "$example/$1" "${@:2}"
 }
 
