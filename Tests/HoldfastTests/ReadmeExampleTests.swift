@@ -5,7 +5,7 @@ import Synchronization
 import TestSupport
 import Testing
 
-// The README's example, word for word: `theReadmesExampleIsThisOne` compares them.
+// The example of Docs/Embedding.md, word for word: `theReadmesExampleIsThisOne` compares them.
 
 // README begin
 func serve(directory: String, logger: Logger) async throws {
@@ -58,7 +58,8 @@ extension ClusterTests {
         @Test func theReadmesExampleIsThisOne() throws {
             let file = URL(fileURLWithPath: #filePath)
             let readme = try String(
-                contentsOf: file.deletingLastPathComponent().appendingPathComponent("../../README.md"), encoding: .utf8)
+                contentsOf: file.deletingLastPathComponent().appendingPathComponent("../../Docs/Embedding.md"),
+                encoding: .utf8)
             let example = try between(readme, "```swift\nimport Holdfast\nimport Logging\n", "\n```")
             let own = try between(
                 try String(contentsOf: file, encoding: .utf8), "// README begin\n", "\n// README end")
