@@ -339,8 +339,9 @@ def no_reader_sees_a_mixture(world):
     follower.serves("1")
     thread = threading.Thread(target=reader)
     thread.start()
+    switches = int(os.environ.get("HOLDFAST_SWITCHES") or (1000 if in_full("980 of 1,000 switches") else 20))
     try:
-        for number in range(int(os.environ.get("HOLDFAST_SWITCHES") or (1000 if in_full("980 of 1,000 switches") else 20))):
+        for number in range(switches):
             version = world.random.choice([other for other in range(1, 6) if other != version])
             move(site, version)
             if number % 5 == 0:

@@ -54,7 +54,7 @@ def a_damaged_chunk_is_mended_and_never_sent(world):
 
 @test
 def readers_that_stall_hold_little_and_starve_nobody(world):
-    """100 downloads stop in the middle of a chunk. Another one ends meanwhile, and each then ends whole or is visibly cut."""
+    """100 downloads stop in the middle of a chunk. Another one ends meanwhile. Each ends whole or visibly cut."""
     site = world.site()
     content = site.publish("org/m@1", content={"weights.bin": os.urandom(8 * CHUNK)})["weights.bin"]
     node, door = site.nodes[0], node_door(site)
