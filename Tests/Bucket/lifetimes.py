@@ -371,7 +371,8 @@ class Story:
     def lose_leader(self):
         """The others store and evict meanwhile, so the former leader comes back with old rows."""
         life = self.several()
-        leader = life.site.leader()
+        number = life.site.status()["leader"]
+        leader = next(node for node in life.site.nodes if node.number == number)
         self.tell(f"{life} loses its leader, {leader}")
         leader.kill()
         self.push(life.partner if life.is_standby else life)
