@@ -124,10 +124,18 @@ extension World {
         let inherited = Set(rows.filter { !record.counts($0, since: nil) }.map(\.object.chunk))
         // Until an orphan is dropped, its record keeps every copy of its chunks.
         guard let orphaned = try? Self.orphanedChunks(in: leader.rows) else { return "the orphans cannot be read" }
-        let spared = inherited.union(orphaned)
+        // An unfinished push may name a chunk whose row has gone. Its object may be the only copy, so a purge spares it.
+        guard let pushed = try? Self.chunksOfOpenUploads(at: leader) else { return "the open uploads cannot be read" }
+        let spared = inherited.union(orphaned).union(Set(pushed).subtracting(rows.map(\.object.chunk)))
         let strays = Set((bucket.places[record.url]?.objects ?? [:]).filter { !spared.contains($1.chunk) }.keys)
             .subtracting(rows.map { SimulatedBucket.name(of: $0.object) })
         return strays.min().map { "object \($0) has no row" }
+    }
+
+    private static func chunksOfOpenUploads(at leader: Process) throws -> [ChunkID] {
+        try leader.applier.replicated.uploads.all.flatMap {
+            try ModelReader.chunks(of: $0.id, number: $0.number, from: 0, limit: .max, rows: leader.rows).map(\.id)
+        }
     }
 
     private static func orphanedChunks(in rows: SimulatedRows) throws -> [ChunkID] {
