@@ -241,6 +241,9 @@ package struct StoredCopy: Sendable, Hashable {
         (storedName, self.name, self.bytes, isSound) = ("\(name).\(attempt).\(bytes)", name, bytes, true)
     }
 
+    /// False for a person's file whose name only resembles ours, such as `my-model.tar.001`.
+    var endsWithRun: Bool { name.utf8.dropLast(16).last == UInt8(ascii: "-") && Hex.decode(name.suffix(16)) != nil }
+
     /// The name without its run. All objects with the same bytes share it.
     package static func content(of name: String) -> String {
         String(name[..<(name.utf8.lastIndex(of: UInt8(ascii: "-")) ?? name.endIndex)])

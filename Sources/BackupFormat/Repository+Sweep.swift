@@ -82,7 +82,7 @@ extension Repository {
         var objects = inventory.all.makeIterator()
         while true {
             while rest.count < BackupLimits.namedMax, let copy = objects.next() {
-                if !needed.names.contains(copy.name) { rest.append(copy) }
+                if !needed.names.contains(copy.name), copy.endsWithRun { rest.append(copy) }
             }
             if rest.isEmpty, dead.isEmpty { break }
             let (record, unneeded) = try await announce(rest.prefix(BackupLimits.namedMax), ending: dead)

@@ -143,6 +143,7 @@ def a_sweep_deletes_nothing_of_others_in_the_folders_of_its_repository(world):
               for folder in ("backups", "needs", "deleting", "proofs", "marks", "damaged", "objects", "feed", "probes")
               for name in ("repository", "chunks/a.b.c", "prod/backups/0123456789abcdef", "objects/a-b.1.8")}
     others |= {f"{place.prefix}{folder}/mine.tar": b"not ours" for folder in ("backups", "needs", "deleting", "damaged", "proofs")}
+    others |= {f"{place.prefix}objects/{name}": b"not ours" for name in ("my-model.tar.001", "photos-1.2026.8")}
     place.liar.change(others)
     site("backup", "verify", "--level", "all")
     site("backup", "forget", first)
