@@ -18,7 +18,8 @@ package protocol BucketServices: Sendable {
     func hasEverything(_ member: UInt64, leaving: [UInt64]) async -> Bool
     /// For each version, the backups that list it and lack its bytes. A repository that cannot be read counts as one.
     func backups(lacking versions: [StoredVersion]) async -> [[String]]
-    /// Whether a chunk gets a row only after all of its object is read: a full check runs, or has found it damaged.
+    /// Whether the leader must read a chunk's whole object before it trusts it. This is true while a full check runs,
+    /// and for the chunks that the last one found damaged.
     func needsFullRead(_ chunk: ChunkID) -> Bool
     /// Whether an import runs. It may come to need any object before the next renewal of the hold.
     var isImporting: Bool { get }
