@@ -92,32 +92,33 @@ let package = Package(
         .plugin(name: "CommitPlugin", capability: .buildTool(), path: "Sources/CommitPlugin"),
 
         // Benchmarks: programs that print figures.
-        .executableTarget(name: "RaftBenchmark", dependencies: ["RaftCore"], path: "Tests/RaftBenchmark"),
+        .executableTarget(name: "RaftBenchmark", dependencies: ["RaftCore"], path: "Tests/Support/RaftBenchmark"),
         .executableTarget(
-            name: "LogBenchmark", dependencies: ["Storage", "CRocksDB"], path: "Tests/LogBenchmark", exclude: ["run"]),
-        .executableTarget(name: "ManyChunks", dependencies: ["ReplicaCore", "Storage"], path: "Tests/ManyChunks"),
+            name: "LogBenchmark", dependencies: ["Storage", "CRocksDB"], path: "Tests/Support/LogBenchmark"),
+        .executableTarget(
+            name: "ManyChunks", dependencies: ["ReplicaCore", "Storage"], path: "Tests/Support/ManyChunks"),
 
         // Names every public declaration of each release. It only has to compile.
         .target(
             name: "ReleasedAPI",
             dependencies: ["Holdfast", "HoldfastService", "Gateways", http, logging, metrics, lifecycle] + nio,
-            path: "Tests/ReleasedAPI"),
+            path: "Tests/Support/ReleasedAPI"),
 
         // Judges histories of real processes; used by its tests and by the campaign.
-        .target(name: "Linearizability", path: "Tests/Linearizability"),
+        .target(name: "Linearizability", path: "Tests/Support/Linearizability"),
 
         // Seeded numbers, scratch directories, ports and waits. The campaign uses it too, so it does not import Testing.
-        .target(name: "TestSupport", path: "Tests/TestSupport"),
+        .target(name: "TestSupport", path: "Tests/Support/TestSupport"),
         // Rows in memory; used by tests of the state machine and of the row store, and by the fuzzer.
-        .target(name: "TestRows", dependencies: ["ReplicaCore"], path: "Tests/TestRows"),
+        .target(name: "TestRows", dependencies: ["ReplicaCore"], path: "Tests/Support/TestRows"),
         // Runs tasks in a fixed order; used by the simulator, and by tests of procedures.
-        .target(name: "OrderedTasks", path: "Tests/OrderedTasks"),
+        .target(name: "OrderedTasks", path: "Tests/Support/OrderedTasks"),
         // The simulator: whole clusters in one process, for tests and as a program.
         .target(
             name: "Simulation", dependencies: ["RaftCore", "ReplicaCore", "Storage", "OrderedTasks"],
-            path: "Tests/Simulation"),
+            path: "Tests/Support/Simulation"),
         .executableTarget(
-            name: "SimulationProgram", dependencies: ["Simulation"], path: "Tests/SimulationProgram"),
+            name: "SimulationProgram", dependencies: ["Simulation"], path: "Tests/Support/SimulationProgram"),
 
         .testTarget(name: "LinearizabilityTests", dependencies: ["Linearizability", "TestSupport"]),
         .testTarget(name: "RaftCoreTests", dependencies: ["RaftCore"]),
@@ -145,14 +146,14 @@ let package = Package(
         .testTarget(name: "CLITests", dependencies: ["HoldfastCLI", "Processes", "TestSupport"]),
 
         // Real processes of the built program; the tests depend on the program so that it is built with them.
-        .target(name: "Processes", dependencies: ["TestSupport"], path: "Tests/Processes"),
+        .target(name: "Processes", dependencies: ["TestSupport"], path: "Tests/Support/Processes"),
         // Clients and faults on real processes; Tests/campaign runs it.
         .executableTarget(
             name: "Campaign",
             dependencies: [
                 "Holdfast", "Linearizability", "Processes", "TestSupport", logging,
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
-            ], path: "Tests/Campaign"),
+            ], path: "Tests/Support/Campaign"),
         // It names the targets that no test imports, so that they are built with the tests.
         .testTarget(
             name: "EndToEndTests",
@@ -180,7 +181,8 @@ if Context.environment["HOLDFAST_FUZZ"] == "1" {
     }
     package.targets.append(
         .executableTarget(
-            name: "Fuzz", dependencies: (counted + ["TestRows"]).map { .byName(name: $0) } + nio, path: "Tests/Fuzz",
+            name: "Fuzz", dependencies: (counted + ["TestRows"]).map { .byName(name: $0) } + nio,
+            path: "Tests/Support/Fuzz",
             exclude: ["Corpus", "codec.c"],
             swiftSettings: [.unsafeFlags(["-sanitize=fuzzer", "-parse-as-library"])],
             linkerSettings: [.unsafeFlags(["-sanitize=fuzzer", "-use-ld=lld"])]))

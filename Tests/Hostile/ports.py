@@ -1,6 +1,6 @@
 """Ports of 127.0.0.1 that stay free until a node takes them, and while it is down.
 
-This reserves blocks as Tests/TestSupport does for the Swift tests, so that both can run side by side.
+This reserves blocks as Tests/Support/TestSupport does for the Swift tests, so that both can run side by side.
 """
 
 import pathlib

@@ -13,7 +13,7 @@ import Testing
 
     init() throws {
         let tests = URL(fileURLWithPath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
-        sample = Array(try Data(contentsOf: tests.appending(path: "Fuzz/Corpus/gguf/two-tensors")))
+        sample = Array(try Data(contentsOf: tests.appending(path: "Support/Fuzz/Corpus/gguf/two-tensors")))
     }
 
     private func read(_ bytes: [UInt8]) throws(HoldfastError) -> GGUFHeader? {

@@ -49,7 +49,7 @@ private func noise(_ count: Int, seed: UInt64) -> [UInt8] {
             notes: "{\"long\":\"\(String(repeating: "x", count: 600_000))\"}")
         let files: [String: [UInt8]] = [
             "w.safetensors": weights, "sub/empty": [], "plain": weights,
-            "m.gguf": Array(try Data(contentsOf: tests.appending(path: "Fuzz/Corpus/gguf/two-tensors"))),
+            "m.gguf": Array(try Data(contentsOf: tests.appending(path: "Support/Fuzz/Corpus/gguf/two-tensors"))),
         ]
         for (path, bytes) in files { try scratch.write(path, bytes) }
         let wanted = try await Pusher.push(scratch.path, as: "m", plane: plane).model

@@ -1,7 +1,7 @@
 internal import Dispatch
 internal import Synchronization
 
-// Names of the release before TLS. Tests/ReleasedAPI uses each of them.
+// Names of the release before TLS. Tests/Support/ReleasedAPI uses each of them.
 
 extension NodeConfiguration {
     /// Has no effect: every connection uses TLS.
