@@ -42,10 +42,10 @@ final class Script: Sendable {
         #expect(throws: Never.self) { try process.run() }
     }
 
-    /// Starts a server of Tests/Backups.
+    /// Starts a server of Tests/harness.
     convenience init(server: String, _ arguments: [String] = []) {
         let tests = URL(filePath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
-        self.init(["python3", tests.path + "/Backups/" + server] + arguments)
+        self.init(["python3", tests.path + "/harness/" + server] + arguments)
     }
 
     deinit { try? input.fileHandleForWriting.close() }

@@ -66,7 +66,7 @@ def lacking(tests):
     reasons = {suite: f"{variable} is not set, and ../shared/peers/{folder} is missing"
                for suite, (variable, folder) in PEERS.items() if has(tests, suite) and not os.environ.get(variable)}
     if has(tests, "SeaweedTests"):
-        found = subprocess.run([sys.executable, "-B", "Tests/Backups/seaweed.py", "--find"], cwd=REPOSITORY,
+        found = subprocess.run([sys.executable, "-B", "Tests/harness/seaweed.py", "--find"], cwd=REPOSITORY,
                                capture_output=True, text=True)
         print(found.stderr, end="", flush=True)
         if found.returncode:

@@ -13,7 +13,7 @@ private struct BucketServer {
         let output = Pipe()
         let tests = String(#filePath.dropLast("HoldfastTests/Cluster/EmbeddedBucketTests.swift".count))
         process.executableURL = URL(filePath: "/usr/bin/env")
-        process.arguments = ["python3", tests + "Backups/liar.py"]
+        process.arguments = ["python3", tests + "harness/liar.py"]
         (process.standardInput, process.standardOutput) = (Pipe(), output)
         try process.run()
         let port = String(decoding: output.fileHandleForReading.availableData.prefix { $0 != 10 }, as: UTF8.self)

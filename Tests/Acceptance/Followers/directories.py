@@ -1,0 +1,357 @@
+"""The directory of a follower, and what a pull reuses.
+
+HOLDFAST_SWITCHES is the number of switches under kills: 1,000, or 20 in the short form.
+"""
+
+import contextlib
+import fcntl
+import json
+import os
+import re
+import shutil
+import subprocess
+import threading
+import unittest
+
+from following import Follower, environment_of
+from doors import QUIET, Client, Local
+from node import in_full, until
+from real_clients import find
+from small_models import gpt2, safetensors
+from world import expect, files_in, same, test
+
+CHUNK = 4 << 20
+HOMES = {"plain": ".", "hf": "models--a--b", "triton": "b"}
+
+
+def in_force(directory, layout="plain"):
+    """The folder that an engine would load, found as that engine finds it."""
+    home = directory / HOMES[layout]
+    if layout == "hf":
+        return home / "snapshots" / (home / "refs/main").read_text()
+    if layout == "triton":
+        return (home / str(max(int(name) for name in os.listdir(home) if name.isdigit()))).resolve()
+    return (home / "current").resolve()
+
+
+def once(store, reference, directory, *options, **expected):
+    """Follows until the version is in force, and returns the last event."""
+    done = store("model", "follow", reference, directory, "--once", "--json", *options, **expected)
+    return None if expected else json.loads(done.output.splitlines()[-1])
+
+
+def move(site, version): site("model", "alias", "set", "a/b", "prod", version)
+
+
+def traced(store, options, *arguments, status=0):
+    """Runs the program under strace, and returns the process and the calls."""
+    if not shutil.which("strace"):
+        raise unittest.SkipTest("strace is not installed")
+    log = store.path("calls")
+    place = ["--local", store.directory] if isinstance(store, Local) else []
+    words = ["strace", "-f", "-qq", "-y", "-o", log, *options, store.world.program, *arguments, *place]
+    return Client(store.world, words, environment_of(store)).end(status), log.read_text().splitlines()
+
+
+def expect_order(calls, *patterns):
+    rest = iter(calls)
+    for pattern in patterns:
+        expect(any(re.search(pattern, call) for call in rest), f"no '{pattern}' in its place among {calls[-14:]}")
+
+
+def overwrite(path, data):
+    """Changes a read-only file in place, and so every other name of it."""
+    path.chmod(0o644)
+    with open(path, "r+b") as file:
+        file.write(data)
+
+
+@contextlib.contextmanager
+def small_disk(world, size):
+    disk = world.path("disk")
+    disk.mkdir()
+    if subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={size}", "tmpfs", disk], capture_output=True).returncode:
+        raise unittest.SkipTest("this user may not mount a tmpfs")
+    try:
+        yield disk
+    finally:
+        subprocess.run(["umount", "--lazy", disk], check=True)
+
+
+def fill(path):
+    """Takes all the room that is left."""
+    with open(path, "ab", buffering=0) as file, contextlib.suppress(OSError):
+        while True:
+            file.write(bytes(1 << 16))
+
+
+@test
+def a_pull_moves_only_new_chunks_and_fsyncs(world):
+    """A pull finds chunks in the old files, also if tensors have shifted or the file has another name. It fsyncs a file
+    before it renames it, and then the folders."""
+    store, directory, count = Local(world), world.path("pulled"), CHUNK // 4 + 1
+    data = os.urandom(8 * count)
+    store.publish("a/b@1", content={"w.safetensors": safetensors({"x": (count,), "y": (count,)}, lambda _: data)})
+    shifted = safetensors({"first": (25,), "x": (count,), "y": (count,)}, lambda _: bytes(100) + data[:-4] + b"last")
+    second = store.publish("a/b@2", content={"w.safetensors": shifted})
+    third = store.publish("a/b@3", content={"sub/v.safetensors": shifted})
+    expect(store.json("model", "pull", "a/b@1", directory)["fetchedBytes"] > len(data), "the first pull fetches all")
+    fetched = store.json("model", "pull", "a/b@2", directory)["fetchedBytes"]
+    expect(100 < fetched < 1000 and files_in(directory) == second, f"the pull fetched {fetched} bytes")
+    pull, calls = traced(store, ["--seccomp-bpf", "-e", "trace=fsync,linkat,renameat,renameat2"],
+                         "model", "pull", "a/b@3", directory)
+    expect("0 B fetched" in pull.text and files_in(directory) == third, pull.text)
+    expect_order(calls, r"fsync\(.*partial/\w{64}-", r'"v.safetensors"', r"fsync\(.*/sub>",
+                 rf"fsync\(.*/{directory.name}>")
+    overwrite(directory / "sub/v.safetensors", shifted[:2000] + b"edited")
+    fetched = store.json("model", "pull", "a/b@2", directory, "--force")["fetchedBytes"]
+    expect(fetched == CHUNK and files_in(directory) == second, f"over an edited file, the pull fetched {fetched} bytes")
+
+
+@test
+def a_follower_fetches_only_what_it_lacks_and_mends_damage(world):
+    """Equal files are linked and equal chunks copied. A rollback, or another name for the same files, fetches nothing.
+    Changed files are never put in force or passed on. A held version stays until its reader lets go."""
+    site, large = world.site(), os.urandom(CHUNK)
+    shared = {"same": b"s" * 500, "current/.holdfast/lock": b"", "versions/é": b"e"}
+    first = site.publish("a/b@1", content=shared | {"large": large + b"1"})
+    second = site.publish("a/b@2", content=shared | {"large": large + b"22"})
+    site.publish("a/b@3", content=first)
+    site.publish("a/b@4", content=shared | {"other": b"4444"})
+    site.publish("a/b@5", content=shared | {"other": b"55555"})
+    move(site, 1)
+    follower = Follower(site, "a/b@prod")
+    directory = follower.directory
+
+    def switch(version, fetched):
+        move(site, version)
+        event = follower.serves(str(version))
+        same((event["fetchedBytes"], event["path"]), (fetched, str(in_force(directory))), f"version {version} has")
+        expect(files_in(in_force(directory)) == site.written.models[f"a/b@{version}"], f"{version} has wrong files")
+        return in_force(directory)
+
+    follower.serves("1")
+    one = in_force(directory)
+    two = switch(2, 2)
+    expect((one / "same").samefile(two / "same"), "an equal file is not linked")
+    same({path.stat().st_mode & 0o222 for path in two.rglob("*") if path.is_file()}, {0}, "the rights to write are")
+    expect(switch(1, 0) == one and switch(3, 0) == one, "equal roots have two folders")
+    state = json.loads((directory / ".holdfast/state.json").read_text())["current"]
+    same((state["version"], directory / state["path"]), ("3", one), "the state names")
+
+    overwrite(two / "large", b"damage")
+    (two / "versions/é").unlink()
+    (two / "versions/é").mkdir()
+    switch(2, 0)
+    held = os.open(two, os.O_RDONLY)
+    fcntl.flock(held, fcntl.LOCK_SH)
+    overwrite(two / "same", b"damage")
+    switch(4, 504)
+    five = switch(5, 5)
+    until("the unheld version was gone", lambda: not one.exists(), 120)
+    expect((two / "large").read_bytes() == second["large"], "a held version has lost its files")
+    os.close(held)
+
+    follower.kill()
+    overwrite(five / "other", b"x")
+    follower = Follower(site, "a/b@prod", directory)
+    same(follower.serves("5")["fetchedBytes"], 5, "the mending fetched")
+    same((five / "other").read_bytes(), b"55555", "the mended file has")
+    until("the version was gone that nobody holds any more", lambda: not two.exists(), 120)
+
+
+@test
+def transformers_loads_from_the_layout_hf(world):
+    """With HF_HUB_OFFLINE=1, transformers loads the version in force from a cache that holds other models too."""
+    store, cache = Local(world), world.path("cache")
+    for reference, words in (("a/b@1", 32), ("a/b@2", 40), ("c@1", 48)):
+        store.publish(reference, content=gpt2(words=words))
+        once(store, reference.split("@")[0], cache, "--layout", "hf")
+    script = """if True:
+        import huggingface_hub, transformers
+        print([len(transformers.AutoModel.from_pretrained(name).wte.weight) for name in ("a/b", "c")])
+        print(huggingface_hub.snapshot_download("a/b"), huggingface_hub.scan_cache_dir().warnings)"""
+    variables = QUIET | {"HOME": str(world.work), "HF_HUB_CACHE": str(cache), "HF_HUB_OFFLINE": "1",
+                         "HF_ENDPOINT": "http://127.0.0.1:1"}
+    says = f"[40, 48] {in_force(cache, 'hf')} []"
+    Client(world, [find("hub2/python"), "-c", script], variables).end(says=says)
+
+
+@test
+def the_layout_triton_is_a_model_repository(world):
+    """The repository holds only models. The number rises with each switch, and never names nothing. The version's
+    configuration and labels lie beside the numbers, unless the user has written others."""
+    store, repository = Local(world), world.path("repository")
+    store.publish("a/b@1", content={"model.onnx": b"1", "config.pbtxt": b"one"})
+    store.publish("a/b@2", content={"7/model.onnx": b"2", "config.pbtxt": b"two", "labels.txt": b"cat"})
+    store.publish("a/b@3", content={"model.onnx": b"3"})
+    store.publish("c@1", content={"model.onnx": b"c", "config.pbtxt": b"theirs"})
+    (repository / "c").mkdir(parents=True)
+    (repository / "c/config.pbtxt").write_text("mine")
+    once(store, "c", repository, "--layout", "triton")
+    same([(repository / "c" / name).read_text() for name in ("config.pbtxt", "1/model.onnx")], ["mine", "c"], "c has")
+    beside = {"1": {"config.pbtxt": "one"}, "2": {"config.pbtxt": "two", "labels.txt": "cat"}, "3": {}}
+    for number, version in enumerate("1213", 1):
+        once(store, f"a/b@{version}", repository, "--layout", "triton")
+        paths = sorted((repository / "b").iterdir())
+        same(max(int(path.name) for path in paths if path.name.isdigit()), number, "the highest number is")
+        same((repository / f"b/{number}/model.onnx").read_text(), version, "Triton would load")
+        same({path.name: path.read_text() for path in paths if path.is_file()}, beside[version], "beside it lie")
+        expect(paths[0].name.isdigit() and all(path.exists() for path in paths), paths)
+    same(sorted(os.listdir(repository)), ["b", "c"], "the repository holds")
+    same(sorted(os.listdir(repository / "b")), ["3", "4", "_holdfast"], "the model holds")
+
+
+@test
+def a_follower_takes_only_its_own_directory(world):
+    """It refuses other people's files, another model or layout, and a second follower, and changes nothing. It accepts
+    a link, the clutter of an empty volume, and a corrected name."""
+    site = world.site()
+    content = site.publish("a/b@1")
+    site.publish("c@1")
+    for layout, name in (("plain", "current"), ("hf", "notes"), ("triton", "notes"), ("triton", "b/1/model.onnx"),
+                         ("hf", "models--a--b/refs/main")):
+        foreign = world.path("foreign")
+        (foreign / name).parent.mkdir(parents=True)
+        (foreign / name).write_text("mine")
+        before = sorted(foreign.rglob("*"))
+        once(site, "a/b", foreign, "--layout", layout, status="failure", says="is not this follower's own directory")
+        same((sorted(foreign.rglob("*")), (foreign / name).read_text()), (before, "mine"), "the directory holds")
+    once(site, "a/b", foreign / name, status="failure", says="Not a directory")
+
+    volume, link = world.path("volume"), world.path("link")
+    for name in ("lost+found", "..data", ".DS_Store"):
+        (volume / name).mkdir(parents=True)
+    link.symlink_to(volume)
+    once(site, "a/typo", link, "--layout", "triton", status="failure")
+    same(len(os.listdir(volume)), 3, "after a mistyped name, the number of names is")
+    follower = Follower(site, "a/b", f"{link}/")
+    same(follower.serves("1")["path"], str(in_force(volume)), "the path is")
+    once(site, "a/b", volume, status="failure", says=f"Another follower (process {follower.process.pid} on")
+    follower.stop()
+    once(site, "c", volume, status="failure", says="it follows a/b")
+    once(site, "a/b", volume, "--layout", "hf", status="failure", says="it has the layout plain")
+    (volume / ".holdfast/state.json").write_text("{")
+    same(once(site, "a/b", volume)["fetchedBytes"], 0, "after the loss of its state, the follower fetched")
+    expect(files_in(in_force(volume)) == content, "the files have changed")
+
+
+@test
+def a_full_disk_loses_nothing(world):
+    """A version that does not fit is refused. If the disk fills up in the middle, the old version stays in force, and
+    the follower goes on when there is room. A rollback needs no room."""
+    site = world.site()
+    first, second = site.publish("a/b@1"), site.publish("a/b@2")
+    third = site.publish("a/b@3", files=3, size=400_000)
+    with small_disk(world, 2 << 20) as disk:
+        directory = disk / "followed"
+        once(site, "a/b@1", directory)
+        move(site, 2)
+        follower = Follower(site, "a/b@prod", directory)
+        follower.serves("2")
+        fill(disk / "filler")
+        move(site, 1)
+        follower.serves("1")
+        expect(files_in(in_force(directory)) == first, "the rollback has wrong files")
+        move(site, 2)
+        follower.serves("2")
+        follower.stop()
+        os.truncate(disk / "filler", 1 << 20)
+        once(site, "a/b@3", directory, status="failure", says="is too full: the version needs 2 MB more")
+        # A disk that tells no size gets past that check, like one that somebody else fills during the fetch.
+        failed, _ = traced(site, ["-e", "trace=fstatfs", "-e", "inject=fstatfs:error=ENOSYS"], "model", "follow",
+                           "a/b@3", directory, "--once", status="failure")
+        expect("No space left on device" in failed.text, failed.text)
+        move(site, 3)
+        follower = Follower(site, "a/b@prod", directory)
+        follower.wait("failed", says="Make room")
+        expect(files_in(in_force(directory)) == second, "the version in force has changed")
+        (disk / "filler").unlink()
+        expect(follower.serves("3")["fetchedBytes"] < 1_200_000, "what had arrived was fetched again")
+        expect(files_in(in_force(directory)) == third, "the new version has wrong files")
+        follower.stop()
+
+
+@test
+def a_crash_at_any_step_leaves_a_whole_version(world):
+    """Files and folders are fsynced before the switch, and the switch after it. Wherever the follower is killed, a
+    whole version is in force, and the next start goes on."""
+    site = world.site()
+    versions = [site.publish(f"a/b@{n}", content={"same": b"s", "sub/own": b"%d" % n}) for n in range(1, 4)]
+    calls = "fsync,renameat,renameat2,symlinkat,linkat,unlinkat,mkdirat"
+    for layout in HOMES:
+        start = world.path("start")
+        for version in (1, 2):
+            once(site, f"a/b@{version}", start, "--layout", layout)
+
+        def attempt(*options, status, start=start, layout=layout):
+            directory = shutil.copytree(start, world.path("copy"), symlinks=True)
+            return directory, traced(site, ["-e", f"trace={calls}", *options], "model", "follow", "a/b@3", directory,
+                                     "--once", "--layout", layout, status=status)[1]
+
+        lines = attempt(status=0)[1]
+        expect_order(lines, r"fsync\(.*partial/", r"fsync\(.*/files/sub>", r"fsync\(.*/files>", r'rename.*"files"',
+                     r"fsync\(.*/(versions|snapshots)>", r'rename.*"(current|main|3)"', r"fsync\(.*state.new>",
+                     r'rename.*"state.json"', r"fsync\(.*holdfast>")
+        # strace counts the calls of each thread apart.
+        made = [found.groups() for line in lines if (found := re.match(r"(\d+) +(\w+)\(", line))]
+        steps = sorted({(call[1], made[:place + 1].count(call)) for place, call in enumerate(made)})
+        for call, count in steps:
+            directory = attempt("-e", f"inject={call}:signal=KILL:when={count}", status=None)[0]
+            expect(files_in(in_force(directory, layout)) in versions[1:], f"{layout} is mixed after {call} {count}")
+            once(site, "a/b@3", directory, "--layout", layout)
+            expect(files_in(in_force(directory, layout)) == versions[2], f"{layout} is wrong after {call} {count}")
+
+
+@test
+def no_reader_sees_a_mixture(world):
+    """In 1,000 switches with kills, a reader that holds a version finds all its files, and none of another."""
+    site, directory, is_over, seen, faults = world.site(), world.path("followed"), threading.Event(), set(), []
+    versions = [site.publish(f"a/b@{n}", content={name: f"{n} {name}".encode() * 999 for name in ("a", "b/c", f"d{n}")}
+                             | {"same": b"s"}) for n in range(1, 6)]
+
+    def read():
+        while not is_over.wait(0.004):
+            folder = in_force(directory)
+            with contextlib.ExitStack() as stack:
+                try:
+                    held = os.open(folder, os.O_RDONLY)
+                    stack.callback(os.close, held)
+                    fcntl.flock(held, fcntl.LOCK_SH)
+                    if not os.path.samestat(os.fstat(held), folder.stat()):
+                        continue
+                except FileNotFoundError:
+                    expect(folder.name != "current", "no version is in force")
+                    continue
+                files = files_in(folder)
+                expect(files in versions, f"a reader saw {[(name, data[:9]) for name, data in files.items()]}")
+                seen.add(versions.index(files))
+
+    def reader():
+        try:
+            read()
+        except Exception as error:
+            faults.append(repr(error))
+
+    version = 1
+    move(site, version)
+    follower = Follower(site, "a/b@prod", directory)
+    follower.serves("1")
+    thread = threading.Thread(target=reader)
+    thread.start()
+    switches = int(os.environ.get("HOLDFAST_SWITCHES") or (1000 if in_full("980 of 1,000 switches") else 20))
+    try:
+        for number in range(switches):
+            version = world.random.choice([other for other in range(1, 6) if other != version])
+            move(site, version)
+            if number % 5 == 0:
+                # The kill comes at some moment of the build or the switch.
+                is_over.wait(world.random.uniform(0, 0.02))
+                follower.kill()
+                follower = Follower(site, "a/b@prod", directory)
+            follower.serves(str(version))
+            expect(not faults and files_in(in_force(directory)) == versions[version - 1], f"switch {number}: {faults}")
+    finally:
+        is_over.set()
+        thread.join()
+    expect(not faults and len(seen) > 1, f"the reader saw the versions {seen}, and {faults}")

@@ -1,0 +1,143 @@
+"""The Python package, from outside. The programs that use it are in python_users.py.
+
+The short form leaves out PyTorch: its import alone takes seconds.
+"""
+
+import os
+import pathlib
+import signal
+import subprocess
+import sys
+import unittest
+
+import real_clients
+from following import PATIENCE, environment_of, python
+from doors import Client, Local, new_token
+from node import processes, until
+from small_models import gguf, safetensors
+from world import expect, long_test, same, test
+
+USERS = pathlib.Path(__file__).with_name("python_users.py")
+EXAMPLE = """
+    import holdfast, numpy, sys
+    class engine:
+        def load(path): print(open(path + "/config.json").read(), w.shape, type(w).__name__), sys.exit()
+
+    store = holdfast.OPENING
+    store.push("team/llama", "./weights"); store.set_alias("team/llama", "prod", "1")
+    for model in store.follow("team/llama@prod", "./models"):
+        w = model["embeddings.weight"]          # a NumPy view of the mapped file
+        engine.load(model.path)
+"""
+
+
+def run(store, name, *arguments, **variables):
+    """Runs a program of python_users.py to its end."""
+    return Client(store.world, [sys.executable, USERS, name, *arguments], environment_of(store, **variables)).end()
+
+
+class Partner:
+    """A program of python_users.py that prints a line for each step, and may wait for a line."""
+
+    def __init__(self, store, name, *arguments):
+        self.output = store.path("output")
+        with open(self.output, "wb") as output:
+            self.process = subprocess.Popen([sys.executable, "-u", USERS, name, *arguments], stdin=subprocess.PIPE,
+                                            stdout=output, stderr=output, env=environment_of(store), bufsize=0,
+                                            cwd=store.world.work)
+        processes.append(self.process)
+        store.world.commands.append(self.process)
+
+    def says(self, word):
+        """Waits for a line that begins with this word, and returns its other words."""
+        def found():
+            status, text = self.process.poll(), self.output.read_text()
+            lines = [line.split() for line in text.split("\n")[:-1] if line.split()[:1] == [word]]
+            expect(lines or status is None, f"the program ended before '{word}': {text[-1200:]}")
+            return lines
+        return until(f"the program said '{word}'", found, PATIENCE)[0][1:]
+
+    def go_on(self): self.process.stdin.write(b"\n")
+
+
+def lives(process):
+    try:
+        return pathlib.Path(f"/proc/{process}/stat").read_text().rpartition(")")[2].split()[0] != "Z"
+    except (FileNotFoundError, ProcessLookupError):
+        return False
+
+
+@test
+def the_python_example_runs_word_for_word(world):
+    """The five lines run with a login, and with a directory and no server. A token's limits hold."""
+    (world.work / "weights").mkdir()
+    (world.work / "weights/model.safetensors").write_bytes(safetensors({"embeddings.weight": (3, 4)}))
+    (world.work / "weights/config.json").write_text("{}")
+    site = world.site()
+    site("login", "add")
+    alone = {"HOLDFAST_TOKEN": None, "HOLDFAST_ENDPOINT": None}
+    for opening in ("connect()", 'open("./store")'):
+        same(python(site, EXAMPLE.replace("OPENING", opening), **alone).end().text, "{} (3, 4) ndarray", opening)
+        (world.work / "models").rename(world.path("models"))
+    run(site, "tokens", site.nodes[0].endpoint, new_token(site, "reader", "reader", "--models", "team/*"), **alone)
+
+
+@test
+def python_keeps_every_kind_of_array(world):
+    """What is pushed from a dict is what safetensors reads, and what safetensors writes is what a Model shows."""
+    (world.work / "tiny.gguf").write_bytes(gguf())
+    run(Local(world), "arrays")
+
+
+@long_test
+def python_pushes_the_tensors_of_pytorch(world):
+    """BF16, FP8, gradients, strides and shared storage arrive as safetensors reads them."""
+    try:
+        packages = next(real_clients.find("hub2/python").parents[1].glob("lib/*/site-packages"))
+    except real_clients.Missing as error:
+        raise unittest.SkipTest(str(error)) from None
+    run(Local(world), "pytorch", packages)
+
+
+@test
+def python_takes_odd_names_and_says_what_is_wrong(world):
+    """Odd text stays text. Errors are exceptions by kind, without flags or commands. Only a terminal gets a bar."""
+    run(Local(world), "everyday", HOME=world.work)
+
+
+@test
+def python_survives_forks_threads_and_dying_children(world):
+    """Each answer goes to its own request, and a write whose outcome is unknown is not repeated."""
+    site = world.site()
+    run(site, "mishaps", site.nodes[0].process.pid)
+
+
+@test
+def python_workers_share_one_directory(world):
+    """Eight workers map one file, one of them follows, another takes over, and a view keeps its version."""
+    run(Local(world), "workers")
+
+
+@test
+def python_outlasts_the_cluster_and_no_child_outlives_python(world):
+    """A watch and a follower go on after the leader and then all nodes were lost. They end when Python is killed."""
+    site = world.site(3)
+    user = Partner(site, "failover")
+    user.says("begun")
+    leader = site.nodes[site.status()["leader"] - 1]
+    leader.kill()
+    user.go_on()
+    user.says("moved")
+    for node in site.nodes:
+        node.kill()
+    user.go_on()
+    user.says("alone")
+    for node in site.nodes:
+        site.start(node)
+    user.go_on()
+    fork, *children = user.says("children")
+    try:
+        user.process.kill()
+        until("the children had ended", lambda: not any(map(lives, children)), PATIENCE)
+    finally:
+        os.kill(int(fork), signal.SIGKILL)

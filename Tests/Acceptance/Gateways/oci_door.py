@@ -1,0 +1,146 @@
+"""Versions as images, with plain HTTP and with real clients."""
+
+import base64
+import hashlib
+import io
+import os
+import random
+import re
+import tarfile
+
+from doors import Gateway, Local, new_token, node_door
+from small_models import gguf
+from world import expect, files_in, same, test
+
+FIXED = {"a/b/empty": b"", "a/é.json": b"{}", "d" * 120 + "/" + "f" * 200: b"long", "p" * 100: bytes(512),
+         "a/large.bin": bytes(range(256)) * 4097}
+OLLAMA = {"User-Agent": "ollama/0.24.0"}
+
+
+def digest(data): return "sha256:" + hashlib.sha256(data).hexdigest()
+
+
+def code(answer): return answer.json["errors"][0]["code"]
+
+
+def unpacked(*layers):
+    """The files of tar archives. Each must come behind its folder."""
+    files = {}
+    for layer in layers:
+        folders = {""}
+        with tarfile.open(fileobj=io.BytesIO(layer)) as archive:
+            for member in archive:
+                expect(os.path.dirname(member.name) in folders, f"{member.name} comes before its folder")
+                if member.isdir():
+                    folders.add(member.name)
+                else:
+                    files[member.name] = archive.extractfile(member).read()
+    return files
+
+
+@test
+def a_version_is_an_image_that_never_changes(world):
+    """Layers unpack to the files and serve ranges. Tags page, names ignore capitals, and damaged digests heal."""
+    store = Local(world)
+    store.publish("Org/M@1", content=FIXED)
+    store.publish("Org/M@2", content=FIXED | {"new": b"new"})
+    store("model", "alias", "set", "Org/M", "prod", "1")
+    for name in ("v2", "Twin", "TWIN"):
+        store.publish(f"{name}@1", content={"x": name.encode()})
+    store.publish("v2@2", content={"a/.wh.x": b"x"})
+    door = Gateway(store)
+    answer = door.get("/v2/org/m/manifests/prod")
+    # People pin this digest. It must stay the same in every release.
+    pinned = "sha256:53b8f2d3e92c2222948bcb7519edb0824035f6ac189aa4b196b02a8ab0e2aab5"
+    same({digest(answer.body), answer.headers["Docker-Content-Digest"]}, {pinned}, "the digest of the image")
+    layers, dice = [], random.Random(1)
+    for layer in answer.json["layers"]:
+        path = f"/v2/org/m/blobs/{layer['digest']}"
+        layers.append(door.get(path).body)
+        same((digest(layers[-1]), len(layers[-1])), (layer["digest"], layer["size"]), "a layer")
+        for start in [0, layer["size"] - 1, *(dice.randrange(layer["size"]) for _ in range(10))]:
+            part = door.get(path, {"Range": f"bytes={start}-{start + 2000}"}, 206).body
+            expect(part == layers[-1][start:start + 2001], f"the range at {start} differs")
+    same(unpacked(*layers), FIXED, "the files of the image")
+    config = door.get(f"/v2/org/m/blobs/{answer.json['config']['digest']}").json
+    same(config["rootfs"]["diff_ids"], list(map(digest, layers)), "the layers in the configuration")
+    same(door.get("/v2/org/m/manifests/latest").json["layers"][0], answer.json["layers"][0], "the shared layer")
+
+    first = door.get("/v2/org/m/tags/list?n=3")
+    rest = door.get(re.fullmatch(r'<(.*)>; rel="next"', first.headers["Link"])[1])
+    same((first.json["tags"], rest.json["tags"], rest.headers["Link"]), (["1", "2", "latest"], ["prod"], None), "tags")
+    same(door.get("/v2/_catalog").json, {"repositories": ["org/m", "twin", "v2"]}, "the repositories")
+    door.get("/v2/Twin/manifests/1")
+    door.get("/v2/library/v2/manifests/1")
+    for path, status, wanted in [
+            ("twin/manifests/1", 409, "NAME_INVALID"), ("none/manifests/1", 404, "NAME_UNKNOWN"),
+            ("a/b/c/tags/list", 404, "NAME_UNKNOWN"), ("org/m/manifests/3", 404, "MANIFEST_UNKNOWN"),
+            (f"org/m/manifests/{digest(layers[0])}", 404, "MANIFEST_UNKNOWN"),
+            (f"v2/blobs/{digest(layers[0])}", 404, "BLOB_UNKNOWN"), (f"v2/manifests/{pinned}", 404, "MANIFEST_UNKNOWN"),
+            ("org/m/blobs/sha256:%22", 400, "DIGEST_INVALID"),
+            ("org/m/tags/list?n=-1", 400, "PAGINATION_NUMBER_INVALID"),
+            (f"org/m/referrers/{pinned}", 404, "UNSUPPORTED"), ("v2/manifests/2", 422, "UNSUPPORTED")]:
+        same(code(door.get(f"/v2/{path}", status=status)), wanted, path)
+    expect(b"only for pulling" in door.request("POST", "/v2/org/m/blobs/uploads/", status=405).body, "a push")
+
+    door.kill()
+    records = list(door.directory.glob("**/layers/*"))
+    expect(records, "no digest was saved")
+    for record in records:
+        record.write_bytes(b"0" * 64 + record.read_bytes()[64:])
+    again = Gateway(store, XDG_CACHE_HOME=door.directory)
+    same(again.get(f"/v2/org/m/manifests/{pinned}").body, answer.body, "the image after its digests were damaged")
+
+
+@test
+def every_node_gives_the_same_image_to_those_who_may_read_it(world):
+    """skopeo and crane pull, also by digest where no tag was asked for. A digest gives no right."""
+    site = world.site(members=1)
+    content = site.publish("team/m@1", content=FIXED | {"w.bin": os.urandom(5_000_000)})
+    site.publish("team/m@2", content={"x": b"2"})
+    site.publish("secret/m@1", content={"x": b"secret"})
+    owner, token = node_door(site), new_token(site, "ci", "reader", "--models", "team/*")
+    node, copy = owner.acting(token), world.path("copy")
+    node.run("conda/skopeo", "--insecure-policy", "copy", "--src-creds", f"ci:{token}",
+             f"docker://{node.host}/team/m:1", f"dir:{copy}")
+    pinned, gateway = digest((copy / "manifest.json").read_bytes()), Gateway(site)
+    same(unpacked(gateway.run("conda/crane", "export", f"{gateway.host}/team/m@{pinned}", "-").output), content,
+         "what crane exported")
+    gateway.run("conda/crane", "pull", f"{gateway.host}/team/m:1", world.path("image"))
+    largest = max(files_in(copy).values(), key=len)
+    expect(Gateway(site).get(f"/v2/team/m/blobs/{digest(largest)}").body == largest, "a new gateway has another layer")
+
+    same(owner.acting(None).get("/v2/", status=401).headers["WWW-Authenticate"], 'Basic realm="holdfast"', "no token")
+    basic = {"Authorization": "Basic " + base64.b64encode(f"any:{token}".encode()).decode()}
+    blob = owner.get("/v2/secret/m/manifests/1").json["layers"][0]["digest"]
+    for route in ("manifests/1", "tags/list", f"blobs/{blob}"):
+        hidden, missing = (node.get(f"/v2/{name}/{route}", basic, 404).body for name in ("secret/m", "team/n"))
+        same(hidden.replace(b"secret/m", b"team/n"), missing, "the answer for a hidden model")
+    node.get(f"/v2/team/m/blobs/{blob}", basic, 404)
+    same(node.get("/v2/_catalog", basic).json, {"repositories": ["team/m"]}, "the repositories of a limited token")
+    site.delete("team/m@1")
+    node.get(f"/v2/team/m/manifests/{pinned}", basic, 404)
+    node.get(f"/v2/team/m/blobs/{digest(largest)}", basic, 404)
+
+
+@test
+def ollama_pulls_a_gguf_model(world):
+    """It gets the usual quantisation or the one in its tag, and a clear refusal where there is no GGUF file."""
+    store = Local(world)
+    content = store.publish("tiny@1", content={
+        "t-Q4_K_M.gguf": gguf(64), "t.Q8_0.gguf": gguf(), "template": b"{{ .Prompt }}!", "README.md": b"text"})
+    store.publish("org/plain@1", content={"x": b"x"})
+    door = Gateway(store)
+    layers = door.get("/v2/tiny/manifests/q8_0", OLLAMA).json["layers"]
+    same([(layer["mediaType"].rpartition(".")[2], layer["digest"]) for layer in layers],
+         [("model", digest(content["t.Q8_0.gguf"])), ("template", digest(content["template"]))], "the layers")
+    door.get("/v2/tiny/manifests/Q2_K", OLLAMA, 404)
+
+    server = door.begin("conda/ollama", "serve", OLLAMA_HOST="127.0.0.1:0")
+    lines = (re.search(r"Listening on (\S+) ", line.decode()) for line in server.process.stderr)
+    host = next(filter(None, lines))[1]
+    door.run("conda/ollama", "pull", "--insecure", f"{door.host}/library/tiny:1", says="success", OLLAMA_HOST=host)
+    blobs = files_in(door.home / ".ollama/models/blobs").values()
+    expect(content["t-Q4_K_M.gguf"] in blobs, "ollama has not got the usual quantisation")
+    door.run("conda/ollama", "pull", "--insecure", f"{door.host}/org/plain", status=1, says="GGUF", OLLAMA_HOST=host)
+    server.process.terminate()
