@@ -48,7 +48,6 @@ package final class RequestChannel: ConnectionHandler, @unchecked Sendable {
 
     /// The connection under the channel.
     package let connection: Connection
-    private let onClose: @Sendable (CloseReason) -> Void
     private let submission = Mutex(Submission())
     private let unanswered = Atomic<Int>(0)
     private let bytesMax: Int
@@ -60,11 +59,9 @@ package final class RequestChannel: ConnectionHandler, @unchecked Sendable {
     private var timer: Scheduled<Void>?
     private var timerDeadline = NIODeadline.distantFuture
 
-    /// A channel over `connection`; give it to the connection as its handler. `onClose` is called on the loop after all
-    /// outstanding calls have failed.
-    package init(_ connection: Connection, onClose: @escaping @Sendable (CloseReason) -> Void = { _ in }) {
+    /// A channel over `connection`; give it to the connection as its handler.
+    package init(_ connection: Connection) {
         self.connection = connection
-        self.onClose = onClose
         self.bytesMax = TransportLimits.outboundBytesMax(connection.purpose)
         self.payloadBytesMax = TransportLimits.payloadBytesMax(connection.purpose)
     }
@@ -72,14 +69,13 @@ package final class RequestChannel: ConnectionHandler, @unchecked Sendable {
     /// Dials `endpoint` and gives the channel once the handshake is over.
     package static func dial(
         _ endpoint: Endpoint, purpose: Purpose, greeting: @escaping Greeting, on loop: any EventLoop,
-        settings: TransportSettings,
-        deadline: TimeAmount? = nil, onClose: @escaping @Sendable (CloseReason) -> Void = { _ in }
+        settings: TransportSettings, deadline: TimeAmount? = nil
     ) async throws(TransportError) -> RequestChannel {
         let made = Mutex<RequestChannel?>(nil)
         let connection = try await Dialer.dial(
             endpoint, purpose: purpose, greeting: greeting, on: loop, settings: settings, deadline: deadline
         ) { connection in
-            let channel = RequestChannel(connection, onClose: onClose)
+            let channel = RequestChannel(connection)
             made.withLock { $0 = channel }
             return channel
         }
@@ -148,6 +144,9 @@ package final class RequestChannel: ConnectionHandler, @unchecked Sendable {
 
     /// Ends the connection; outstanding calls fail.
     package func close(_ reason: CloseReason = .local("closed")) { connection.close(reason) }
+
+    /// Whether the connection has ended. It may end at any moment, even before `dial` returns.
+    package var isClosed: Bool { submission.withLock { $0.closed != nil } }
 
     /// Calls without their last answer.
     package var outstandingCount: Int { unanswered.load(ordering: .relaxed) }
@@ -291,6 +290,5 @@ package final class RequestChannel: ConnectionHandler, @unchecked Sendable {
         unanswered.subtract(lost.count + unsent.count, ordering: .relaxed)
         for call in lost { call.completion(.failure(.connectionLost("\(reason)"))) }
         for call in unsent { call.completion(.failure(.notSent("\(reason)"))) }
-        onClose(reason)
     }
 }

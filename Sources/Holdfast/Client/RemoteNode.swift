@@ -36,6 +36,7 @@ final class RemoteNode: RequestTarget {
     private enum Line {
         case idle
         case dialling([CheckedContinuation<Result<RequestChannel, TransportError>, Never>])
+        /// Once the channel has ended, this counts as `idle`.
         case open(RequestChannel)
         case closed
     }
@@ -209,7 +210,7 @@ final class RemoteNode: RequestTarget {
             preconditionFailure("a remote node has no line for \(purpose)")
         }
         if let open = line.mutex.withLock({ line -> RequestChannel? in
-            if case .open(let channel) = line { return channel }
+            if case .open(let channel) = line, !channel.isClosed { return channel }
             return nil
         }) {
             return open
@@ -218,9 +219,9 @@ final class RemoteNode: RequestTarget {
             enum Step { case dial, wait, have(RequestChannel), closed }
             let step = line.mutex.withLock { line -> Step in
                 switch line {
-                case .open(let channel): return .have(channel)
+                case .open(let channel) where !channel.isClosed: return .have(channel)
                 case .closed: return .closed
-                case .idle:
+                case .idle, .open:
                     line = .dialling([continuation])
                     return .dial
                 case .dialling(let waiting):
@@ -250,8 +251,7 @@ final class RemoteNode: RequestTarget {
                 let channel = try await RequestChannel.dial(
                     endpoint, purpose: purpose, greeting: { [greeting] in greeting(purpose, $0) },
                     on: loops.loop(for: purpose), settings: settings,
-                    deadline: max(deadline - .now(), .milliseconds(100)),
-                    onClose: { _ in Self.ended(line) })
+                    deadline: max(deadline - .now(), .milliseconds(100)))
                 if let refusal = impostor(on: channel.connection) ?? check(channel.connection.peer) {
                     channel.close(.local("\(refusal)"))
                     result = .failure(refusal)
@@ -285,12 +285,6 @@ final class RemoteNode: RequestTarget {
         guard let node = CertificateChain(connection.peerChain.prefix(1))?.node, node != connection.peer.nodeID
         else { return nil }
         return .untrusted("The node at \(name) has the certificate of node \(node), but claims to be another node.")
-    }
-
-    private static func ended(_ line: Mutex<Line>.Box) {
-        line.mutex.withLock { line in
-            if case .open = line { line = .idle }
-        }
     }
 
     // MARK: Answers

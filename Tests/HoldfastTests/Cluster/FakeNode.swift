@@ -16,7 +16,7 @@ final class FakeNode: Sendable {
     private let listener: Listener
     private let group: MultiThreadedEventLoopGroup
 
-    private init(
+    init(
         at endpoint: String, as keys: NodeKeys?, _ admission: @escaping @Sendable (Hello) -> Admission
     ) async throws {
         let hellos = Shared(0)

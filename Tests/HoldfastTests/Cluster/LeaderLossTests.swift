@@ -164,6 +164,8 @@ extension ClusterTests {
                 let isOver = Shared(false)
                 let count = Shared(0)
                 let writer = Task {
+                    // A writer that has failed ends the waits, so that the test shows its error.
+                    defer { isOver.withLock { $0 = true } }
                     while !isOver.withLock({ $0 }) {
                         try await client.put("k", "x")
                         count.withLock { $0 += 1 }
@@ -177,7 +179,9 @@ extension ClusterTests {
                     // Each election raises the term by a random number, so the term does not count the elections.
                     #expect(try await cluster.store(next).status().term > term)
                     let before = count.withLock { $0 }
-                    try await eventually("writes go on") { count.withLock { $0 } > before + 5 }
+                    try await eventually("writes go on") {
+                        count.withLock { $0 } > before + 5 || isOver.withLock { $0 }
+                    }
                     try await cluster.start(leader)
                 }
                 isOver.withLock { $0 = true }

@@ -17,10 +17,10 @@ extension Dialer {
 extension RequestChannel {
     static func dial(
         _ endpoint: Endpoint, hello: Hello, on loop: any EventLoop, settings: TransportSettings,
-        deadline: TimeAmount? = nil, onClose: @escaping @Sendable (CloseReason) -> Void = { _ in }
+        deadline: TimeAmount? = nil
     ) async throws(TransportError) -> RequestChannel {
         try await dial(
             endpoint, purpose: hello.purpose, greeting: { _ in .success(hello) }, on: loop, settings: settings,
-            deadline: deadline, onClose: onClose)
+            deadline: deadline)
     }
 }

@@ -39,4 +39,42 @@ import Transport
         }
         try await silent.close()
     }
+
+    /// A node that is stopping does this. The client must reach that node again after its restart.
+    @Test func `a connection that ends before its first use is dialled again`() async throws {
+        final class Leaving: ConnectionHandler {
+            let ended: DispatchSemaphore
+
+            init(_ connection: Connection, _ ended: DispatchSemaphore) {
+                self.ended = ended
+                connection.eventLoop.execute { connection.close() }
+            }
+
+            func received(_ connection: Connection, _ header: FrameHeader, _ payload: ByteBuffer) {}
+            func closed(_ connection: Connection, _ reason: CloseReason) { ended.signal() }
+        }
+        let ended = DispatchSemaphore(value: 0)
+        let server = try await FakeNode(at: "127.0.0.1:0", as: nil) { _ in
+            .accept(Welcome(identity: PeerIdentity(role: .member, nodeID: 1))) { Leaving($0, ended) }
+        }
+        let loop = MultiThreadedEventLoopGroup.singleton.next()
+        let node = RemoteNode(
+            try #require(Endpoint(server.endpoint)), loops: ClientLoops(request: loop, bulk: loop),
+            settings: TransportSettings(logger: quiet),
+            check: { _ in
+                // This runs between the handshake and the first use.
+                #expect(ended.wait(timeout: .now() + 30) == .success)
+                for _ in 0..<2 { #expect(throws: Never.self) { try loop.submit {}.wait() } }
+                return nil
+            },
+            greeting: { purpose, _ in .success(Hello(purpose: purpose, identity: PeerIdentity(role: .client))) })
+        try await eventually("the client has dialled again") {
+            await #expect(throws: CallFailure.self) {
+                _ = try await node.call(.call, ByteBuffer(), deadline: .now() + .seconds(30))
+            }
+            return server.hellos.withLock { $0 } > 1
+        }
+        node.close()
+        try await server.stop()
+    }
 }
