@@ -34,6 +34,8 @@ SETS = {
     "kubernetes": ["kubernetes-validate==1.37.0"],
     # Cluster/tour signs its model with this. It imports the last two packages, but does not ask for them.
     "signing": ["model-signing==1.1.1", "sigstore==4.6.0", "certifi==2026.10.19.post1", "pyOpenSSL==26.5.1"],
+    # Tests/pytest runs the suites of Tests/Acceptance with these.
+    "pytest": ["pytest==9.2.0", "pytest-xdist==3.9.0"],
     "hub1": ["huggingface_hub==1.33.0", XET],
     "hub036": ["huggingface_hub==0.36.2", XET],
     "conda": ["rclone=1.73.3", "skopeo=1.22.0", "crane=0.21.6", "ollama=0.24.0=cpu*", "llama.cpp=9222=cpu*",
@@ -97,7 +99,8 @@ def install(name: str, place: pathlib.Path) -> None:
         except Missing:
             print(f"pip's sources lack {TORCH}, so PyTorch comes from conda-forge.", file=sys.stderr, flush=True)
             from_conda_forge(place, "python=3.11", "pytorch-cpu>=2.6")
-    from_pypi(place, *SETS[name])
+    # Many workers of pytest start together, and none of them should have to compile it.
+    from_pypi(place, *(["--compile-bytecode"] if name == "pytest" else []), *SETS[name])
 
 
 @functools.cache

@@ -5,16 +5,18 @@ import filecmp
 import os
 import statistics
 import subprocess
-import sys
 import tempfile
 import time
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import NamedTuple
 
-from nodes import Cluster, check
+from harness.checks import expect
+from harness.cluster import Cluster
+from harness.links import Link
 
 MEBIBYTE = 1 << 20
+PATIENCE_SECONDS = 180
 
 
 class Cost(NamedTuple):
@@ -23,19 +25,12 @@ class Cost(NamedTuple):
     peak_megabytes: float
 
 
-def figure(name: str, value: float, unit: str, limit: float | None = None, floor: str = "-") -> None:
-    print(name, value, unit, "-" if limit is None else round(limit, 3), floor, "-", file=sys.__stdout__, flush=True)
-
-
 def median(costs: Iterable[Cost]) -> Cost:
     return Cost(*map(statistics.median, zip(*costs, strict=True)))
 
 
 def processor_seconds(cluster: Cluster | None) -> float:
-    # Counted after the name, which may hold spaces.
-    rows = [Path(f"/proc/{node.pid}/stat").read_text().rpartition(") ")[2].split()
-            for node in (cluster.nodes.values() if cluster else ())]
-    return sum(int(row[11]) + int(row[12]) for row in rows) / os.sysconf("SC_CLK_TCK")
+    return sum(node.processor_seconds() for node in cluster.nodes) if cluster else 0
 
 
 def timed(cluster: Cluster | None, script: str, *words: str | Path) -> Cost:
@@ -43,10 +38,10 @@ def timed(cluster: Cluster | None, script: str, *words: str | Path) -> Cost:
     os.sync()
     before, begun = processor_seconds(cluster), time.monotonic()
     shell = subprocess.Popen(["sh", "-ec", script, os.environ["HOLDFAST_PROGRAM"], *words], stdout=subprocess.DEVNULL,
-                             env=os.environ | (cluster.variables if cluster else {}))
+                             env=cluster.environment | {"HOLDFAST_ENDPOINT": cluster.endpoints} if cluster else None)
     _, status, usage = os.wait4(shell.pid, 0)
     seconds, shell.returncode = time.monotonic() - begun, os.waitstatus_to_exitcode(status)
-    check(shell.returncode == 0, f"`{script}` ended with {shell.returncode}")
+    expect(shell.returncode == 0, f"`{script}` ended with {shell.returncode}")
     return Cost(seconds, processor_seconds(cluster) - before + usage.ru_utime + usage.ru_stime,
                 usage.ru_maxrss * 1024 / 1e6)
 
@@ -58,7 +53,7 @@ def push(cluster: Cluster, name: str, file: Path) -> Cost:
 def pull(cluster: Cluster, name: str, file: Path) -> Cost:
     with tempfile.TemporaryDirectory() as folder:
         cost = timed(cluster, '"$0" model pull "$1" "$2"; sync "$2/$3"', name, folder, file.name)
-        check(filecmp.cmp(file, Path(folder, file.name), shallow=False), "a pull gave other bytes than were pushed")
+        expect(filecmp.cmp(file, Path(folder, file.name), shallow=False), "a pull gave other bytes than were pushed")
     return cost
 
 
@@ -74,16 +69,22 @@ def chunks(directory: Path) -> list[Path]:
 
 
 @contextlib.contextmanager
-def one_node(name: str) -> Iterator[Cluster]:
-    with tempfile.TemporaryDirectory() as folder:
-        cluster = Cluster(Path(folder))
-        endpoint = cluster.variables["HOLDFAST_ENDPOINT"] = cluster.endpoints[1]
-        cluster.call("node", "secret", f"{folder}/secret")
-        cluster.call("node", "format", "--data", cluster.directory(1), "--id", "1", "--cluster", name,
-                     "--members", f"1={endpoint}", "--secret-file", f"{folder}/secret")
-        cluster.start(1)
-        try:
-            cluster.wait("ready")
-            yield cluster
-        finally:
-            cluster.kill(1)
+def workplace(program: str, directory: Path) -> Iterator[Path]:
+    """A new folder below `directory`. The user's own cluster and logins stay untouched."""
+    tempfile.tempdir = str(directory.resolve())
+    for variable in [each for each in os.environ if each.startswith("HOLDFAST_")]:
+        del os.environ[variable]
+    with tempfile.TemporaryDirectory() as work:
+        os.environ.update(HOLDFAST_PROGRAM=program, HOLDFAST_TIMEOUT="600", XDG_CONFIG_HOME=work)
+        yield Path(work)
+
+
+@contextlib.contextmanager
+def new_cluster(name: str, *options: str, members: int = 3, link: Link | None = None) -> Iterator[Cluster]:
+    """Its nodes start with these options of `serve`."""
+    with (tempfile.TemporaryDirectory() as folder,
+          contextlib.closing(Cluster(os.environ["HOLDFAST_PROGRAM"], Path(folder), arguments=options)) as cluster):
+        cluster.command_seconds = 3600
+        cluster.format(members, name, link=link)
+        cluster.start_all()
+        yield cluster

@@ -4,12 +4,12 @@ source "$(dirname "${BASH_SOURCE[0]}")/../cluster.bash"
 example=$(cd "$(dirname "$0")" && pwd)
 
 # need_python: sets $python to an environment with the example's requirements.txt, which is installed once.
-# It imports `holdfast` from this repository, and `nodes` from this folder.
+# It imports `holdfast` from this repository, `nodes` from this folder, and slow links from Tests/harness.
 need_python() {
     python3 -c 'import ensurepip' 2>/dev/null || need_packages python3 python3-venv
     python=$("$repository/Cluster/real_clients.py" "example-${example##*/}/python") ||
         fail "The packages of $example/requirements.txt cannot be installed."
-    export PYTHONPATH=$repository/Sources/Python:$repository/Cluster/examples:$repository/Cluster
+    export PYTHONPATH=$repository/Sources/Python:$repository/Cluster/examples:$repository/Cluster:$repository/Tests
     # Python compiles each package once, and leaves nothing in the repository.
     export PYTHONPYCACHEPREFIX=$cache/pycache
     unset PYTHONDONTWRITEBYTECODE

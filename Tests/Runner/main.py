@@ -15,9 +15,9 @@ import parts
 import report
 import stages
 import swift_tests
+from parts import LOGS
 from stages import Phase, Stage
 
-LOGS = parts.REPOSITORY / ".build/test-logs"
 # How much of the output of a failed part is shown. Its log has the rest.
 SHOWN_LINES_MAX = 150
 
@@ -33,7 +33,7 @@ def run_part(stage, part, shows_output):
     outcome = part.run(log, shows_output)
     text = f"{'FAILED' if outcome.failures else 'passed'} {outcome.ended - outcome.began:4.0f} s  {stage.name}: {part}"
     if outcome.failures and not shows_output:
-        lines = [line for line in outcome.output.splitlines() if not line.startswith(("◇", "✔", "ok  "))]
+        lines = [line for line in outcome.output.splitlines() if not line.startswith(("◇", "✔"))]
         text += "\n" + "\n".join([*lines[-SHOWN_LINES_MAX:], f"The whole output is in {log}"])
     say(text)
     return outcome

@@ -16,6 +16,7 @@ REPOSITORY = pathlib.Path(__file__).resolve().parents[2]
 BUILT = REPOSITORY / ".build" / ("release" if os.environ.get("HOLDFAST_ONE_BUILD") == "1" else "debug")
 # Copies, so that no later build changes a program while it is tested.
 OPTIMISED = REPOSITORY / ".build/optimised"
+LOGS = REPOSITORY / ".build/test-logs"
 
 # How the test programs and the scripts name what went wrong.
 FAILURE = re.compile(r"^(?:✘ Test .* recorded an issue.*|(?:\S+ +)?FAILED\b.*|.*Fatal error.*|.*: error: .*)$", re.M)

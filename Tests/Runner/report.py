@@ -3,6 +3,9 @@
 import dataclasses
 import re
 
+# The last line of the Swift tests, and that of pytest.
+COUNTS = re.compile(r"Test run with (\d+) test|^=+ (?:(\d+) failed(?:, )?)?(?:(\d+) passed)?", re.M)
+
 
 @dataclasses.dataclass
 class Row:
@@ -17,8 +20,7 @@ class Row:
     def add(self, outcome):
         self.began, self.ended = min(self.began, outcome.began), max(self.ended, outcome.ended)
         self.processor_seconds += outcome.processor_seconds
-        counts = re.findall(r"Test run with (\d+) test|^(\d+) passed, (\d+) failed", outcome.output, re.M)
-        self.tests += sum(int(count or 0) for found in counts for count in found)
+        self.tests += sum(int(count or 0) for found in COUNTS.findall(outcome.output) for count in found)
         self.failures += outcome.failures
         self.skipped += outcome.skipped
 

@@ -5,6 +5,7 @@ import enum
 import os
 from collections.abc import Callable
 
+import suites
 import swift_tests
 from parts import BUILT, OPTIMISED, Part
 
@@ -57,7 +58,7 @@ def style():
         Part(["Tests/layers"]),
         Part(["Tests/links"]),
         Part(["Tests/mutations", "--list"]),
-        Part(["python3", "-B", "-m", "unittest", "discover", "-s", "Tests/Runner"]),
+        Part(["Tests/pytest", "-q", "Tests/Runner"]),
     ]
 
 
@@ -89,6 +90,11 @@ def outside(name, what, *command, phase=Phase.WAIT, packages=(), **options):
     return Stage(name, what, phase, script(*command, programs=OPTIMISED, **options), ("optimised",), packages)
 
 
+def suite(name, what, folder, *options, phase=Phase.ALONE, packages=()):
+    """A stage that is a suite of Tests/Acceptance."""
+    return Stage(name, what, phase, lambda: suites.parts(folder, *options), ("optimised",), ("python3-venv", *packages))
+
+
 # In each phase, the stages with the longest parts begin first.
 SHORT = [
     Stage("build", "the program and the tests", Phase.BUILD,
@@ -111,31 +117,26 @@ LONG = [
           ("iproute2", "nftables")),
     tests("disasters", "two sites, damage and liars, in one process", Phase.WAIT),
     tests("processes", "real processes, with failing disks and links", Phase.WAIT, OPTIMISED, packages=("openssl",)),
-    outside("released", "the stores, verbs and metrics of each release", "Tests/Released/run"),
+    suite("released", "the stores, verbs and metrics of each release", "Released", phase=Phase.WAIT),
     outside("sites", "a failover between two sites", "Cluster/two-sites", "--seconds", "2", "--model-bytes",
             str(8 << 20), packages=("iproute2", "nftables")),
     outside("rates", "the quickstart with the fast program", "Cluster/quickstart", "--optimised",
             packages=("curl", "python3-venv")),
     outside("release", "the tarball in a bare Debian and Ubuntu", "sh", "-c",
             'exec Tests/release "$HOLDFAST_BIN"/*.tar.gz', packages=("mmdebstrap", "curl", "systemd")),
-    outside("backups", "backups and restores from outside", "Tests/Backups/run", phase=Phase.ALONE,
-            packages=("age", "zstd")),
-    outside("everyday", "ordinary folders, text, disks and mishaps", "Tests/Everyday/run", "--seed", "1",
-            phase=Phase.ALONE, packages=("age", "openssl", "strace", "util-linux-extra", "zstd")),
-    outside("bucket", "a bucket as the home of chunks", "Tests/Bucket/run", "--seed", "1", phase=Phase.ALONE,
-            packages=("age", "zstd")),
-    outside("gateways", "the real clients of the Hub, S3 and OCI", "Tests/Gateways/run", phase=Phase.ALONE,
-            packages=("curl", "openssl", "python3-venv")),
-    outside("followers", "followed directories, and the Python package", "Tests/Followers/run", phase=Phase.ALONE,
-            packages=("python3-venv", "strace")),
-    outside("watch", "status, slow nodes, spares, alerts, console, image", "Tests/Watch/run", phase=Phase.ALONE,
-            packages=("buildah", "chromium-headless-shell", "iproute2", "mmdebstrap", "python3-venv")),
+    suite("backups", "backups and restores from outside", "Backups", packages=("age", "zstd")),
+    suite("everyday", "ordinary folders, text, disks and mishaps", "Everyday", "--seed", "1",
+          packages=("age", "openssl", "strace", "util-linux-extra", "zstd")),
+    suite("bucket", "a bucket as the home of chunks", "Bucket", "--seed", "1", packages=("age", "zstd")),
+    suite("gateways", "the real clients of the Hub, S3 and OCI", "Gateways", packages=("curl", "openssl")),
+    suite("followers", "followed directories, and the Python package", "Followers", packages=("strace",)),
+    suite("watch", "status, slow nodes, spares, alerts, console, image", "Watch",
+          packages=("buildah", "chromium-headless-shell", "iproute2", "mmdebstrap")),
     outside("tour", "the whole picture, as a newcomer sees it", "Cluster/tour", phase=Phase.ALONE,
             packages=("curl", "openssl", "python3-venv")),
     Stage("examples", "Flask, Dask and Flower, with real models", Phase.ALONE, examples, ("optimised",),
           ("curl", "python3-venv")),
-    outside("attacks", "a hostile client against real nodes", "Tests/Hostile/run", "--seed", "1", phase=Phase.ALONE,
-            packages=("openssl",)),
+    suite("attacks", "a hostile client against real nodes", "Hostile", "--seed", "1", packages=("openssl",)),
 ]
 
 # Only by its name. The stage `rates` runs the same script with the fast program.

@@ -1,8 +1,6 @@
 """Waits for the conditions of a cluster, which take seconds to begin and to end."""
 
-import time
-
-from node import until
+from harness.waits import seldom
 
 
 def condition(site, name, says=""):
@@ -11,8 +9,3 @@ def condition(site, name, says=""):
 
 
 def no_condition(site, name): seldom(f"{name} ended", lambda: not site.condition(name))
-
-
-def seldom(what, holds):
-    """Like `eventually`, with fewer processes: a node looks for conditions only once a second."""
-    return until(what, lambda: holds() or time.sleep(1), 60)

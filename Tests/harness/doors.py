@@ -8,12 +8,14 @@ import re
 import shlex
 import socket
 import ssl
-import subprocess
 import textwrap
 
-from node import BACKTRACE, Node, processes, until
-from real_clients import find
-from world import Caller, Command, Site, State, expect
+from harness.checks import expect
+from harness.clients import find
+from harness.commands import Client
+from harness.processes import Server, present
+from harness.sites import Local
+from harness.waits import until
 
 # A client gets no variable of this machine, and asks no server but the one under test.
 QUIET = {"PATH": "/usr/bin:/bin", "LANG": "C.UTF-8", "NO_COLOR": "1", "HF_HUB_DISABLE_TELEMETRY": "1",
@@ -21,54 +23,9 @@ QUIET = {"PATH": "/usr/bin:/bin", "LANG": "C.UTF-8", "NO_COLOR": "1", "HF_HUB_DI
          "OLLAMA_NO_CLOUD": "1", "OMP_NUM_THREADS": "1"}
 
 
-def present(values):
-    """Headers or variables as text, without those that are None."""
-    return {name: value if isinstance(value, bytes) else str(value)
-            for name, value in values.items() if value is not None}
-
-
-class Local(Caller):
-    """A store without a node. Its commands get --local."""
-
-    publish, state = Site.publish, Site.state
-
-    def __init__(self, world):
-        self.world, self.path, self.written = world, world.path, State({}, {})
-        self.directory = world.path("store")
-
-    def begin(self, *arguments, **environment):
-        return self.world.begin(*arguments, "--local", self.directory, **environment)
-
-
-def new_token(store, name, role="reader", *options):
-    """Makes a token. `options` are those of `access token create`, such as "--models", "team/*"."""
-    return store("access", "token", "create", name, "--role", role, *options).output.decode().strip()
-
-
 class Answer(collections.namedtuple("Answer", "status headers body")):
     @property
     def json(self): return json.loads(self.body)
-
-
-class Client(Command):
-    """A process of a real client."""
-
-    def __init__(self, world, words, environment):
-        self.words = list(map(str, words))
-        self.process = subprocess.Popen(self.words, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
-                                        stderr=subprocess.PIPE, env=environment, cwd=world.work)
-        processes.append(self.process)
-        world.commands.append(self.process)
-
-    def end(self, status=0, says=""):
-        """As for a command, but a failure shows the last words, where Python puts the cause."""
-        self.output, errors = self.process.communicate(timeout=240)
-        self.status = self.process.returncode
-        self.text = " ".join((self.output + errors).decode(errors="replace").split())
-        fits = status is None or self.status == status or (status == "failure" and self.status > 0)
-        expect(fits and says in self.text, f"'{' '.join(self.words)[:120]}' ended with status {self.status}, and "
-                                           f"{status} with '{says}' was expected: {self.text[-1200:]}")
-        return self
 
 
 class Door:
@@ -147,7 +104,7 @@ def node_door(site, node=None):
     return Door(site, (node or site.nodes[0]).endpoint, site.token, authority)
 
 
-class Gateway(Door, Node):
+class Gateway(Door, Server):
     """A process of `holdfast gateway`, and a caller without a token. A test fails if the process ends by itself.
 
     `store` is a site or a `Local`. The gateway has the administrator's token, unless HOLDFAST_TOKEN names another.
@@ -158,20 +115,14 @@ class Gateway(Door, Node):
         if isinstance(store, Local):
             arguments += ("--local", store.directory)
         else:
-            endpoints = ",".join(node.endpoint for node in store.nodes)
-            environment = {"HOLDFAST_TOKEN": store.token, "HOLDFAST_ENDPOINT": endpoints} | environment
+            environment = {"HOLDFAST_TOKEN": store.token, "HOLDFAST_ENDPOINT": store.endpoints} | environment
         self.directory = world.path("gateway")  # Its cache and its temporary files.
         self.directory.mkdir()
-        self.log, self.nodes = self.directory.with_suffix(".log"), [self]
+        Server.__init__(self, self.directory.with_suffix(".log"))
         inherited = {name: value for name, value in world.environment.items() if not name.lower().endswith("_proxy")}
         own = {"XDG_CACHE_HOME": self.directory, "TMPDIR": self.directory} | environment
-        with open(self.log, "wb") as log:
-            self.process = subprocess.Popen(
-                [world.program, "gateway", "--listen", "127.0.0.1:0", *map(str, arguments)], stdin=subprocess.DEVNULL,
-                stdout=log, stderr=log, cwd=world.work,
-                env=present(inherited | BACKTRACE | own))
-        processes.append(self.process)
-        world.sites.append(self)
+        self.launch([world.program, "gateway", "--listen", "127.0.0.1:0", *arguments], inherited | own, world.work)
+        world.servers.append(self)
 
         def ready():
             expect(not self.ended, self.ended and f"the gateway ended by {self.last_words()}")
@@ -179,5 +130,3 @@ class Gateway(Door, Node):
         Door.__init__(self, store, until("the gateway was ready", ready, 60)[1])
 
     def __str__(self): return "the gateway"
-
-    def close(self, keeps_data): self.kill()

@@ -1,9 +1,9 @@
-"""A site with a bucket, as the tests of this folder see it."""
+"""A site with a bucket, as a test sees it."""
 
 import contextlib
 
-from conditions import seldom
-from world import eventually, expect
+from harness.checks import expect
+from harness.waits import eventually, seldom
 
 MEGABYTE = 1_000_000
 QUICK = {"bucketDelayMilliseconds": 200}

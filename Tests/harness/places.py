@@ -4,17 +4,17 @@ import io
 import itertools
 import json
 import os
-import pathlib
 import shutil
 import struct
 import subprocess
 
-from node import Broken
+from harness.checks import Broken
+from harness.paths import DOCS
 
 
 def unpack(data):
     """Calls the function of this name in the script of BackupFormat.md."""
-    page = (pathlib.Path(__file__).resolve().parents[2] / "Docs/Reference/BackupFormat.md").read_text()
+    page = (DOCS / "Reference/BackupFormat.md").read_text()
     names = {"io": io, "struct": struct, "subprocess": subprocess}
     exec(page[page.index("def run("):page.index("def backups(")], names)
     return names["unpack"](data)

@@ -43,6 +43,6 @@ def unused_ports():
 unused = unused_ports()
 
 
-def free_ports(count=1):
+def free_ports(count: int = 1) -> list[int]:
     with lock:
         return [next(unused) for _ in range(count)]

@@ -20,14 +20,17 @@ import signal
 import subprocess
 import sys
 import tempfile
-import time
 import unittest
-import urllib.error
 import urllib.request
 
-sys.dont_write_bytecode = True
+if __name__ == "__main__":
+    sys.dont_write_bytecode = True
+    sys.path[0] = str(pathlib.Path(__file__).resolve().parents[1])
 
-from ports import free_ports
+from harness.checks import Broken
+from harness.ports import free_ports
+from harness.processes import spawn
+from harness.waits import until
 
 
 class NoSeaweed(unittest.SkipTest):
@@ -61,7 +64,7 @@ def find_weed():
 class Seaweed:
     bucket, access_key, secret_key = "bucket", "seaweed", "seaweed-secret"
 
-    def __init__(self):
+    def __init__(self) -> None:
         weed = find_weed()
         self.environment = {"AWS_ACCESS_KEY_ID": self.access_key, "AWS_SECRET_ACCESS_KEY": self.secret_key}
         self.directory = pathlib.Path(tempfile.mkdtemp(prefix="holdfast-seaweed-"))
@@ -86,8 +89,8 @@ class Seaweed:
         """Starts the server, or starts it again with its data."""
         ports = self.ports
         with open(self.directory / "log", "a") as log:
-            self.process = subprocess.Popen(self.command, cwd=self.directory, stdin=subprocess.DEVNULL, stdout=log,
-                                            stderr=log, env={**os.environ, "WEED_MASTER_VOLUME_GROWTH_COPY_1": "1"})
+            self.process = spawn(self.command, cwd=self.directory, stdout=log, stderr=log,
+                                 env={**os.environ, "WEED_MASTER_VOLUME_GROWTH_COPY_1": "1"})
         try:
             filer = f"http://127.0.0.1:{ports['filer.port']}"
             self.wait_for(f"{filer}/buckets/{self.bucket}/", "POST", {201, 409})
@@ -114,22 +117,25 @@ class Seaweed:
                 path.unlink(missing_ok=True)
 
     def wait_for(self, url, method, statuses, body=None):
-        opener, deadline = urllib.request.build_opener(urllib.request.ProxyHandler({})), time.monotonic() + 90
-        while self.process.poll() is None and time.monotonic() < deadline:
+        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+
+        def answers():
+            if self.process.poll() is not None:
+                raise Broken("SeaweedFS has ended")
             try:
                 with opener.open(urllib.request.Request(url, body, method=method), timeout=1) as answer:
-                    status = answer.status
+                    return answer.status in statuses
             except OSError as error:
-                status = getattr(error, "code", None)
-            if status in statuses:
-                return
-            time.sleep(0.05)
-        raise RuntimeError(f"SeaweedFS does not answer {url}:\n{(self.directory / 'log').read_text()[-3000:]}")
+                return getattr(error, "code", None) in statuses
+        try:
+            until(f"SeaweedFS answered {url}", answers, 90, pause=0.05)
+        except Broken as broken:
+            raise RuntimeError(f"{broken}:\n{(self.directory / 'log').read_text()[-3000:]}") from None
 
-    def __enter__(self):
+    def __enter__(self) -> "Seaweed":
         return self
 
-    def __exit__(self, *exception):
+    def __exit__(self, *exception: object) -> None:
         self.stop()
 
 

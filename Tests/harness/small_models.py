@@ -5,6 +5,8 @@ import math
 import os
 import struct
 
+from harness.folders import write_files
+
 
 def safetensors(shapes, fill=os.urandom):
     """A file of F32 tensors. `shapes` gives the shape of each name, and `fill` makes a number of bytes."""
@@ -73,8 +75,4 @@ def gguf(width=32):
 
 def folder(world, files):
     """Writes the files into a new directory."""
-    directory = world.path("model")
-    for name, data in files.items():
-        (directory / name).parent.mkdir(parents=True, exist_ok=True)
-        (directory / name).write_bytes(data)
-    return directory
+    return write_files(world.path("model"), files)

@@ -2,7 +2,7 @@
 //
 // Every backup holds the program, which is far too large for these tests. So the program gets the file
 // HOLDFAST_STAND_IN when it opens itself. And RocksDB writes the name of the host into its tables.
-// Tests/Backups uses this library too, with KEEPS_HOST_NAME.
+// Only the suite Released hides that name. The other suites set KEEPS_HOST_NAME.
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <fcntl.h>

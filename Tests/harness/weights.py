@@ -46,8 +46,3 @@ class Weights:
         """Where a node with raw chunks keeps this tensor."""
         name = hashlib.sha256(self.tensors[number]).hexdigest()
         return node.directory / "chunks" / name[:2] / name[2:]
-
-
-def await_standby(primary, standby):
-    """A standby applies a publish only when it has the chunks."""
-    standby("key", "list", "nothing", "--min-revision", primary.json("site", "status")["revision"], "--timeout", 80)

@@ -13,7 +13,7 @@ import struct
 import time
 from dataclasses import dataclass, replace
 
-from checksum import crc32c
+from harness.checksum import crc32c
 
 CONSENSUS, REQUEST, BULK = 1, 2, 3
 PURPOSES = {CONSENSUS: "consensus", REQUEST: "request", BULK: "bulk"}
@@ -78,6 +78,11 @@ def text16(value):
 def call(name, /, **fields):
     """What follows the timeout of a named request: its name, that the answer must be linearizable, and its input."""
     return u8(len(name)) + name.encode() + u8(0) + json.dumps(fields).encode()
+
+
+def envelope(command, session=0, number=0):
+    """A command; with a session, its number there, which is also the lowest one without an answer."""
+    return u8(1) + u64(session) + u64(number) * 2 + u64(0) + command
 
 
 class Reader:

@@ -16,7 +16,7 @@ import holdfast
 import numpy as np
 import safetensors.torch
 import torch
-from line import Line
+from harness.links import Link
 from nodes import Cluster, check, say, three_nodes, wait_until
 from numpy.typing import NDArray
 
@@ -74,8 +74,8 @@ class Sites:
     def __init__(self, stack: contextlib.ExitStack) -> None:
         self.followers: list[Follower] = []
         # The followers' line has no limit, and only counts.
-        self.near = Line(far=lambda: [follower.process.pid for follower in self.followers])
-        self.line = Line(LINE_RATE, far=lambda: [process.pid for process in self.standby.processes])
+        self.near = Link(far=lambda: [follower.process.pid for follower in self.followers])
+        self.line = Link(LINE_RATE, far=lambda: [process.pid for process in self.standby.processes])
         stack.callback(self.near.close)
         stack.callback(self.line.close)
         self.standby: Cluster = stack.enter_context(three_nodes("standby", relay=self.near.to))

@@ -2,11 +2,13 @@
 
 import threading
 
-from damage import flipped, two_models
-from moves import moves
-from places import Bucket
-from sites import follow
-from world import eventually, expect, same, test
+from harness.checks import expect, same
+from harness.pairs import follow
+from harness.places import Bucket
+from harness.waits import eventually
+
+from .damage import flipped, two_models
+from .moves import moves
 
 GONE = (404, "NoSuchKey")
 
@@ -34,8 +36,7 @@ def keep_little(site):
     site("backup", "schedule", "resume")
 
 
-@test
-def a_false_404_lets_no_sweep_harm_a_backup(world):
+def test_a_false_404_lets_no_sweep_harm_a_backup(world):
     """Neither for its claim nor for its manifest."""
     site, place, first, state = with_last_copy(world)
     for folder, status in [("needs/", 1), ("backups/", 69)]:
@@ -49,8 +50,7 @@ def a_false_404_lets_no_sweep_harm_a_backup(world):
     world("backup", "forget", first, *place.options, status=69, says="does not give it")
 
 
-@test
-def a_false_404_lets_the_retention_remove_no_proven_backup(world):
+def test_a_false_404_lets_the_retention_remove_no_proven_backup(world):
     """Only its drill keeps that backup. A new leader has no document in its memory."""
     site, place, first, state = with_last_copy(world)
     keep_little(site)
@@ -69,8 +69,7 @@ def a_false_404_lets_the_retention_remove_no_proven_backup(world):
     world.restores(place, state, first)
 
 
-@test
-def a_drill_ends_what_a_damaged_proof_keeps(world):
+def test_a_drill_ends_what_a_damaged_proof_keeps(world):
     """Until then, the status names the proof."""
     site, place, first, _ = with_last_copy(world)
     for name in place.names("proofs/"):
@@ -85,8 +84,7 @@ def a_drill_ends_what_a_damaged_proof_keeps(world):
     expect(first not in world.listed(place), "the older backup has stayed")
 
 
-@test
-def a_move_lets_the_retention_remove_no_drilled_backup(world):
+def test_a_move_lets_the_retention_remove_no_drilled_backup(world):
     """No newer backup has passed a drill at either place."""
     site, place, first, state = with_last_copy(world)
     site.back_up()
@@ -114,8 +112,7 @@ def with_failed_successor(world):
     return site, place, first, state, failure
 
 
-@test
-def a_backup_that_has_failed_replaces_no_drilled_one(world):
+def test_a_backup_that_has_failed_replaces_no_drilled_one(world):
     """Not while the proof of its failure is misread, and not after a move."""
     site, place, first, state, failure = with_failed_successor(world)
     site.nodes[0].kill()
@@ -133,8 +130,7 @@ def a_backup_that_has_failed_replaces_no_drilled_one(world):
     world.restores(copy, state, first)
 
 
-@test
-def a_restore_that_cannot_read_the_claim_of_its_backup_says_so(world):
+def test_a_restore_that_cannot_read_the_claim_of_its_backup_says_so(world):
     """Nothing protects it from a sweep."""
     _, place, first, state = with_last_copy(world)
     same(world.restores(place, state, first)["isProtected"], True, "with that claim, its protection is")
@@ -142,8 +138,7 @@ def a_restore_that_cannot_read_the_claim_of_its_backup_says_so(world):
     same(world.restores(place, state, first)["isProtected"], False, "its protection is")
 
 
-@test
-def a_false_404_for_its_claim_harms_no_running_restore(world):
+def test_a_false_404_for_its_claim_harms_no_running_restore(world):
     """Somebody forgets the backup that it reads."""
     site, place, first, state = with_last_copy(world)
     site.back_up()
@@ -165,8 +160,7 @@ def a_false_404_for_its_claim_harms_no_running_restore(world):
     world.holds(state, "--local", directory)
 
 
-@test
-def a_false_404_for_a_list_harms_no_running_backup(world):
+def test_a_false_404_for_a_list_harms_no_running_backup(world):
     """Somebody forgets the older backup just before the new one, which uses its list, writes its manifest."""
     liar = world.liar()
     site, place = world.site(environment=liar.environment), Bucket(liar, world.seed.key, world.seed.objects)
@@ -188,8 +182,7 @@ def a_false_404_for_a_list_harms_no_running_backup(world):
     world.restores(place, site.state, running.end(0).json["id"])
 
 
-@test
-def a_move_needs_a_manifest_that_the_old_place_does_not_give_now(world):
+def test_a_move_needs_a_manifest_that_the_old_place_does_not_give_now(world):
     """The same 404 has made the copying tool skip it."""
     site, place, first, _ = with_last_copy(world)
     site.back_up()
@@ -199,8 +192,7 @@ def a_move_needs_a_manifest_that_the_old_place_does_not_give_now(world):
     moves(site, copy, status=2, says="lacks the backup " + first)
 
 
-@test
-def a_proven_backup_outlives_its_claim(world):
+def test_a_proven_backup_outlives_its_claim(world):
     """Only that backup has hurt@1. No space is freed until somebody forgets it."""
     site, place, _, first = two_models(world)
     state = site.state
@@ -229,8 +221,7 @@ def with_piece(world, site):
     return place, set(place.names("feed/")) - before, first
 
 
-@test
-def a_check_names_a_gap_between_two_backups(world):
+def test_a_check_names_a_gap_between_two_backups(world):
     """The piece has a wrong bit, and is lost later. A shallow check does not end the warning about the bit."""
     site = world.site()
     place, pieces, first = with_piece(world, site)
@@ -250,8 +241,7 @@ def a_check_names_a_gap_between_two_backups(world):
     site("backup", "verify", says="WARNING: The archive has 1 gap")
 
 
-@test
-def a_check_names_a_gap_before_a_switchover(world):
+def test_a_check_names_a_gap_before_a_switchover(world):
     """The last piece of the former primary is lost."""
     old, new = world.site(), world.site()
     follow(new, old)

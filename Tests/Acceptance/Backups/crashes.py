@@ -8,8 +8,8 @@ import signal
 import threading
 import time
 
-from node import Broken, until
-from world import expect, same, test
+from harness.checks import Broken, expect, same
+from harness.waits import until
 
 
 class Scene:
@@ -127,8 +127,7 @@ def stop_at_every_step(scene, meanwhile):
             return expect(step > 10, f"the backup had only {step} steps")
 
 
-@test
-def a_stopped_backup_outlives_a_sweep_that_takes_it_for_dead(world):
+def test_a_stopped_backup_outlives_a_sweep_that_takes_it_for_dead(world):
     """Story 3: SIGSTOP at every step, a newer backup, a whole sweep. The stopped backup goes on, and restores."""
     scene = Scene(world)
 
@@ -138,15 +137,13 @@ def a_stopped_backup_outlives_a_sweep_that_takes_it_for_dead(world):
     stop_at_every_step(scene, overtake)
 
 
-@test
-def a_stopped_backup_outlives_a_sweep_of_what_it_uses(world):
+def test_a_stopped_backup_outlives_a_sweep_of_what_it_uses(world):
     """Story 3: SIGSTOP at every step, and the backup whose objects it uses is forgotten and swept. It restores."""
     scene = Scene(world)
     stop_at_every_step(scene, lambda place: world("backup", "forget", scene.old["id"], *place.options))
 
 
-@test
-def a_backup_may_be_killed_at_every_request(world):
+def test_a_backup_may_be_killed_at_every_request(world):
     """Every listed backup restores, and the next run sends only what is missing."""
     scene = Scene(world)
 
@@ -159,8 +156,7 @@ def a_backup_may_be_killed_at_every_request(world):
     kill_at_every_step(scene, lambda place, _: scene.site.begin("backup", "run", *place.options), judge)
 
 
-@test
-def a_sweep_may_be_killed_at_every_request(world):
+def test_a_sweep_may_be_killed_at_every_request(world):
     """Every listed backup restores, the next backup works, and the next sweep frees the space."""
     scene = Scene(world)
     [unneeded] = scene.base.holding(scene.states[scene.old["revision"]].models["gone@1"]["0.bin"])
@@ -178,8 +174,7 @@ def a_sweep_may_be_killed_at_every_request(world):
         scene, lambda place, _: world.begin("backup", "forget", scene.old["id"], *place.options), judge)
 
 
-@test
-def a_restore_may_be_killed_at_every_request(world):
+def test_a_restore_may_be_killed_at_every_request(world):
     """The same command then finishes the restore, unless the directory is whole already."""
     scene = Scene(world)
 
@@ -192,8 +187,7 @@ def a_restore_may_be_killed_at_every_request(world):
     kill_at_every_step(scene, begin, judge)
 
 
-@test
-def a_restore_may_be_killed_at_any_moment_on_disk(world):
+def test_a_restore_may_be_killed_at_any_moment_on_disk(world):
     """Kills at random moments, one after the other. No half directory passes for a store, and the restore goes on."""
     site, place = world.site(), world.folder()
     site.write("key")

@@ -7,7 +7,7 @@ import os
 import pathlib
 import re
 
-from world import expect, same, test
+from harness.checks import expect, same
 
 COUNT = int(os.environ.get("HOLDFAST_OBJECTS", 2_500))
 
@@ -40,8 +40,7 @@ def crowd(liar, folder):
     return present
 
 
-@test
-def a_crowded_repository_takes_little_memory(world):
+def test_a_crowded_repository_takes_little_memory(world):
     """Two backups, a check and a sweep stay below 1 GB. The sweep deletes exactly what no backup needs."""
     site, place = world.site(), world.bucket()
     site.publish("model@1")

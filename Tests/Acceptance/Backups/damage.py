@@ -2,8 +2,9 @@
 
 import itertools
 
-from places import Bucket
-from world import eventually, expect, same, test
+from harness.checks import expect, same
+from harness.places import Bucket
+from harness.waits import eventually
 
 
 def flipped(data): return data[:-20] + bytes([data[-20] ^ 1]) + data[-19:]
@@ -16,8 +17,7 @@ def two_models(world):
     return site, place, site.publish("hurt@1"), site.back_up(*place.options)
 
 
-@test
-def a_damaged_model_is_named_and_the_next_backup_mends_it(world):
+def test_a_damaged_model_is_named_and_the_next_backup_mends_it(world):
     """Wrong bytes, a missing, a cut or two swapped objects. The rest can be restored, and then the old backup is whole again."""
     site, base, files, backup = two_models(world)
     [first], [second] = base.holding(files["0.bin"]), base.holding(files["1.bin"])
@@ -37,8 +37,7 @@ def a_damaged_model_is_named_and_the_next_backup_mends_it(world):
         world.restores(place, site.state, backup["id"])
 
 
-@test
-def no_object_can_be_changed_without_notice(world):
+def test_no_object_can_be_changed_without_notice(world):
     """One bit changes in each small object in turn. The restore is exact, or it fails and says that something is damaged."""
     site, base, _, backup = two_models(world)
     for name in [name for name in base.names() if name == "repository" or name not in world.seed.objects]:
@@ -54,8 +53,7 @@ def no_object_can_be_changed_without_notice(world):
         place.drop()
 
 
-@test
-def a_cut_or_moved_manifest_never_gives_an_older_state_in_silence(world):
+def test_a_cut_or_moved_manifest_never_gives_an_older_state_in_silence(world):
     """The list names the damaged backup. The older one restores by its ID, and the damaged one can be forgotten."""
     site, base, _, old = two_models(world)
     state = site.state
@@ -73,8 +71,7 @@ def a_cut_or_moved_manifest_never_gives_an_older_state_in_silence(world):
     world.restores(place, state)
 
 
-@test
-def the_cluster_mends_damage_that_it_has_found(world):
+def test_the_cluster_mends_damage_that_it_has_found(world):
     """A verification finds wrong bytes. The status warns, and the schedule makes a backup that ends the warning."""
     site, place = world.site(), world.folder()
     data = site.publish("model@1")["0.bin"]
@@ -90,8 +87,7 @@ def the_cluster_mends_damage_that_it_has_found(world):
     world.restores(place, site.state, old)
 
 
-@test
-def a_full_target_fails_the_backup_and_can_be_freed(world):
+def test_a_full_target_fails_the_backup_and_can_be_freed(world):
     """The older backups restore. Forgetting one needs only a little room, and then the backup goes on."""
     site, place = world.site(), world.bucket()
     site.publish("big@1", files=10, size=100_000)
@@ -111,8 +107,7 @@ def a_full_target_fails_the_backup_and_can_be_freed(world):
     world.restores(place, site.state)
 
 
-@test
-def a_target_without_a_free_byte_can_be_restored_and_freed(world):
+def test_a_target_without_a_free_byte_can_be_restored_and_freed(world):
     """The target takes no upload until something is deleted. A restore works, and forgetting a backup frees its space."""
     site, place = world.site(), world.bucket()
     site.publish("big@1", files=4, size=100_000)
@@ -128,8 +123,7 @@ def a_target_without_a_free_byte_can_be_restored_and_freed(world):
     expect(used() < room - 400_000, f"only {room - used()} bytes were freed")
 
 
-@test
-def credentials_that_expire_halfway_are_replaced_by_init(world):
+def test_credentials_that_expire_halfway_are_replaced_by_init(world):
     """The backup fails, and the status says so. With new credentials it goes on where it was."""
     site, place, passing = world.site(), world.bucket(), iter(range(10))
     site.publish("model@1", files=20)
@@ -148,8 +142,7 @@ def credentials_that_expire_halfway_are_replaced_by_init(world):
     eventually("the warning ended", lambda: not site.condition("backup-failed"))
 
 
-@test
-def init_refuses_a_target_that_lies(world):
+def test_init_refuses_a_target_that_lies(world):
     """Listings that are old now and then, changed bytes or lost uploads. No repository comes of it."""
     site, liar = world.site(), world.liar()
     for method, fault, says in (("LIST", "stale", "does not list"), ("GET", "flip", "other bytes"), ("PUT", "lose", "does not list")):
@@ -161,8 +154,7 @@ def init_refuses_a_target_that_lies(world):
     site("backup", "run", status=3, says="no repository")
 
 
-@test
-def two_clusters_share_objects_and_forget_only_their_own_backups(world):
+def test_two_clusters_share_objects_and_forget_only_their_own_backups(world):
     """A shared model is stored once. It outlives the backups of the cluster that sent it. A restore asks which cluster is meant."""
     first, second, place = world.site(), world.site(), world.folder()
     files = first.publish("shared@1", size=500_000)
@@ -185,8 +177,7 @@ def two_clusters_share_objects_and_forget_only_their_own_backups(world):
     world.refuses(place, says="Several clusters")
 
 
-@test
-def a_target_that_allows_no_deletion_takes_backups(world):
+def test_a_target_that_allows_no_deletion_takes_backups(world):
     """Init says so, and forget refuses. Backups, the archive, drills and restores work without a warning."""
     site, place = world.site(), world.bucket()
     place.liar.hook = lambda request: "denied" if request.method == "DELETE" else None
@@ -206,8 +197,7 @@ def a_target_that_allows_no_deletion_takes_backups(world):
     world.restores(place, site.state)
 
 
-@test
-def credentials_that_only_read_are_enough_for_a_restore(world):
+def test_credentials_that_only_read_are_enough_for_a_restore(world):
     """The restore says that it had no claim. A verification works, and says that it left no proof."""
     site, place, _, _ = two_models(world)
     place.liar.hook = lambda request: "denied" if request.method in ("PUT", "DELETE") else None
@@ -217,8 +207,7 @@ def credentials_that_only_read_are_enough_for_a_restore(world):
     world("backup", "verify", "--level", "drill", *place.options, says="did not take the proof")
 
 
-@test
-def a_drill_also_proves_what_was_deleted_after_the_backup(world):
+def test_a_drill_also_proves_what_was_deleted_after_the_backup(world):
     """The restored copy does not need that model, but the backup is the only place that has it."""
     site, place = world.site(), world.folder()
     files = site.publish("hurt@1", files=1)
@@ -231,8 +220,7 @@ def a_drill_also_proves_what_was_deleted_after_the_backup(world):
     world("backup", "verify", "--level", "drill", *place.options, status=1, says="hurt@1")
 
 
-@test
-def an_archive_that_was_emptied_is_written_again(world):
+def test_an_archive_that_was_emptied_is_written_again(world):
     """Nobody has to list the repository for the leader to notice."""
     site, place = world.site(), world.folder()
     site.adopt(place, "--archive-every", "1s")
@@ -246,8 +234,7 @@ def an_archive_that_was_emptied_is_written_again(world):
     world.restores(place, site.state)
 
 
-@test
-def a_slow_backup_steps_aside_for_the_schedule(world):
+def test_a_slow_backup_steps_aside_for_the_schedule(world):
     """A caller's limit cannot keep a new model from being saved."""
     site, place = world.site(), world.folder()
     site.publish("old@1")
@@ -261,8 +248,7 @@ def a_slow_backup_steps_aside_for_the_schedule(world):
     world.restores(place, site.state)
 
 
-@test
-def the_head_of_an_empty_repository_replaces_a_damaged_one(world):
+def test_the_head_of_an_empty_repository_replaces_a_damaged_one(world):
     """Backup.md gives this step. The head has no part of any backup."""
     site, place, other = world.site(), world.folder(), world.path("other")
     site.publish("m@1")

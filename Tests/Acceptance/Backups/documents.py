@@ -2,33 +2,23 @@
 
 import contextlib
 import os
-import pathlib
 import re
 import signal
 import subprocess
-import sys
 
-from ports import free_ports
-from places import Folder, Place
-from world import expect, files_in, moment, now, same, test
+import pytest
 
-DOCS = pathlib.Path(__file__).resolve().parents[3] / "Docs"
-
-
-def fenced(text): return re.findall(r"^```\w*\n(.*?)^```$", text, re.M | re.S)
-
-
-def extract(world, place, version):
-    """Runs the script at the end of BackupFormat.md. Returns the files that it has written, or why it has failed."""
-    script, path, out = fenced((DOCS / "Reference/BackupFormat.md").read_text())[-1], world.path("script"), world.path("out")
-    expect(len(script.splitlines()) <= 100, f"the script has {len(script.splitlines())} lines")
-    path.write_text(script)
-    done = subprocess.run([sys.executable, path, place.directory, place.key or "-", version, out], capture_output=True, timeout=90)
-    return done.stderr.decode() if done.returncode else files_in(out)
+from harness.checks import expect, same
+from harness.folders import files_in
+from harness.manual import extract, fenced
+from harness.paths import DOCS
+from harness.places import Folder, Place
+from harness.ports import free_ports
+from harness.seaweed import Seaweed
+from harness.times import moment, now
 
 
-@test
-def the_script_gets_a_model_out_without_holdfast(world):
+def test_the_script_gets_a_model_out_without_holdfast(world):
     """It has at most 100 lines, writes exactly the files that were pushed, and fails if an object is damaged."""
     world.use_real_program()
     site, place = world.site(), world.folder()
@@ -46,8 +36,7 @@ def the_script_gets_a_model_out_without_holdfast(world):
     expect("damaged" in extract(world, place, "acme/model@2"), "the script did not notice the damage")
 
 
-@test
-def a_snapshot_file_is_a_repository_in_a_tar_file(world):
+def test_a_snapshot_file_is_a_repository_in_a_tar_file(world):
     """After `tar xf`, the verbs of backups and the script read it."""
     site, place = world.site(), Folder(world.path("unpacked"), None)
     site.write("key")
@@ -60,8 +49,7 @@ def a_snapshot_file_is_a_repository_in_a_tar_file(world):
     expect(extract(world, place, "model") == files, "the script gave other files")
 
 
-@test
-def the_repository_is_all_that_is_left(world):
+def test_the_repository_is_all_that_is_left(world):
     """The commands of Operations/Backup.md lead from an empty machine to a cluster that serves."""
     site, place, machine = world.site(), world.bucket(), world.path("machine")
     files = site.publish("llama@1")
@@ -88,10 +76,15 @@ def the_repository_is_all_that_is_left(world):
     expect(files_in(machine / "llama") == files, "the pulled model has other bytes")
 
 
-@test
-def a_whole_round_works_on_seaweedfs(world):
+@pytest.fixture
+def seaweed():
+    with Seaweed() as server:
+        yield server
+
+
+def test_a_whole_round_works_on_seaweedfs(world, seaweed):
     """Init, backups, the archive, verifications, a sweep, an extract and restores, against a real server."""
-    seaweed, site = world.seaweed.result(), world.site()
+    site = world.site()
     world.environment |= seaweed.environment
     url = seaweed.url("some/prefix")
     site("backup", "init", url, AWS_SECRET_ACCESS_KEY="wrong", status="failure")
@@ -115,6 +108,3 @@ def a_whole_round_works_on_seaweedfs(world):
     site("backup", "extract", "--model", "model", "--as", "copy")
     expect(site.pull("copy") == files, "the extracted model has other bytes")
     same(site.condition("backup-failed"), None, "the warning is")
-
-
-WITH_SEAWEED = [a_whole_round_works_on_seaweedfs]

@@ -5,8 +5,10 @@ import stat
 import threading
 import time
 
-from sites import follow
-from world import Site, eventually, expect, same, test
+from harness.checks import expect, same
+from harness.pairs import follow
+from harness.sites import Site
+from harness.waits import eventually
 
 
 def has_secrets(node, place):
@@ -30,8 +32,7 @@ def hold_uploads(place, after):
     return wait, over
 
 
-@test
-def every_member_gets_the_secrets_and_nothing_else_does(world):
+def test_every_member_gets_the_secrets_and_nothing_else_does(world):
     """Also a later member has the key and the credentials, with mode 0600. No object, log or other file has them."""
     site, place = world.site(3), world.bucket()
     site.adopt(place, "--archive-every", "1s")
@@ -57,8 +58,7 @@ def every_member_gets_the_secrets_and_nothing_else_does(world):
         expect(not any(secret in data for secret in [*secrets, site.token.encode()]), f"{name} has a secret")
 
 
-@test
-def a_backup_goes_on_at_the_next_leader(world):
+def test_a_backup_goes_on_at_the_next_leader(world):
     """The leader is killed halfway. The same command ends well, and nothing is sent twice."""
     site, place = world.site(3), world.bucket()
     site.publish("model@1", files=20)
@@ -78,8 +78,7 @@ def a_backup_goes_on_at_the_next_leader(world):
     world.restores(place, site.state)
 
 
-@test
-def ctrl_c_ends_a_backup_and_the_next_one_goes_on(world):
+def test_ctrl_c_ends_a_backup_and_the_next_one_goes_on(world):
     """No half backup is listed, whether the leader does the work or the command. The leader gives the work up."""
     site, place = world.site(), world.bucket()
     site.adopt(place)
@@ -97,8 +96,7 @@ def ctrl_c_ends_a_backup_and_the_next_one_goes_on(world):
     same(list(world.work.glob("holdfast-*")), [], "the temporary files are")
 
 
-@test
-def a_schedule_survives_its_leader_and_does_not_run_twice(world):
+def test_a_schedule_survives_its_leader_and_does_not_run_twice(world):
     """The next leader goes on with the schedule. No two backups are closer than the interval."""
     site, place = world.site(3), world.folder()
     site.write("key", "before")
@@ -122,8 +120,7 @@ def a_schedule_survives_its_leader_and_does_not_run_twice(world):
     world.restores(place, site.state)
 
 
-@test
-def a_limited_rate_is_never_exceeded(world):
+def test_a_limited_rate_is_never_exceeded(world):
     """--limit-rate slows a backup, a scheduled backup and a restore. The first second may be free."""
     site, place, scheduled = world.site(), world.folder(), world.folder()
     site.publish("model@1", files=40, size=100_000)
@@ -136,8 +133,7 @@ def a_limited_rate_is_never_exceeded(world):
     expect(took > 2500, f"the scheduled backup of 4 MB took {took} ms")
 
 
-@test
-def only_the_primary_backs_up_also_after_a_failover(world):
+def test_only_the_primary_backs_up_also_after_a_failover(world):
     """The standby has the secrets and sends nothing. Once it is promoted, it goes on with the schedule."""
     primary, standby, place = world.site(), world.site(), world.folder()
     follow(standby, primary)
@@ -166,8 +162,7 @@ def only_the_primary_backs_up_also_after_a_failover(world):
     world.restores(place, standby.state)
 
 
-@test
-def a_node_that_restored_for_joining_fetches_no_chunks(world):
+def test_a_node_that_restored_for_joining_fetches_no_chunks(world):
     """It has the models from the repository. A node with an empty directory fetches them from its peers."""
     site, place, directory = world.site(), world.folder(), world.path("joining")
     site.publish("model@1", files=5)

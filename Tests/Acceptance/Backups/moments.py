@@ -1,6 +1,8 @@
 """The archive: every moment can be restored, and the recovery point is true."""
 
-from world import eventually, expect, moment, now, same, test
+from harness.checks import expect, same
+from harness.times import moment, now
+from harness.waits import eventually
 
 
 def history(world):
@@ -29,8 +31,7 @@ def history(world):
     return place, marks
 
 
-@test
-def every_moment_restores_with_its_models(world):
+def test_every_moment_restores_with_its_models(world):
     """--at gives the state of that time, also between two backups. A time outside the range is refused."""
     place, marks = history(world)
     for time, revision, state in marks:
@@ -39,8 +40,7 @@ def every_moment_restores_with_its_models(world):
     world.refuses(place, "--at", moment(now()), status=3, says="does not have that moment")
 
 
-@test
-def every_revision_restores_from_the_oldest_backup_too(world):
+def test_every_revision_restores_from_the_oldest_backup_too(world):
     """--revision gives the same hash from the nearest backup as from the first one, which has none of the models."""
     place, marks = history(world)
     first = world.listed(place)[0]
@@ -51,8 +51,7 @@ def every_revision_restores_from_the_oldest_backup_too(world):
     world.refuses(place, "--revision", marks[-1][1] + 1, status=3, says=f"--revision {marks[-1][1]}")
 
 
-@test
-def a_model_that_lived_between_two_backups_is_restored_or_named(world):
+def test_a_model_that_lived_between_two_backups_is_restored_or_named(world):
     """A version is published and freed at once. A restore of that moment has its bytes, or it says that they are missing."""
     site, place = world.site(), world.folder()
     site.adopt(place, "--archive-every", "1h")
@@ -71,8 +70,7 @@ def a_model_that_lived_between_two_backups_is_restored_or_named(world):
     same(result["unsavedVersions"], ["brief@1"], "the restore misses")
 
 
-@test
-def the_recovery_point_is_true_in_a_quiet_cluster_and_after_its_end(world):
+def test_the_recovery_point_is_true_in_a_quiet_cluster_and_after_its_end(world):
     """It moves on without writes and with no new objects but marks. It stands still while the target is away."""
     site, place = world.site(), world.bucket()
     site.adopt(place, "--archive-every", "1s")
@@ -94,8 +92,7 @@ def the_recovery_point_is_true_in_a_quiet_cluster_and_after_its_end(world):
     world.refuses(place, "--at", moment(reach["keysUntilMilliseconds"] + 1), status=3, says="does not have that moment")
 
 
-@test
-def a_damaged_archive_says_how_far_it_leads(world):
+def test_a_damaged_archive_says_how_far_it_leads(world):
     """A piece is missing or changed. No restore skips it, and the moments before it can still be restored."""
     site, place, states = world.site(), world.bucket(), {}
     site.adopt(place, "--archive-every", "1s")

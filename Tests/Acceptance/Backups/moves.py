@@ -2,9 +2,13 @@
 
 import threading
 
-from damage import flipped
-from places import Bucket, Folder
-from world import Site, eventually, expect, moment, now, same, test
+from harness.checks import expect, same
+from harness.places import Bucket, Folder
+from harness.sites import Site
+from harness.times import moment, now
+from harness.waits import eventually
+
+from .damage import flipped
 
 
 def drilled(world):
@@ -30,8 +34,7 @@ def copy_of(world, place, change=lambda data: data):
 def moves(site, place, **options): return site("backup", "init", place.url, "--key", place.key, "--paused", **options)
 
 
-@test
-def a_repository_moves_only_to_a_copy_that_has_its_backups(world):
+def test_a_repository_moves_only_to_a_copy_that_has_its_backups(world):
     """Without the old place, the cluster moves and knows the damage."""
     site, place = drilled(world)
     whole, partial = copy_of(world, place), copy_of(world, place, lambda _: None)
@@ -45,8 +48,7 @@ def a_repository_moves_only_to_a_copy_that_has_its_backups(world):
     site("backup", "list", status=None, says="DAMAGED")
 
 
-@test
-def no_proof_of_the_old_place_counts_for_a_copy(world):
+def test_no_proof_of_the_old_place_counts_for_a_copy(world):
     """The copy has a wrong bit, which only a deeper check finds."""
     site, place = drilled(world)
     eventually("the status showed the drill", lambda: "drilled" in site("status", status=None).text)
@@ -58,8 +60,7 @@ def no_proof_of_the_old_place_counts_for_a_copy(world):
     site("backup", "verify", "--level", "all", status=1)
 
 
-@test
-def every_new_address_is_checked(world):
+def test_every_new_address_is_checked(world):
     """One cluster has removed the repository before. Another one is restored, and gets the key with the address."""
     site, place = drilled(world)
     heir = Site.restore(world, place)
@@ -68,8 +69,7 @@ def every_new_address_is_checked(world):
         moves(each, copy_of(world, place, lambda _: None), says="damaged backups")
 
 
-@test
-def a_move_and_a_check_cover_the_backups_from_before_a_restore(world):
+def test_a_move_and_a_check_cover_the_backups_from_before_a_restore(world):
     """Only the former cluster's backup has m@1."""
     site, place = drilled(world)
     heir = Site.restore(world, place)
@@ -81,8 +81,7 @@ def a_move_and_a_check_cover_the_backups_from_before_a_restore(world):
     heir("backup", "verify", "--level", "all", status=1, says="m@1")
 
 
-@test
-def a_repository_moves_only_to_a_copy_that_has_its_archive(world):
+def test_a_repository_moves_only_to_a_copy_that_has_its_archive(world):
     """The copy lacks the moments between two backups, and the marks that would show that."""
     site, place = world.site(), world.folder()
     site.adopt(place, "--every", "1d")
@@ -97,8 +96,7 @@ def a_repository_moves_only_to_a_copy_that_has_its_archive(world):
     moves(site, copy, status=2, says="the archive after")
 
 
-@test
-def a_repository_moves_only_to_a_copy_that_has_its_marks(world):
+def test_a_repository_moves_only_to_a_copy_that_has_its_marks(world):
     """Only a mark tells that nothing was written after the last piece of the archive."""
     site, place = world.site(), world.folder()
     site.adopt(place, "--every", "1d", "--archive-every", "1s")
@@ -115,8 +113,7 @@ def a_repository_moves_only_to_a_copy_that_has_its_marks(world):
     moves(site, copy, status=2, says="the archive after")
 
 
-@test
-def a_move_compares_the_sound_parts_of_a_damaged_backup(world):
+def test_a_move_compares_the_sound_parts_of_a_damaged_backup(world):
     """That backup has the only copy of kept@1."""
     site, place = world.site(), world.folder()
     site.adopt(place)
@@ -136,8 +133,7 @@ def a_move_compares_the_sound_parts_of_a_damaged_backup(world):
     moves(site, Folder(world.path("copy"), place.key, place.directory), says="damaged backups")
 
 
-@test
-def a_move_does_not_bring_back_a_failure_that_a_later_drill_has_ended(world):
+def test_a_move_does_not_bring_back_a_failure_that_a_later_drill_has_ended(world):
     """An object was away for one drill."""
     site, place = drilled(world)
     name = largest(place)
@@ -151,8 +147,7 @@ def a_move_does_not_bring_back_a_failure_that_a_later_drill_has_ended(world):
     same([each["proven"] for each in world.catalog(copy)["backups"]], ["existence"], "the copy is proven by")
 
 
-@test
-def a_move_loses_no_backup_that_is_made_meanwhile(world):
+def test_a_move_loses_no_backup_that_is_made_meanwhile(world):
     """One backup ends while the copy is verified, and one while the two places are compared."""
     liar = world.liar()
     site, place = world.site(environment=liar.environment), Bucket(liar, world.seed.key, world.seed.objects)
@@ -184,8 +179,7 @@ def a_move_loses_no_backup_that_is_made_meanwhile(world):
     running.end("failure")
 
 
-@test
-def a_check_finds_the_damaged_archive_of_a_restored_cluster(world):
+def test_a_check_finds_the_damaged_archive_of_a_restored_cluster(world):
     """The former cluster has made more backups than this one."""
     site, place = world.site(), world.folder()
     site.adopt(place)

@@ -9,9 +9,11 @@ import re
 import shutil
 import threading
 
-from node import until
-from places import Folder, unpack
-from world import Site, State, eventually, expect, moment, now, same, test
+from harness.checks import expect, same
+from harness.places import Folder, unpack
+from harness.sites import Site, State
+from harness.times import moment, now
+from harness.waits import eventually, until
 
 
 def lose_chunk(site, data):
@@ -22,8 +24,7 @@ def lose_chunk(site, data):
         (node.directory / "chunks" / name[:2] / name[2:]).unlink()
 
 
-@test
-def a_warning_tells_the_age_of_the_newest_proven_backup(world):
+def test_a_warning_tells_the_age_of_the_newest_proven_backup(world):
     """Story 1: the target refuses the credentials. After 1.5 intervals the leader warns, and so does the next one."""
     site, place, is_refusing = world.site(3), world.bucket(), threading.Event()
     site.write("key")
@@ -51,8 +52,7 @@ def a_warning_tells_the_age_of_the_newest_proven_backup(world):
     eventually("the backups went on", lambda: len(place.names("backups/")) > len(truth["backups"]))
 
 
-@test
-def a_lost_or_cut_upload_is_never_a_listed_backup(world):
+def test_a_lost_or_cut_upload_is_never_a_listed_backup(world):
     """Story 2: the server answers 200, and loses one upload and cuts another. Then it does so with every upload."""
     site, place = world.site(), world.bucket()
     site.publish("model@1", files=4)
@@ -68,8 +68,7 @@ def a_lost_or_cut_upload_is_never_a_listed_backup(world):
         same(catalog["backups"] + catalog["unreadable"], [], f"after '{fault}' in {folder}, the backups are")
 
 
-@test
-def a_backup_beside_pushes_compactions_and_elections_is_one_state(world):
+def test_a_backup_beside_pushes_compactions_and_elections_is_one_state(world):
     """Story 4: each backup has exactly the keys and the models of its revision, and the recorded hash."""
     site, place, writes, backups = world.site(3), world.folder(), [], []
     site.adopt(place)
@@ -92,8 +91,7 @@ def a_backup_beside_pushes_compactions_and_elections_is_one_state(world):
         same(world.restores(place, state, backup["id"])["hash"], backup["hash"], "the hash is")
 
 
-@test
-def a_backup_is_whole_or_names_what_it_leaves_out(world):
+def test_a_backup_is_whole_or_names_what_it_leaves_out(world):
     """Story 5: no node has one chunk. The backup is incomplete and names the model. With --exclude, the restore names it."""
     site, place = world.site(3), world.folder()
     site.publish("sound@1")
@@ -108,8 +106,7 @@ def a_backup_is_whole_or_names_what_it_leaves_out(world):
     same(world.restores(place, site.state, lacking=["broken@1"])["excludedVersions"], ["broken@1"], "the restore misses")
 
 
-@test
-def a_restored_cluster_tells_old_watches_why_they_end(world):
+def test_a_restored_cluster_tells_old_watches_why_they_end(world):
     """Story 6: a client watches from revision N+10, and the cluster is restored at N. The error names the reason."""
     site, place = world.site(), world.folder()
     site.write("key")
@@ -125,8 +122,7 @@ def a_restored_cluster_tells_old_watches_why_they_end(world):
     command.end("failure", says="restore")
 
 
-@test
-def a_restored_copy_leaves_the_backups_of_the_original_alone(world):
+def test_a_restored_copy_leaves_the_backups_of_the_original_alone(world):
     """Story 7: the copy writes nothing until somebody allows it. Even then, the original restores without its writes."""
     site, place = world.site(), world.folder()
     site.write("original")
@@ -153,8 +149,7 @@ def a_restored_copy_leaves_the_backups_of_the_original_alone(world):
     world.refuses(place, says="Several clusters")
 
 
-@test
-def the_url_and_the_printed_key_are_enough(world):
+def test_the_url_and_the_printed_key_are_enough(world):
     """Story 8: all nodes and all logins are gone. The key is printed once, and no other key opens the repository."""
     site, directory = world.site(), world.path("repository")
     site.write("key")
@@ -170,8 +165,7 @@ def the_url_and_the_printed_key_are_enough(world):
     Site.restore(world, Folder(directory, world.key_file(key))).holds(site.state)
 
 
-@test
-def a_gap_in_the_archive_is_named_until_a_backup_closes_it(world):
+def test_a_gap_in_the_archive_is_named_until_a_backup_closes_it(world):
     """Story 9: the cluster forgets history while the target is away. No moment in the gap can be restored."""
     site, place = world.site(), world.bucket()
     site.write("key", "before")
@@ -194,8 +188,7 @@ def a_gap_in_the_archive_is_named_until_a_backup_closes_it(world):
     world.restores(place, site.state)
 
 
-@test
-def a_sweep_leaves_what_a_restore_is_reading(world):
+def test_a_sweep_leaves_what_a_restore_is_reading(world):
     """Story 10: a restore waits while its backup is forgotten and swept. It ends well, and the next sweep frees the space."""
     site, place, waits, goes_on = world.site(), world.bucket(), threading.Event(), threading.Event()
     data = site.publish("model@1")["0.bin"]
@@ -225,8 +218,7 @@ def redate(place, name, milliseconds):
     place.write(name, body + b"\n" + hmac.digest(b"", name.encode() + b"\n" + body, "sha256").hex().encode() + b"\n")
 
 
-@test
-def no_policy_and_no_clock_removes_the_newest_proven_backup(world):
+def test_no_policy_and_no_clock_removes_the_newest_proven_backup(world):
     """Story 11: numbers that are 0, empty or huge, and times that are decades off. A policy first says what it removes."""
     site, place = world.site(), Folder(world.path("repository"), None)
     site.publish("model@1")
@@ -262,8 +254,7 @@ def no_policy_and_no_clock_removes_the_newest_proven_backup(world):
     world.restores(place, state, proven)
 
 
-@test
-def the_target_sees_no_bytes_and_no_names(world):
+def test_the_target_sees_no_bytes_and_no_names(world):
     """Story 12: no object has a model's bytes, its name, a key or a chunk's hash. Without encryption, the search finds them."""
     site, data = world.site(), world.random.randbytes(24_000)  # Packing does not hide these.
     site.publish("telling-name@1", content={"telling-file": data})

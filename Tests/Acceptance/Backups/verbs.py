@@ -1,12 +1,14 @@
 """What the verbs promise when nothing fails: extract, the kinds of backup, two repositories, and who may do what."""
 
-from places import Folder
-from stories import lose_chunk
-from world import eventually, expect, moment, now, same, test
+from harness.checks import expect, same
+from harness.places import Folder
+from harness.times import moment, now
+from harness.waits import eventually
+
+from .stories import lose_chunk
 
 
-@test
-def extract_brings_one_model_back(world):
+def test_extract_brings_one_model_back(world):
     """By name, version or alias, from the newest backup that has it. --dry-run and --if-absent change nothing."""
     site, place = world.site(), world.folder()
     one, two = site.publish("model@1"), site.publish("model@2")
@@ -30,8 +32,7 @@ def extract_brings_one_model_back(world):
     expect(world.pull("model", "--local", "elsewhere") == one, "another store got other bytes")
 
 
-@test
-def extract_mends_a_version_that_lost_a_chunk(world):
+def test_extract_mends_a_version_that_lost_a_chunk(world):
     """No node has the chunk. After the extract, the same version can be pulled again."""
     site, place = world.site(), world.folder()
     files = site.publish("model@1")
@@ -43,8 +44,7 @@ def extract_mends_a_version_that_lost_a_chunk(world):
     site.holds(site.state)
 
 
-@test
-def extract_replaces_keys_and_deletes_none(world):
+def test_extract_replaces_keys_and_deletes_none(world):
     """From a backup or a moment, and only below the prefix. --as, --if-absent and --dry-run leave the present values."""
     site, place = world.site(), world.folder()
     for key in ("a/changed", "a/deleted", "b/outside"):
@@ -67,8 +67,7 @@ def extract_replaces_keys_and_deletes_none(world):
     site("backup", "extract", "--keys", "nothing/", status=3, says="No key")
 
 
-@test
-def the_kinds_differ_only_in_what_they_send(world):
+def test_the_kinds_differ_only_in_what_they_send(world):
     """Incremental sends what is new, differential all since the last full one, and full everything. Each restores alone."""
     site, place, made = world.site(), world.folder(), []
     site.adopt(place)
@@ -86,8 +85,7 @@ def the_kinds_differ_only_in_what_they_send(world):
     world.restores(place, site.state)
 
 
-@test
-def two_repositories_have_their_own_schedules_and_failures(world):
+def test_two_repositories_have_their_own_schedules_and_failures(world):
     """A run goes to both. If one is away, the other gets its backups, and the command fails."""
     # Two copies of the seed would be the same repository.
     site, near, far = world.site(), Folder(world.path("repository"), world.seed.key), world.bucket()
@@ -111,8 +109,7 @@ def two_repositories_have_their_own_schedules_and_failures(world):
     same(len(world.listed(far)), 2, "the number of far backups is")
 
 
-@test
-def only_an_administrator_decides_where_backups_go_and_when_they_end(world):
+def test_only_an_administrator_decides_where_backups_go_and_when_they_end(world):
     """A reader may do nothing with backups. The role backup may make and check them, and not more."""
     site, place, elsewhere = world.site(), world.folder(), world.path("elsewhere")
     site.publish("model@1")
@@ -132,8 +129,7 @@ def only_an_administrator_decides_where_backups_go_and_when_they_end(world):
     expect(not elsewhere.exists() and len(world.listed(place)) == 4, "a refused command has changed something")
 
 
-@test
-def a_sweep_deletes_nothing_of_others_in_the_folders_of_its_repository(world):
+def test_a_sweep_deletes_nothing_of_others_in_the_folders_of_its_repository(world):
     """Another repository, a cluster's models or a person's file may lie there."""
     site, place = world.site(), world.bucket()
     site.adopt(place)
@@ -151,8 +147,7 @@ def a_sweep_deletes_nothing_of_others_in_the_folders_of_its_repository(world):
     same(sorted(others.keys() - place.liar.objects.keys()), [], "the sweeps have deleted")
 
 
-@test
-def an_extract_that_leaves_a_version_alone_says_if_it_has_other_files(world):
+def test_an_extract_that_leaves_a_version_alone_says_if_it_has_other_files(world):
     """A restored cluster may have used the number again."""
     site, place = world.site(), world.folder()
     site.adopt(place)

@@ -2,22 +2,22 @@
 
 import re
 
-from conditions import condition
-from doubles import (attached, copied, fresh, names_only, owner_of, reads_all_from_the_bucket, recovered, restored,
-                     source, wake)
-from histories import switch_over
-from homes import QUICK, Home, drop_cache, status, stored
-from sites import follow
-from weights import await_standby
-from world import State, eventually, expect, same, test
+from harness.checks import expect, same
+from harness.conditions import condition
+from harness.homes import QUICK, Home, drop_cache, status, stored
+from harness.pairs import await_standby, follow, switch_over
+from harness.sites import State
+from harness.waits import eventually
+
+from .doubles import (attached, copied, fresh, names_only, owner_of, reads_all_from_the_bucket, recovered, restored,
+                      source, wake)
 
 
 def imports(site, home, *words, **options):
     return site("bucket", "import", home.url, "--key", home.key, *words, **options)
 
 
-@test
-def a_backup_of_the_site_without_a_bucket_comes_back_with_that_of_the_other(world):
+def test_a_backup_of_the_site_without_a_bucket_comes_back_with_that_of_the_other(world):
     """After a switchover, the primary has only disks, and its backup has only names."""
     first, home = owner_of(world)
     second = fresh(world)
@@ -32,8 +32,7 @@ def a_backup_of_the_site_without_a_bucket_comes_back_with_that_of_the_other(worl
     attached(restored(world, place, second.state), home).holds(second.state)
 
 
-@test
-def a_backup_from_before_the_bucket_comes_back_with_it(world):
+def test_a_backup_from_before_the_bucket_comes_back_with_it(world):
     """The restored cluster only reads, and needs the right key."""
     site = fresh(world)
     site.publish("m@1")
@@ -48,8 +47,7 @@ def a_backup_from_before_the_bucket_comes_back_with_it(world):
     same((status(copy)["isOwn"], home.changes(since)), (False, []), "the ownership and the changes are")
 
 
-@test
-def a_chunk_is_found_under_a_newer_name(world):
+def test_a_chunk_is_found_under_a_newer_name(world):
     """The rows of the backup name objects that were lost and stored again."""
     site, home, names = owner_of(world, "m@1")
     place = names_only(site)
@@ -60,8 +58,7 @@ def a_chunk_is_found_under_a_newer_name(world):
     attached(restored(world, place, site.state), home).holds(site.state)
 
 
-@test
-def a_wrong_key_never_replaces_the_right_one(world):
+def test_a_wrong_key_never_replaces_the_right_one(world):
     """The bucket has lost all but the chunks, so only these can tell."""
     site, home, names = owner_of(world, "m@1")
     site.nodes[0].kill()
@@ -74,8 +71,7 @@ def a_wrong_key_never_replaces_the_right_one(world):
     site.holds(site.state)
 
 
-@test
-def a_new_address_is_compared_with_the_rows(world):
+def test_a_new_address_is_compared_with_the_rows(world):
     """A copy that lacks one object is refused, and so is one with a cut object. A whole copy is taken."""
     site, home, _ = owner_of(world, "m@1", settings=QUICK)
     url, [large] = home.liar.url("new"), home.largest(1)
@@ -91,8 +87,7 @@ def a_new_address_is_compared_with_the_rows(world):
     reads_all_from_the_bucket(site)
 
 
-@test
-def an_import_brings_the_undeleted_versions_back_and_reads_no_weights(world):
+def test_an_import_brings_the_undeleted_versions_back_and_reads_no_weights(world):
     """All nodes are gone, and there is no backup. The records show no name, and a second import changes nothing."""
     site, home, *_ = owner_of(world, "team/secret@1", "team/secret@2", "undone@1", "hidden@1", "freed@1",
                               settings=QUICK)
@@ -121,8 +116,7 @@ def an_import_brings_the_undeleted_versions_back_and_reads_no_weights(world):
     same([each for each in home.changes() if each.source == source(empty)], [], "the changes are")
 
 
-@test
-def an_import_names_a_version_that_lacks_an_object(world):
+def test_an_import_names_a_version_that_lacks_an_object(world):
     """It brings the others, and lists nothing that cannot be pulled."""
     site, home, _, names = owner_of(world, "whole@1", "torn@1")
     site.nodes[0].kill()
@@ -132,8 +126,7 @@ def an_import_names_a_version_that_lacks_an_object(world):
     empty.holds(State({}, {"whole@1": site.state.models["whole@1"]}))
 
 
-@test
-def an_import_never_chooses_between_two_histories(world):
+def test_an_import_never_chooses_between_two_histories(world):
     """Two owners have given one name to different files. Each history comes back when it is named."""
     site, home, _ = owner_of(world, "m@1")
     other = recovered(copied(site))

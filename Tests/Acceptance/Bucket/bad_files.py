@@ -3,15 +3,15 @@
 import contextlib
 import os
 
-from doors import node_door
-from homes import QUICK, Home, stored
-from hub_uploads import address, by_hash, commit
-from last_copies import flip, flipped, with_version
-from node import Broken
-from sites import follow
-from weights import await_standby
-from whereabouts import places
-from world import eventually, test
+from harness.checks import Broken
+from harness.doors import node_door
+from harness.homes import QUICK, Home, stored
+from harness.hub_commits import address, by_hash, commit
+from harness.pairs import await_standby, follow
+from harness.waits import eventually
+
+from .last_copies import flip, flipped, with_version
+from .whereabouts import places
 
 
 def long_file(): return {"w.dat": os.urandom(4 * 2**20 + 300_000)}
@@ -23,8 +23,7 @@ def tail(node):
     return file
 
 
-@test
-def a_standby_with_a_cut_file_does_not_take_over(world):
+def test_a_standby_with_a_cut_file_does_not_take_over(world):
     """Its bucket has lost that object, which a listing would show."""
     primary, standby = world.site(), world.site(settings=QUICK)
     home = Home(standby)
@@ -41,8 +40,7 @@ def a_standby_with_a_cut_file_does_not_take_over(world):
     standby.holds(primary.state)
 
 
-@test
-def a_leaver_relies_on_no_unread_file(world):
+def test_a_leaver_relies_on_no_unread_file(world):
     """The object and the other holder's file each have a wrong bit."""
     site, home = with_version(world, long_file(), 3, is_cold=False)
     site("cluster", "status", "--wait", "complete")
@@ -59,8 +57,7 @@ def a_leaver_relies_on_no_unread_file(world):
     site.holds(site.state)
 
 
-@test
-def a_receipt_rests_on_no_cut_file(world):
+def test_a_receipt_rests_on_no_cut_file(world):
     """Two of three voters have one, and the object has a wrong bit. The publish does not read that chunk."""
     data = os.urandom(12 * 2**20 + 300_000)
     site, home = with_version(world, {"w.dat": data}, 3, is_cold=False)
@@ -76,16 +73,14 @@ def a_receipt_rests_on_no_cut_file(world):
     site.pull("n@1")
 
 
-@test
-def a_cut_file_is_not_whole_beside_a_bucket(world):
+def test_a_cut_file_is_not_whole_beside_a_bucket(world):
     """The bucket has the whole version."""
     site, _ = with_version(world, long_file(), is_cold=False)
     os.truncate(tail(site.nodes[0]), 1000)
     eventually("the node noticed the cut", lambda: places(site, "m@1")["node"][0] == "evicted")
 
 
-@test
-def a_hub_upload_of_the_same_files_succeeds_only_if_they_can_be_pulled(world):
+def test_a_hub_upload_of_the_same_files_succeeds_only_if_they_can_be_pulled(world):
     """The only node has a wrong bit. The first attempt finds it, and a later one sends the file."""
     site, files = world.site(), long_file()
     site.publish("m@1", content=files)

@@ -2,14 +2,16 @@
 
 import shutil
 
-from conditions import condition
-from doubles import attached, fresh, holding, names_only, new_repository, owner_of, restored, wake
-from heirs import records_say
-from histories import UNNEEDED
-from homes import QUICK, stored
-from orphans import fail_over, parted
-from weights import await_standby
-from world import eventually, expect, same, test
+from harness.checks import expect, same
+from harness.conditions import condition
+from harness.copies import UNNEEDED
+from harness.homes import QUICK, stored
+from harness.pairs import await_standby
+from harness.waits import eventually
+
+from .doubles import attached, fresh, holding, names_only, new_repository, owner_of, restored, wake
+from .heirs import records_say
+from .orphans import fail_over, parted
 
 
 def spoil_next_record(home):
@@ -34,8 +36,7 @@ def imports(world, home, *names):
     same(found["imported"], ["m@1"], "it has imported")
 
 
-@test
-def a_first_record_that_fails_its_read_back_is_written_again(world):
+def test_a_first_record_that_fails_its_read_back_is_written_again(world):
     """Its name looks right."""
     site, home = owner_of(world, settings=QUICK)
     site("bucket", "check")
@@ -45,8 +46,7 @@ def a_first_record_that_fails_its_read_back_is_written_again(world):
     imports(world, home)
 
 
-@test
-def a_record_that_fails_its_read_back_does_not_replace_the_sound_one(world):
+def test_a_record_that_fails_its_read_back_does_not_replace_the_sound_one(world):
     """It is that of an erasure. Only a record leads an import to the objects."""
     site, home, _ = owner_of(world, "m@1", settings=QUICK)
     site("bucket", "check")
@@ -57,8 +57,7 @@ def a_record_that_fails_its_read_back_does_not_replace_the_sound_one(world):
     imports(world, home, "m@1")
 
 
-@test
-def a_set_back_deletion_replaces_no_undelete_whose_record_fails_for_a_while(world):
+def test_a_set_back_deletion_replaces_no_undelete_whose_record_fails_for_a_while(world):
     """The disk goes back to before the undelete. The server answers 500 for that one object meanwhile."""
     site, home, _ = owner_of(world, "m@1", settings=QUICK)
     node, image = site.nodes[0], site.path("image")
@@ -78,8 +77,7 @@ def a_set_back_deletion_replaces_no_undelete_whose_record_fails_for_a_while(worl
     imports(world, home)
 
 
-@test
-def the_damaged_record_of_a_deleted_version_is_named(world):
+def test_the_damaged_record_of_a_deleted_version_is_named(world):
     """It may be that of an undelete, so the leader leaves it. Once it is gone, the leader writes a new one."""
     site, home, _ = owner_of(world, "m@1", settings=QUICK)
     site("bucket", "check")
@@ -94,8 +92,7 @@ def the_damaged_record_of_a_deleted_version_is_named(world):
     imports(world, home, "m@1")
 
 
-@test
-def a_spoiled_record_of_an_orphan_is_written_again(world):
+def test_a_spoiled_record_of_an_orphan_is_written_again(world):
     """No row names that version. The damaged record would stop all erasing."""
     old, new, home = parted(world)
     home.store(old, "undone@1")
@@ -119,8 +116,7 @@ def with_damaged_record(world):
     return site, home
 
 
-@test
-def a_check_of_a_full_bucket_names_a_damaged_record(world):
+def test_a_check_of_a_full_bucket_names_a_damaged_record(world):
     """The leader cannot write it again."""
     site, home = with_damaged_record(world)
     home.liar.hook = lambda each: "full" if each.method == "PUT" and "holds/" not in each.name else None
@@ -128,8 +124,7 @@ def a_check_of_a_full_bucket_names_a_damaged_record(world):
     eventually("the status said so", lambda: site.condition("bucket-unavailable"))
 
 
-@test
-def an_undelete_lets_the_leader_repair_a_damaged_record(world):
+def test_an_undelete_lets_the_leader_repair_a_damaged_record(world):
     """While the version is deleted, the status names the record."""
     site, home = with_damaged_record(world)
     site("model", "delete", "m@1")
@@ -139,8 +134,7 @@ def an_undelete_lets_the_leader_repair_a_damaged_record(world):
     fresh(world)("bucket", "import", home.url, "--key", home.key, says="Imported m@1")
 
 
-@test
-def a_check_reads_all_of_a_version_whose_first_record_was_partial(world):
+def test_a_check_reads_all_of_a_version_whose_first_record_was_partial(world):
     """The version was freed while it was being stored. A restore undoes that. Later, only the bucket has it."""
     (site, home), taken = owner_of(world, settings=QUICK), []
 
@@ -168,8 +162,7 @@ def a_check_reads_all_of_a_version_whose_first_record_was_partial(world):
     other("bucket", "check", "--all", status=1, says="m@1 is damaged")
 
 
-@test
-def a_check_fails_for_a_freed_version_that_a_reader_needs(world):
+def test_a_check_fails_for_a_freed_version_that_a_reader_needs(world):
     """After a move of the bucket, a script empties the old place if this check passes."""
     site, home, objects = owner_of(world, "m@1", settings=QUICK)
     holding(attached(restored(world, names_only(site), site.state, settings=QUICK), home), home)

@@ -1,15 +1,15 @@
 """A cluster that cannot write the records, or does not decide the deletions."""
 
-from doubles import attached, fresh, holding, names_only, new_repository, owner_of, restored, wake
-from homes import QUICK, Home, stored
-from sites import follow
-from weights import await_standby
-from whereabouts import places
-from world import eventually, expect, same, test
+from harness.checks import expect, same
+from harness.homes import QUICK, Home, stored
+from harness.pairs import await_standby, follow
+from harness.waits import eventually
+
+from .doubles import attached, fresh, holding, names_only, new_repository, owner_of, restored, wake
+from .whereabouts import places
 
 
-@test
-def a_check_at_a_reader_reads_the_records(world):
+def test_a_check_at_a_reader_reads_the_records(world):
     """An import needs them."""
     site, home, _ = owner_of(world, "m@1", settings=QUICK)
     site.nodes[0].kill()
@@ -24,8 +24,7 @@ def a_check_at_a_reader_reads_the_records(world):
     reader("bucket", "check", says="The record of m@1 is missing")
 
 
-@test
-def a_check_at_a_standby_that_lacks_a_deletion_warns(world):
+def test_a_check_at_a_standby_that_lacks_a_deletion_warns(world):
     """Only the standby has a bucket."""
     primary, standby = world.site(), world.site(settings=QUICK)
     home = Home(standby)
@@ -43,8 +42,7 @@ def a_check_at_a_standby_that_lacks_a_deletion_warns(world):
     standby("bucket", "check", says="NOT erased here. The primary cannot be asked")
 
 
-@test
-def a_reader_with_everything_on_its_disk_finds_lost_objects(world):
+def test_a_reader_with_everything_on_its_disk_finds_lost_objects(world):
     """A full restore has dropped the rows."""
     former, home, names = owner_of(world, "m@1", settings=QUICK)
     place = new_repository(former, "main")
@@ -60,8 +58,7 @@ def a_reader_with_everything_on_its_disk_finds_lost_objects(world):
         reader(*words, status="failure", says="m@1")
 
 
-@test
-def stray_objects_among_the_records_do_not_make_the_key_wrong(world):
+def test_stray_objects_among_the_records_do_not_make_the_key_wrong(world):
     """They are the smallest, so the key is tried on them first."""
     site, home, _ = owner_of(world, "m@1", settings=QUICK)
     home.liar.change({f"home/versions/x{number}": b"stray" for number in range(20)})
@@ -70,8 +67,7 @@ def stray_objects_among_the_records_do_not_make_the_key_wrong(world):
     reader.holds(site.state)
 
 
-@test
-def a_move_keeps_what_another_cluster_holds(world):
+def test_a_move_keeps_what_another_cluster_holds(world):
     """The steps are those of the guide, which does not copy the holds. The file of the key ends with a newline."""
     site, home, *_ = owner_of(world, "m@1", "n@1", settings=QUICK)
     reader = holding(attached(restored(world, names_only(site), site.state, settings=QUICK), home), home)
@@ -86,8 +82,7 @@ def a_move_keeps_what_another_cluster_holds(world):
     reader.holds(reader.state)
 
 
-@test
-def a_move_replaces_a_stale_copy_of_a_hold(world):
+def test_a_move_replaces_a_stale_copy_of_a_hold(world):
     """The operator has copied the holds too. Then the reader imports another version."""
     site, home, *_ = owner_of(world, "m@1", "n@1", settings=QUICK)
     reader = fresh(world)
@@ -105,8 +100,7 @@ def a_move_replaces_a_stale_copy_of_a_hold(world):
     expect("m@1 is NOT erased" in said and "Another cluster" in moved, (moved, said, followed))
 
 
-@test
-def a_move_by_an_heir_keeps_what_another_cluster_holds(world):
+def test_a_move_by_an_heir_keeps_what_another_cluster_holds(world):
     """The heir gets the new address before its take-over."""
     site, home, *_ = owner_of(world, "m@1", "n@1", settings=QUICK)
     place = names_only(site)
@@ -123,16 +117,14 @@ def a_move_by_an_heir_keeps_what_another_cluster_holds(world):
     expect("m@1 is NOT erased" in said, (moved, said, followed))
 
 
-@test
-def an_owner_that_has_lost_its_key_carries_the_holds_that_it_has_seen(world):
+def test_an_owner_that_has_lost_its_key_carries_the_holds_that_it_has_seen(world):
     """It gets the key and the new address with one command. The new place lies within the old one."""
     site, home, _ = owner_of(world, "m@1", settings=QUICK)
     fresh(world, QUICK)("bucket", "import", home.url, "--key", home.key)
     moves_without_its_key(site, home)
 
 
-@test
-def a_reader_that_has_lost_its_key_carries_the_holds_that_it_has_seen(world):
+def test_a_reader_that_has_lost_its_key_carries_the_holds_that_it_has_seen(world):
     """It takes the new place over while the owner runs."""
     (_, home, _), reader = owner_of(world, "m@1", settings=QUICK), fresh(world, QUICK)
     reader("bucket", "import", home.url, "--key", home.key)

@@ -4,16 +4,17 @@ import fcntl
 import hashlib
 import os
 
-from conditions import condition, seldom
-from full_disks import ballast, fill, with_fillable_disks
-from doors import node_door
-from homes import BRIEF, MEGABYTE, QUICK, Home, cached, drop_cache, status, stored, within
-from weights import Weights
-from world import eventually, expect, files_in, same, test
+from harness.checks import expect, same
+from harness.conditions import condition
+from harness.doors import node_door
+from harness.folders import files_in
+from harness.full_disks import ballast, fill, with_fillable_disks
+from harness.homes import BRIEF, MEGABYTE, QUICK, Home, cached, drop_cache, status, stored, within
+from harness.waits import eventually, seldom
+from harness.weights import Weights
 
 
-@test
-def a_running_cluster_moves_its_chunks_packed_and_encrypted(world):
+def test_a_running_cluster_moves_its_chunks_packed_and_encrypted(world):
     """Old chunks go at once, and new ones wait. The key is shown once. Without a limit, a node drops nothing."""
     site, weights = world.site(3), Weights(world)
     same(status(site), None, "the bucket is")
@@ -42,8 +43,7 @@ def a_running_cluster_moves_its_chunks_packed_and_encrypted(world):
         expect(not any(key in data for data in files_in(place).values()), "the log has the key")
 
 
-@test
-def a_place_that_does_not_fit_is_refused(world):
+def test_a_place_that_does_not_fit_is_refused(world):
     """A used prefix without its key, a directory, wrong credentials, and a store that lies or deletes nothing."""
     first, site = world.site(), world.site()
     home, repository = Home(first), world.bucket()
@@ -66,8 +66,7 @@ def a_place_that_does_not_fit_is_refused(world):
         first("bucket", *verb.split(), status="failure", says="may not", HOLDFAST_TOKEN=reader)
 
 
-@test
-def a_model_larger_than_the_cache_is_pushed_and_read_through_every_door(world):
+def test_a_model_larger_than_the_cache_is_pushed_and_read_through_every_door(world):
     """The cache keeps its limit and the version with an alias. No reader needs the model on a disk."""
     limit = 9 * MEGABYTE
     site, weights = world.site(3, serve=["--cache-bytes", "9MB"]), Weights(world, 10)
@@ -111,8 +110,7 @@ def a_model_larger_than_the_cache_is_pushed_and_read_through_every_door(world):
     expect(cached(site.join(world.path("new"))) <= limit, "a new node has fetched everything")
 
 
-@test
-def the_least_recently_read_version_leaves_first(world):
+def test_the_least_recently_read_version_leaves_first(world):
     """A read keeps a version in the cache, also across a restart."""
     site = world.site(settings=QUICK | {"cacheBytes": 5 * MEGABYTE})
     Home(site)
@@ -129,8 +127,7 @@ def the_least_recently_read_version_leaves_first(world):
          "the numbers of cached chunks are")
 
 
-@test
-def mapped_chunks_stay_and_hold_up_no_push(world):
+def test_mapped_chunks_stay_and_hold_up_no_push(world):
     """They fill the whole cache, and leave when the mapping ends. The test takes the lock that a mapping has."""
     site = world.site(settings={"cacheBytes": 3 * MEGABYTE})
     site.publish("mapped@1", files=4, size=MEGABYTE)
@@ -149,8 +146,7 @@ def mapped_chunks_stay_and_hold_up_no_push(world):
     site.holds(site.state)
 
 
-@test
-def freed_versions_leave_the_bucket_and_strays_only_with_a_purge(world):
+def test_freed_versions_leave_the_bucket_and_strays_only_with_a_purge(world):
     """Shared chunks stay, and so do files that are not ours. A deleted version comes back from the bucket."""
     site = world.site(settings=BRIEF)
     home = Home(site)
@@ -172,8 +168,7 @@ def freed_versions_leave_the_bucket_and_strays_only_with_a_purge(world):
     site.holds(site.state)
 
 
-@test
-def leaving_brings_everything_back_if_it_fits(world):
+def test_leaving_brings_everything_back_if_it_fits(world):
     """A disk without room refuses it. Afterwards the cluster needs no bucket, and can set another one."""
     site = with_fillable_disks(world.site(3))
     scripts = {node: node.process.args[0] for node in site.nodes}

@@ -2,9 +2,12 @@
 
 import struct
 
-from doubles import attached, fresh, restored, wake
-from homes import QUICK, Home
-from world import eventually, expect, moment, now, same, test
+from harness.checks import expect, same
+from harness.homes import QUICK, Home
+from harness.times import moment, now
+from harness.waits import eventually
+
+from .doubles import attached, fresh, restored, wake
 
 
 def with_clock(world):
@@ -27,8 +30,7 @@ def archived(world, place, revision):
         each["throughRevision"] >= revision for each in world.catalog(place)["ranges"]))
 
 
-@test
-def a_leap_of_the_clock_removes_no_backup(world):
+def test_a_leap_of_the_clock_removes_no_backup(world):
     """Two backups of that day follow, so only the kept moments keep the first ones. The node also starts with it."""
     site, place, leap = with_clock(world)
     site.publish("m@1")
@@ -46,8 +48,7 @@ def a_leap_of_the_clock_removes_no_backup(world):
     expect(before <= set(world.listed(place)), "backups of the last minute are gone")
 
 
-@test
-def a_restore_asks_for_a_revision_if_a_wrong_clock_makes_its_moment_ambiguous(world):
+def test_a_restore_asks_for_a_revision_if_a_wrong_clock_makes_its_moment_ambiguous(world):
     """One write is dated an hour ahead, and the next one is right."""
     site, place, leap = with_clock(world)
     site.write("before")
@@ -66,8 +67,7 @@ def a_restore_asks_for_a_revision_if_a_wrong_clock_makes_its_moment_ambiguous(wo
     same(sorted(world.keys("--local", directory)), ["after", "ahead", "before"], "the keys are")
 
 
-@test
-def an_import_keeps_the_order_of_versions_with_wrong_times(world):
+def test_an_import_keeps_the_order_of_versions_with_wrong_times(world):
     """One is dated ten minutes ahead, and must not count as the newest. An heir has rewritten an older record."""
     site, place, leap = with_clock(world)
     home = Home(site)

@@ -2,12 +2,14 @@
 
 import shutil
 
-from conditions import condition, no_condition
-from histories import UNNEEDED, copy_of, move_to_new_disk, start
-from homes import MEGABYTE, QUICK, Home, cached, drop_cache, status, stored, within
-from node import Node
-from ports import free_ports
-from world import Site, eventually, expect, same, test
+from harness.checks import expect, same
+from harness.conditions import condition, no_condition
+from harness.copies import UNNEEDED, copy_of, move_to_new_disk, start
+from harness.homes import MEGABYTE, QUICK, Home, cached, drop_cache, status, stored, within
+from harness.node import Node
+from harness.ports import free_ports
+from harness.sites import Site
+from harness.waits import eventually
 
 LIMIT = 3 * MEGABYTE
 SMALL = QUICK | {"cacheBytes": LIMIT}
@@ -61,8 +63,7 @@ def original_with_models(world):
     return site, home
 
 
-@test
-def a_restored_cluster_needs_no_bucket_and_takes_it_over_only_when_told(world):
+def test_a_restored_cluster_needs_no_bucket_and_takes_it_over_only_when_told(world):
     """The backup reads evicted models past the cache. A restored version outlives its deleted objects."""
     site, home = original_with_models(world)
     site.publish("mistake@1", files=2, size=MEGABYTE)
@@ -86,8 +87,7 @@ def a_restored_cluster_needs_no_bucket_and_takes_it_over_only_when_told(world):
     takes_over(copy, home, site, "--key", home.key)
 
 
-@test
-def a_backup_without_models_comes_back_with_the_bucket_and_its_key(world):
+def test_a_backup_without_models_comes_back_with_the_bucket_and_its_key(world):
     """All disks are lost. The restored cluster reads the bucket as soon as it has the key."""
     site, home = original_with_models(world)
     place = world.folder()
@@ -101,8 +101,7 @@ def a_backup_without_models_comes_back_with_the_bucket_and_its_key(world):
     takes_over(copy, home, site)
 
 
-@test
-def what_was_stored_after_the_backup_is_found_in_the_bucket(world):
+def test_what_was_stored_after_the_backup_is_found_in_the_bucket(world):
     """The backup has no rows for a version that was waiting, and old rows for one whose chunks were stored anew. A
     take-over deletes nothing, also not the version that the backup does not know."""
     site, place = world.site(), world.folder()
@@ -139,8 +138,7 @@ def what_was_stored_after_the_backup_is_found_in_the_bucket(world):
     heir.holds(saved)
 
 
-@test
-def what_a_damaged_backup_lacks_stays_in_the_bucket(world):
+def test_what_a_damaged_backup_lacks_stays_in_the_bucket(world):
     """The check after the take-over leaves its object alone."""
     site, home = original_with_models(world)
     site.publish("small@1", files=2, size=50_000)
@@ -154,8 +152,7 @@ def what_a_damaged_backup_lacks_stays_in_the_bucket(world):
     takes_over(copy, home, site, "--key", home.key)
 
 
-@test
-def a_recovered_cluster_only_reads_until_it_takes_over(world):
+def test_a_recovered_cluster_only_reads_until_it_takes_over(world):
     """The recovery counts evicted models as whole."""
     site, home = original_with_models(world)
     node = copy_of(site)
@@ -167,8 +164,7 @@ def a_recovered_cluster_only_reads_until_it_takes_over(world):
     takes_over(copy, home, site)
 
 
-@test
-def a_copied_directory_only_reads_and_a_moved_member_goes_on(world):
+def test_a_copied_directory_only_reads_and_a_moved_member_goes_on(world):
     """Nobody has told the copy that it is one."""
     site, home = original_with_models(world)
     leaves_the_bucket_alone(start(world, copy_of(site), site), home, site)
@@ -182,8 +178,7 @@ def a_copied_directory_only_reads_and_a_moved_member_goes_on(world):
     expect(stored(three)["isOwn"], "one moved member has cost the cluster its bucket")
 
 
-@test
-def an_old_image_of_the_disk_deletes_nothing_of_the_original(world):
+def test_an_old_image_of_the_disk_deletes_nothing_of_the_original(world):
     """Its files look like the original's, but the bucket shows more progress than it knows."""
     site, home = original_with_models(world)
     node, image = site.nodes[0], Node(1, *free_ports(), world.path("image"))

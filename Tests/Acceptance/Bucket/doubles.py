@@ -1,29 +1,25 @@
 """Clusters that the bucket can tell apart: originals, clones, restored and recovered ones."""
 
 import os
-import pathlib
 import pty
-import re
 import select
 import shutil
-import subprocess
 
-from histories import UNNEEDED
-from homes import BRIEF, Home, drop_cache
-from node import Node
-from places import Folder
-from ports import free_ports
-from world import Site, State, eventually
+from harness.copies import UNNEEDED
+from harness.homes import BRIEF, Home, drop_cache
+from harness.libraries import INTERPOSER, compiled
+from harness.node import Node, variables_of
+from harness.places import Folder
+from harness.ports import free_ports
+from harness.sites import Site
+from harness.waits import eventually
 
 
 def apart(world, settings=BRIEF):
     """The environment of a node with these settings, whose connections begin at a loopback address of its own."""
-    library = world.work / "interposer.so"
-    if not library.exists():
-        code = pathlib.Path(__file__).resolve().parents[2] / "FaultTests/Interposer/interposer.c"
-        subprocess.run([shutil.which("cc") or "clang", "-shared", "-fPIC", "-o", library, code, "-ldl"], check=True)
+    library = compiled(INTERPOSER, world.work)
     high, low = divmod(next(world.numbers), 250)
-    return {"HOLDFAST_" + re.sub("([A-Z])", r"_\1", name).upper(): str(value) for name, value in settings.items()} | {
+    return variables_of(settings) | {
         "LD_PRELOAD": f"{os.environ['LD_PRELOAD']}:{library}", "HOLDFAST_SOURCE": f"127.1.{high}.{low + 1}"}
 
 
@@ -47,13 +43,7 @@ def wake(site):
 
 def asleep(world, node, token, state, settings):
     """The cluster of a directory. `wake` starts it."""
-    site = Site.__new__(Site)
-    site.world, site.path, site.program, site.work = world, world.path, world.program, world.work
-    site.nodes, site.siblings, site.token = [node], [], token
-    site.written = State(dict(state.keys), dict(state.models))
-    site.options = {"arguments": ["--listen", node.endpoint], "environment": apart(world, settings)}
-    world.sites.append(site)
-    return site
+    return Site(world, [node], token, state, arguments=["--listen", node.endpoint], environment=apart(world, settings))
 
 
 def copied(site, settings=BRIEF):
@@ -141,10 +131,8 @@ def in_terminal(site, answer, *words, meanwhile=None):
             seen.extend(os.read(screen, 4096))
         return " ".join(seen.decode().split())
     try:
-        process = subprocess.Popen([site.program, *map(str, words), "--endpoint", site.nodes[0].endpoint],
-                                   stdin=terminal, stdout=terminal, stderr=terminal,
-                                   env=site.world.environment | site.environment)
-        site.world.commands.append(process)
+        process = site.world.spawn([site.program, *words, "--endpoint", site.nodes[0].endpoint], stdin=terminal,
+                                   stdout=terminal, stderr=terminal, env=site.world.environment | site.environment)
         if meanwhile:
             eventually("the command had asked", lambda: "cannot undo" in shown())
             meanwhile()

@@ -4,16 +4,16 @@ import itertools
 import struct
 import threading
 
-from conditions import condition, seldom
-from doubles import attached, fresh, holding, names_only, new_repository, owner_of, recovered, restored, wake
-from homes import EXTENSIBLE, QUICK, Home, status, stored
-from sites import follow
-from weights import await_standby
-from world import eventually, expect, same, test
+from harness.checks import expect, same
+from harness.conditions import condition
+from harness.homes import EXTENSIBLE, QUICK, Home, status, stored
+from harness.pairs import await_standby, follow
+from harness.waits import eventually, seldom
+
+from .doubles import attached, fresh, holding, names_only, new_repository, owner_of, recovered, restored, wake
 
 
-@test
-def a_purge_that_leaves_a_version_whole_leaves_its_record(world):
+def test_a_purge_that_leaves_a_version_whole_leaves_its_record(world):
     """A version that only the bucket has shares all its chunks. So the purge breaks no backup either."""
     former, home, _ = owner_of(world, "m@1", settings=QUICK)
     heir = restored(world, names_only(former), former.state, settings=QUICK)
@@ -29,8 +29,7 @@ def a_purge_that_leaves_a_version_whole_leaves_its_record(world):
     same(sum("versions/" in name for name in home.liar.objects), 2, "the number of records is")
 
 
-@test
-def an_unfinished_push_of_the_same_files_stops_an_erasure(world):
+def test_an_unfinished_push_of_the_same_files_stops_an_erasure(world):
     """The check says so, and erases the version after the abort."""
     site, home = owner_of(world, settings=QUICK)
     files, directory = {f"{number}.bin": world.random.randbytes(300_000) for number in range(6)}, world.path("model")
@@ -67,8 +66,7 @@ def let_expire(site, home, version):
     eventually("the record said so", lambda: any(name.endswith(".freed") for name in list(home.liar.objects)))
 
 
-@test
-def an_erasure_of_a_model_names_the_versions_that_it_leaves(world):
+def test_an_erasure_of_a_model_names_the_versions_that_it_leaves(world):
     """One was freed before."""
     site, home, *_ = owner_of(world, "m@1", "m@2", settings=QUICK)
     let_expire(site, home, "m@1")
@@ -78,8 +76,7 @@ def an_erasure_of_a_model_names_the_versions_that_it_leaves(world):
     same(home.names, [], "the objects are")
 
 
-@test
-def no_version_is_erased_while_its_puts_are_under_way(world):
+def test_no_version_is_erased_while_its_puts_are_under_way(world):
     """The bucket is slow in the second batch."""
     site, home = owner_of(world, settings=QUICK)
     puts, is_stalled, may_end = itertools.count(1), threading.Event(), threading.Event()
@@ -98,8 +95,7 @@ def no_version_is_erased_while_its_puts_are_under_way(world):
     same(home.names, [], "the objects are")
 
 
-@test
-def a_record_follows_an_undelete_during_its_first_put(world):
+def test_a_record_follows_an_undelete_during_its_first_put(world):
     """Otherwise an import would skip the version, and a purge would remove it."""
     site, home = owner_of(world, settings=QUICK)
     is_deleted, is_stalled, may_end = threading.Event(), threading.Event(), threading.Event()
@@ -123,8 +119,7 @@ def a_record_follows_an_undelete_during_its_first_put(world):
     eventually("the record said listed", lambda: any(name.endswith(".listed") for name in list(home.liar.objects)))
 
 
-@test
-def a_backup_extends_the_grace_period_of_an_imported_version(world):
+def test_a_backup_extends_the_grace_period_of_an_imported_version(world):
     """The former owner's second backup lists it at a revision that the heir has never had. A recovery follows."""
     former, home, _ = owner_of(world, "a@1", settings=EXTENSIBLE)
     place = names_only(former)
@@ -143,8 +138,7 @@ def a_backup_extends_the_grace_period_of_an_imported_version(world):
     home.has_not_deleted(names)
 
 
-@test
-def a_backup_after_the_deletion_extends_the_grace_period_if_it_lists_the_version(world):
+def test_a_backup_after_the_deletion_extends_the_grace_period_if_it_lists_the_version(world):
     """The former owner does not know of the deletion. Its backups keep nothing that they do not list."""
     former, home, names = owner_of(world, "m@1", settings=EXTENSIBLE)
     place = new_repository(former, "main")
@@ -162,8 +156,7 @@ def a_backup_after_the_deletion_extends_the_grace_period_if_it_lists_the_version
     heir("bucket", "purge", "--yes", says=backup)
 
 
-@test
-def a_late_check_erases_the_objects_of_a_former_owner(world):
+def test_a_late_check_erases_the_objects_of_a_former_owner(world):
     """After a full restore, each chunk has two objects. Only the new ones go when the grace period is over."""
     former, home, old = owner_of(world, "secret@1")
     place = new_repository(former, "main")
@@ -181,8 +174,7 @@ def a_late_check_erases_the_objects_of_a_former_owner(world):
     same(set(home.names) & old, set(), "the objects are")
 
 
-@test
-def a_command_warns_that_an_unknown_repository_extends_nothing(world):
+def test_a_command_warns_that_an_unknown_repository_extends_nothing(world):
     """It is named by its URL, or the cluster has forgotten it."""
     site, *_ = owner_of(world, "m@1", settings=QUICK)
     site("backup", "run", *world.folder().options, "--exclude", "*", says="does not know this repository")
@@ -190,8 +182,7 @@ def a_command_warns_that_an_unknown_repository_extends_nothing(world):
     site("backup", "schedule", "remove", "--repository", "main", says="does not know this repository")
 
 
-@test
-def orphans_keep_their_backups_whole_and_are_not_erased_silently(world):
+def test_orphans_keep_their_backups_whole_and_are_not_erased_silently(world):
     """A forced promotion undoes two versions. One is replayed and deleted, and a given-up backup lists it."""
     old, new = world.site(settings=QUICK), world.site(settings=QUICK)
     home = Home(old)
@@ -219,8 +210,7 @@ def orphans_keep_their_backups_whole_and_are_not_erased_silently(world):
     old("bucket", "check", says="erased@1")
 
 
-@test
-def a_version_that_a_former_owner_has_freed_can_be_erased(world):
+def test_a_version_that_a_former_owner_has_freed_can_be_erased(world):
     """Its record says that it waits for the grace period."""
     former, home, _ = owner_of(world, "m@1", settings=QUICK)
     heir = restored(world, names_only(former), former.state, settings=QUICK)
@@ -232,8 +222,7 @@ def a_version_that_a_former_owner_has_freed_can_be_erased(world):
     expect(any("m@1" in each for each in heir.json("bucket", "check")["findings"]), "the check is silent about m@1")
 
 
-@test
-def an_erasure_says_which_bytes_stay(world):
+def test_an_erasure_says_which_bytes_stay(world):
     """Another version has one of the files, and the bucket keeps old versions of its objects."""
     site, home, _ = owner_of(world, "kept@1", settings=QUICK)
     home.liar.keeps_versions = True
@@ -249,8 +238,7 @@ def an_erasure_says_which_bytes_stay(world):
         site("bucket", *words, says="keeps old versions")
 
 
-@test
-def two_writers_of_one_record_lose_none_of_its_chunks(world):
+def test_two_writers_of_one_record_lose_none_of_its_chunks(world):
     """The check has listed the old record. Meanwhile the leader replaces that, and forgets the version's chunks."""
     site, home, names = owner_of(world, "m@1", settings=QUICK)
     writers, has_listed, is_stalled, may_end = [], threading.Event(), threading.Event(), threading.Event()
@@ -278,8 +266,7 @@ def two_writers_of_one_record_lose_none_of_its_chunks(world):
     same(home.names, [], "the objects are")
 
 
-@test
-def a_lost_deletion_erases_nothing(world):
+def test_a_lost_deletion_erases_nothing(world):
     """The server confirms it. The next check tries again."""
     site, home, names = owner_of(world, "m@1", settings=QUICK)
     site.delete("m@1")
@@ -290,8 +277,7 @@ def a_lost_deletion_erases_nothing(world):
     same(names & set(home.names), set(), "the objects that are left are")
 
 
-@test
-def a_repeated_check_warns_of_old_versions_of_objects(world):
+def test_a_repeated_check_warns_of_old_versions_of_objects(world):
     """The first check has deleted the objects, and has failed before it could warn."""
     site, home = owner_of(world, settings=QUICK)
     home.liar.keeps_versions = True
@@ -303,8 +289,7 @@ def a_repeated_check_warns_of_old_versions_of_objects(world):
     site("bucket", "check", says="keeps old versions")
 
 
-@test
-def a_purge_or_a_check_that_breaks_no_backup_ends_no_extension(world):
+def test_a_purge_or_a_check_that_breaks_no_backup_ends_no_extension(world):
     """The version was renamed, so neither can delete any of its objects. Later, the new name goes too."""
     site, home, names = owner_of(world, "old@1", settings=EXTENSIBLE)
     new_repository(site, "main")

@@ -17,9 +17,10 @@ import hashlib
 import subprocess
 import time
 
-from doubles import source
-from homes import GRACE_SECONDS
-from places import unpack
+from harness.homes import GRACE_SECONDS
+from harness.places import unpack
+
+from .doubles import source
 
 GRACE_SECONDS_MAX = GRACE_SECONDS + 3
 # `backups` are those that the cluster knew when it freed the chunks.

@@ -4,11 +4,13 @@ import struct
 import threading
 import time
 
-from conditions import condition, no_condition, seldom
-from doubles import (attached, copied, fresh, holding, in_terminal, names_only, owner_of, reads_all_from_the_bucket,
-                     recovered, restored, source, wake)
-from homes import BRIEF, EXTENSIBLE, GRACE_SECONDS, QUICK, drop_cache, status, stored
-from world import eventually, expect, same, test
+from harness.checks import expect, same
+from harness.conditions import condition, no_condition
+from harness.homes import BRIEF, EXTENSIBLE, GRACE_SECONDS, QUICK, drop_cache, status, stored
+from harness.waits import eventually, seldom
+
+from .doubles import (attached, copied, fresh, holding, in_terminal, names_only, owner_of, reads_all_from_the_bucket,
+                      recovered, restored, source, wake)
 
 
 def marked(site, count):
@@ -18,8 +20,7 @@ def marked(site, count):
 def reader_beside(site, home): return holding(wake(recovered(copied(site))), home)
 
 
-@test
-def freed_objects_wait_for_the_grace_period(world):
+def test_freed_objects_wait_for_the_grace_period(world):
     """Then they go without any command. The other version stays."""
     site, home, kept, names = owner_of(world, "kept@1", "m@1")
     begin = time.monotonic()
@@ -28,8 +29,7 @@ def freed_objects_wait_for_the_grace_period(world):
     same((marked(site, 0)["markedBytes"], set(home.names)), (0, kept), "the rest is")
 
 
-@test
-def no_wrong_clock_shortens_the_grace_period_or_a_hold(world):
+def test_no_wrong_clock_shortens_the_grace_period_or_a_hold(world):
     """The owner's clock leaps while it runs and while it is down. After a larger leap, S3 would refuse its requests."""
     site, home, held = owner_of(world, "held@1")
     clock = world.work / "clock"
@@ -54,8 +54,7 @@ def no_wrong_clock_shortens_the_grace_period_or_a_hold(world):
     expect(home.loses(names | held) >= begin + GRACE_SECONDS, "an object was deleted early")
 
 
-@test
-def a_backup_without_the_bytes_extends_the_grace_period_up_to_its_limit(world):
+def test_a_backup_without_the_bytes_extends_the_grace_period_up_to_its_limit(world):
     """`backup list` shows the limit. A version that the backup does not list gets no extension."""
     site, home, names = owner_of(world, "m@1", settings=EXTENSIBLE)
     place, saved = names_only(site), site.state
@@ -77,8 +76,7 @@ def a_backup_without_the_bytes_extends_the_grace_period_up_to_its_limit(world):
     expect(home.loses(names) >= begin + limit, "an object was deleted before the limit")
 
 
-@test
-def a_backup_with_the_bytes_extends_nothing(world):
+def test_a_backup_with_the_bytes_extends_nothing(world):
     """Its restore needs no object."""
     site, home, names = owner_of(world, "m@1", settings=EXTENSIBLE)
     place, saved = world.folder(), site.state
@@ -89,8 +87,7 @@ def a_backup_with_the_bytes_extends_nothing(world):
     world.restores(place, saved)
 
 
-@test
-def a_hold_protects_until_its_cluster_is_silent_for_the_grace_period(world):
+def test_a_hold_protects_until_its_cluster_is_silent_for_the_grace_period(world):
     """The reader writes nothing but its hold. When it comes back too late, its status names the version."""
     site, home, names = owner_of(world, "m@1")
     reader = reader_beside(site, home)
@@ -112,8 +109,7 @@ def a_hold_protects_until_its_cluster_is_silent_for_the_grace_period(world):
     same([each for each in home.changes() if each.source == source(reader)], [], "the reader's changes are")
 
 
-@test
-def an_outage_of_the_bucket_ends_no_hold(world):
+def test_an_outage_of_the_bucket_ends_no_hold(world):
     """It lasts longer than the grace period, and the owner is the first to get through again."""
     site, home, names = owner_of(world, "m@1")
     reader = reader_beside(site, home)
@@ -134,8 +130,7 @@ def an_outage_of_the_bucket_ends_no_hold(world):
     home.has_not_deleted(names)
 
 
-@test
-def a_marked_object_that_is_needed_again_gets_a_new_name(world):
+def test_a_marked_object_that_is_needed_again_gets_a_new_name(world):
     """So a deletion of the old names does no harm, however late it comes."""
     site, home, names = owner_of(world, "m@1", settings=QUICK)
     files = site.state.models["m@1"]
@@ -146,8 +141,7 @@ def a_marked_object_that_is_needed_again_gets_a_new_name(world):
     reads_all_from_the_bucket(site)
 
 
-@test
-def a_check_erases_what_was_deleted_with_now_unless_it_is_held(world):
+def test_a_check_erases_what_was_deleted_with_now_unless_it_is_held(world):
     """The deletion names that step, the status shows what waits, and the check says what it has spared."""
     site, home, held = owner_of(world, "held@1", settings=QUICK)
     reader = fresh(world)
@@ -168,8 +162,7 @@ def a_check_erases_what_was_deleted_with_now_unless_it_is_held(world):
     seldom("the check erased the rest", lambda: site("bucket", "check") and set(home.names) == undone)
 
 
-@test
-def a_purge_lists_models_and_backups_and_asks(world):
+def test_a_purge_lists_models_and_backups_and_asks(world):
     """Nothing goes without a yes. Then all goes that waits, and a stray, but no file of somebody else."""
     site, home, kept, names = owner_of(world, "kept@1", "m@1", settings=QUICK)
     [backup] = world.listed(names_only(site))
@@ -189,8 +182,7 @@ def a_purge_lists_models_and_backups_and_asks(world):
     reads_all_from_the_bucket(site)
 
 
-@test
-def a_purge_spares_what_is_held_or_undeleted_unless_it_is_named(world):
+def test_a_purge_spares_what_is_held_or_undeleted_unless_it_is_named(world):
     """The former owner has a version that the new one has deleted, and two that the new one never knew."""
     former, home, kept, held = owner_of(world, "kept@1", "held@1")
     heir = restored(world, names_only(former), former.state, settings=QUICK)
@@ -210,8 +202,7 @@ def a_purge_spares_what_is_held_or_undeleted_unless_it_is_named(world):
     reads_all_from_the_bucket(heir)
 
 
-@test
-def a_purge_deletes_nothing_that_its_question_said_would_stay(world):
+def test_a_purge_deletes_nothing_that_its_question_said_would_stay(world):
     """The reader lets go of the version while the question is on the screen."""
     site, home, names = owner_of(world, "m@1", settings=QUICK)
     reader = fresh(world, QUICK)

@@ -3,10 +3,11 @@
 import os
 import threading
 
-from conditions import seldom
-from doubles import attached, fresh, names_only, new_repository, owner_of, recovered, restored, source, wake
-from homes import BRIEF, QUICK, status, stored
-from world import eventually, expect, same, test
+from harness.checks import expect, same
+from harness.homes import BRIEF, QUICK, status, stored
+from harness.waits import eventually, seldom
+
+from .doubles import attached, fresh, names_only, new_repository, owner_of, recovered, restored, source, wake
 
 
 def records(home): return sorted(name.rsplit("/")[-1] for name in list(home.liar.objects) if "versions/" in name)
@@ -32,8 +33,7 @@ def after_an_import(world):
     return attached(restored(world, place, first.state), home), home, names
 
 
-@test
-def a_restored_deletion_does_not_undo_a_later_import(world):
+def test_a_restored_deletion_does_not_undo_a_later_import(world):
     """Only a purge that names the version removes it."""
     third, home, names = after_an_import(world)
     third("bucket", "take-over")
@@ -44,8 +44,7 @@ def a_restored_deletion_does_not_undo_a_later_import(world):
     home.loses(names)
 
 
-@test
-def a_restored_deletion_replaces_no_record_that_fails_for_a_while(world):
+def test_a_restored_deletion_replaces_no_record_that_fails_for_a_while(world):
     """The server answers 500 for that one object during the take-over, and then gives it again."""
     third, home, _ = after_an_import(world)
     home.liar.hook = lambda each: "internal" if each.method == "GET" and each.name.endswith(".listed") else None
@@ -55,8 +54,7 @@ def a_restored_deletion_replaces_no_record_that_fails_for_a_while(world):
     fresh(world)("bucket", "import", home.url, "--key", home.key, says="Imported m@1")
 
 
-@test
-def an_import_skips_what_an_heir_deleted_before_its_take_over(world):
+def test_an_import_skips_what_an_heir_deleted_before_its_take_over(world):
     """The version was undeleted once. The heir imports it, deletes it, and then takes the bucket over."""
     first, home, _ = owner_of(world, "m@1", settings=QUICK)
     first("model", "delete", "m@1")
@@ -72,8 +70,7 @@ def an_import_skips_what_an_heir_deleted_before_its_take_over(world):
     same(fresh(world).json("bucket", "import", home.url, "--key", home.key)["imported"], [], "the import has brought")
 
 
-@test
-def a_check_names_an_erased_version_that_a_former_owner_stored_in_part(world):
+def test_a_check_names_an_erased_version_that_a_former_owner_stored_in_part(world):
     """It has objects and no record. The heir has the version from a full backup."""
     former, home = owner_of(world)
     home.liar.hook = lambda each: "denied" if each.method == "PUT" and "versions/" in each.name else None
@@ -91,8 +88,7 @@ def a_check_names_an_erased_version_that_a_former_owner_stored_in_part(world):
     expect(not home.names or "NOT erased" in said, (len(home.names), said))
 
 
-@test
-def a_check_names_an_erased_version_whose_marks_a_recovery_has_dropped(world):
+def test_a_check_names_an_erased_version_whose_marks_a_recovery_has_dropped(world):
     """The puts have arrived, but could not be read back. So it has marks and no record. A recovery follows."""
     site, home = owner_of(world)
     home.liar.hook = lambda each: "denied" if each.method == "GET" and "chunks/" in each.name else None
@@ -107,8 +103,7 @@ def a_check_names_an_erased_version_whose_marks_a_recovery_has_dropped(world):
     expect(not home.names or "NOT erased" in said, (len(home.names), said))
 
 
-@test
-def a_restored_deletion_does_not_undo_a_later_restore(world):
+def test_a_restored_deletion_does_not_undo_a_later_restore(world):
     """A restore undoes a deletion. That cluster is lost before its first backup, and the newest backup is restored."""
     first, home, _ = owner_of(world, "m@1")
     place = names_only(first)
@@ -126,8 +121,7 @@ def a_restored_deletion_does_not_undo_a_later_restore(world):
     same(fresh(world).json("bucket", "import", home.url, "--key", home.key)["imported"], ["m@1"], "it has imported")
 
 
-@test
-def the_status_shows_a_record_that_cannot_be_written(world):
+def test_the_status_shows_a_record_that_cannot_be_written(world):
     """The bucket refuses the record of an undelete. An import would skip the version."""
     site, home, _ = owner_of(world, "m@1", settings=QUICK)
     site("model", "delete", "m@1")
@@ -139,15 +133,13 @@ def the_status_shows_a_record_that_cannot_be_written(world):
     seldom("the fault was over", lambda: not site.condition("bucket-unavailable"))
 
 
-@test
-def the_first_status_of_a_restored_cluster_knows_that_its_backups_have_stopped(world):
+def test_the_first_status_of_a_restored_cluster_knows_that_its_backups_have_stopped(world):
     """A script may end with that status."""
     site = fresh(world)
     expect(wake(restored(world, names_only(site), site.state)).condition("backup-stopped"), "there is no condition")
 
 
-@test
-def a_restored_erasure_does_not_undo_a_later_owners_plain_deletion(world):
+def test_a_restored_erasure_does_not_undo_a_later_owners_plain_deletion(world):
     """The second owner could still have undeleted the version."""
     first, home, names = owner_of(world, "m@1")
     place = names_only(first)
@@ -169,8 +161,7 @@ def a_restored_erasure_does_not_undo_a_later_owners_plain_deletion(world):
     home.has_not_deleted(names)
 
 
-@test
-def a_check_names_a_deletion_that_a_second_recovery_has_inherited(world):
+def test_a_check_names_a_deletion_that_a_second_recovery_has_inherited(world):
     """The deletion is newer than every record, but the bucket has refused its record."""
     site, home, _ = owner_of(world, "m@1", settings=QUICK)
     site.nodes[0].kill()
@@ -204,8 +195,7 @@ def restored_twice(world, first, home, *words):
     return third
 
 
-@test
-def a_restored_erasure_does_not_undo_a_later_full_restore(world):
+def test_a_restored_erasure_does_not_undo_a_later_full_restore(world):
     """The first owner has erased the version and its record."""
     first, home, _ = owner_of(world, "m@1")
     third = restored_twice(world, first, home, "bucket", "check")
@@ -215,8 +205,7 @@ def a_restored_erasure_does_not_undo_a_later_full_restore(world):
     home.has_not_deleted(names)
 
 
-@test
-def a_restored_deletion_does_not_undo_the_restore_of_a_version_that_was_waiting(world):
+def test_a_restored_deletion_does_not_undo_the_restore_of_a_version_that_was_waiting(world):
     """The first owner has never stored the version."""
     first, home = owner_of(world, settings=BRIEF | {"bucketDelayMilliseconds": 600_000})
     first.publish("m@1")
@@ -224,8 +213,7 @@ def a_restored_deletion_does_not_undo_the_restore_of_a_version_that_was_waiting(
     same(fresh(world).json("bucket", "import", home.url, "--key", home.key)["imported"], ["m@1"], "it has imported")
 
 
-@test
-def a_purge_of_a_name_spares_a_former_owners_version_with_that_name(world):
+def test_a_purge_of_a_name_spares_a_former_owners_version_with_that_name(world):
     """The new owner has used the name again. It lists its own version, and then erases it."""
     former, home, objects = owner_of(world, "m@1")
     former.nodes[0].kill()
@@ -244,8 +232,7 @@ def a_purge_of_a_name_spares_a_former_owners_version_with_that_name(world):
 def with_wrong_bit(data): return data[:-100] + bytes([data[-100] ^ 1]) + data[-99:]
 
 
-@test
-def a_full_check_reads_an_object_that_it_has_found_itself(world):
+def test_a_full_check_reads_an_object_that_it_has_found_itself(world):
     """The object is away when a restored cluster gets the key, and comes back with a wrong bit."""
     former, home = owner_of(world, settings=QUICK)
     home.liar.hook = lambda request: "denied" if request.method == "PUT" and "chunks/" in request.name else None
@@ -264,8 +251,7 @@ def a_full_check_reads_an_object_that_it_has_found_itself(world):
     site("bucket", "check", "--all", status=1, says="m@1 cannot be pulled")
 
 
-@test
-def a_full_check_reads_the_versions_that_are_imported_meanwhile(world):
+def test_a_full_check_reads_the_versions_that_are_imported_meanwhile(world):
     """The bucket holds the check up at one version, and the other one has a wrong bit."""
     former, home, *versions = owner_of(world, "a@1", "b@1", settings=QUICK)
     records_say(home, "listed", "listed")
@@ -289,8 +275,7 @@ def a_full_check_reads_the_versions_that_are_imported_meanwhile(world):
     check.end(status=1)
 
 
-@test
-def a_full_check_follows_a_record_that_is_replaced_meanwhile(world):
+def test_a_full_check_follows_a_record_that_is_replaced_meanwhile(world):
     """The owner deletes a damaged version while a reader's check is at its first object."""
     owner, home, objects = owner_of(world, "m@1", settings=QUICK)
     records_say(home, "listed")
@@ -314,8 +299,7 @@ def a_full_check_follows_a_record_that_is_replaced_meanwhile(world):
     expect("m@1 is damaged" in check.text, check.text)
 
 
-@test
-def an_import_reports_the_damage_that_a_check_has_found(world):
+def test_an_import_reports_the_damage_that_a_check_has_found(world):
     """The import itself reads too little to find a wrong bit."""
     former, home, objects, _ = owner_of(world, "bad@1", "good@1", settings=QUICK)
     former.nodes[0].kill()
@@ -332,8 +316,7 @@ def an_import_reports_the_damage_that_a_check_has_found(world):
     site("bucket", "import", home.url, "--key", home.key)
 
 
-@test
-def an_import_reports_a_later_version_that_shares_a_damaged_object(world):
+def test_an_import_reports_a_later_version_that_shares_a_damaged_object(world):
     """The check has never seen that version."""
     former, home = owner_of(world, settings=QUICK)
     content = {"w.bin": os.urandom(30_000)}

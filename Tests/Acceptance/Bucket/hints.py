@@ -5,9 +5,13 @@ import functools
 import itertools
 import threading
 
-from doors import node_door
-from homes import MEGABYTE, QUICK, Home, cached, drop_cache, stored, within
-from world import eventually, expect, files_in, long_test, same, test
+import pytest
+
+from harness.checks import expect, same
+from harness.doors import node_door
+from harness.folders import files_in
+from harness.homes import MEGABYTE, QUICK, Home, cached, drop_cache, stored, within
+from harness.waits import eventually
 
 BROKEN = b"HTTP/1.1 200 OK\r\nContent-Length: 99\r\n\r\ncut"
 
@@ -32,8 +36,7 @@ def cold(world, members=1, **settings):
     return site, home, files
 
 
-@test
-def no_chunk_leaves_for_a_bad_object(world):
+def test_no_chunk_leaves_for_a_bad_object(world):
     """Nobody has read the objects since they went bad. The chunks are stored again, and then evictions go on."""
     site = world.site(settings=QUICK | {"cacheBytes": 3 * MEGABYTE})
     home = Home(site)
@@ -47,8 +50,7 @@ def no_chunk_leaves_for_a_bad_object(world):
     site.holds(site.state)
 
 
-@test
-def a_push_sends_the_chunks_of_bad_objects(world):
+def test_a_push_sends_the_chunks_of_bad_objects(world):
     """The new version can be pulled, and so can the old one. A sound object saves the sending."""
     site, home, files = cold(world)
     numbers = itertools.count(1)
@@ -66,8 +68,7 @@ def a_push_sends_the_chunks_of_bad_objects(world):
     site.holds(site.state)
 
 
-@test
-def no_receipt_rests_on_a_row_that_was_not_tried(world):
+def test_no_receipt_rests_on_a_row_that_was_not_tried(world):
     """A copy of a version with a lost object fails. What is sent in an outage reaches the disks of a quorum."""
     site, home, files = cold(world, 3)
     site("model", "copy", "m@1", "copy@1")
@@ -78,8 +79,7 @@ def no_receipt_rests_on_a_row_that_was_not_tried(world):
     expect(sum(cached(node) >= 3 * MEGABYTE for node in site.nodes) >= 2, "no quorum has the chunks")
 
 
-@test
-def a_read_needs_no_listing_and_finds_a_chunk_under_any_name(world):
+def test_a_read_needs_no_listing_and_finds_a_chunk_under_any_name(world):
     """It does not need the folder owners/ either."""
     site, home, files = cold(world)
     is_over = threading.Event()
@@ -131,20 +131,19 @@ def transfers_outlast(world, seconds):
     same(stored(site)["badObjects"], 0, "the number of bad objects is")
 
 
-@test
-def transfers_outlast_a_bucket_that_throttles_and_fails(world):
+def test_transfers_outlast_a_bucket_that_throttles_and_fails(world):
     """A pull, a download, a backup, and a push through a full cache."""
     transfers_outlast(world, 8)
 
 
-@long_test
-def transfers_outlast_a_whole_minute_of_it(world):
+@pytest.mark.long
+def test_transfers_outlast_a_whole_minute_of_it(world):
     """That is longer than any timeout of a client."""
     transfers_outlast(world, 65)
 
 
-@long_test
-def slow_puts_and_reads_are_not_repeated(world):
+@pytest.mark.long
+def test_slow_puts_and_reads_are_not_repeated(world):
     """Each takes 20 seconds, and the cache is full."""
     site = world.site(settings=QUICK | {"cacheBytes": 2 * MEGABYTE})
     home = Home(site)

@@ -4,14 +4,14 @@ import os
 import subprocess
 import threading
 
-from conditions import seldom
-from doors import node_door
-from homes import QUICK, Home, drop_cache, runs_out, stored
-from hub_uploads import address, by_hash, commit
-from newcomers import replace_only_node
-from sites import follow
-from weights import await_standby
-from world import eventually, expect, same, test
+from harness.checks import expect, same
+from harness.doors import node_door
+from harness.homes import QUICK, Home, drop_cache, runs_out, stored
+from harness.hub_commits import address, by_hash, commit
+from harness.pairs import await_standby, follow
+from harness.waits import eventually, seldom
+
+from .newcomers import replace_only_node
 
 
 def flipped(data): return data[:500] + bytes([data[500] ^ 1]) + data[501:]
@@ -33,8 +33,7 @@ def with_version(world, files, members=1, is_cold=True):
     return site, home
 
 
-@test
-def no_node_leaves_with_the_last_copy(world):
+def test_no_node_leaves_with_the_last_copy(world):
     """The object has a wrong bit, which no listing shows."""
     site, home = with_version(world, uneven(), is_cold=False)
     flip(home, *home.largest(1))
@@ -74,8 +73,7 @@ def stall(home, name):
     return has_begun, may_end
 
 
-@test
-def two_leaving_nodes_do_not_rely_on_each_other(world):
+def test_two_leaving_nodes_do_not_rely_on_each_other(world):
     """The first removal runs out of time, and is repeated after the second."""
     site, home, first, second = with_two_holders(world)
     evict(second, 30_000)
@@ -89,8 +87,7 @@ def two_leaving_nodes_do_not_rely_on_each_other(world):
     site.holds(site.state)
 
 
-@test
-def a_restart_of_a_leaving_node_does_not_end_its_check(world):
+def test_a_restart_of_a_leaving_node_does_not_end_its_check(world):
     """The removal waits for it, even at another leader."""
     site, home, leaver, other = with_two_holders(world)
     evict(other, 40_000)
@@ -107,8 +104,7 @@ def a_restart_of_a_leaving_node_does_not_end_its_check(world):
     site.holds(site.state)
 
 
-@test
-def a_leaving_node_catches_up_before_it_checks_its_cache(world):
+def test_a_leaving_node_catches_up_before_it_checks_its_cache(world):
     """It was down while the bucket was set, and has a long log to apply."""
     site = world.site(3, settings=QUICK)
     site.publish("m@1", content=uneven())
@@ -131,8 +127,7 @@ def a_leaving_node_catches_up_before_it_checks_its_cache(world):
     expect(site.pull("m@1") == site.state.models["m@1"], "the version has other bytes")
 
 
-@test
-def the_disk_of_a_node_that_left_unchecked_repairs_the_bucket(world):
+def test_the_disk_of_a_node_that_left_unchecked_repairs_the_bucket(world):
     """The steps of ReplaceNode.md."""
     site, _, leaver, other = with_two_holders(world)
     evict(other, 40_000)
@@ -147,8 +142,7 @@ def the_disk_of_a_node_that_left_unchecked_repairs_the_bucket(world):
     site.holds(site.state)
 
 
-@test
-def no_wait_ends_as_complete_after_a_node_was_down_and_left_with_the_last_copy(world):
+def test_no_wait_ends_as_complete_after_a_node_was_down_and_left_with_the_last_copy(world):
     """The operator erases the old disk when this wait ends."""
     site, home, leaver, other = with_two_holders(world)
     evict(other, 40_000)
@@ -160,8 +154,7 @@ def no_wait_ends_as_complete_after_a_node_was_down_and_left_with_the_last_copy(w
     seldom("the status named the version", lambda: "m@1" in site("status", status=None).text)
 
 
-@test
-def a_put_to_the_old_address_does_not_count_for_the_new_one(world):
+def test_a_put_to_the_old_address_does_not_count_for_the_new_one(world):
     """It ends after the move."""
     site, home = with_version(world, uneven(), is_cold=False)
     has_begun, may_end = threading.Event(), threading.Event()
@@ -183,8 +176,7 @@ def a_put_to_the_old_address_does_not_count_for_the_new_one(world):
     site.holds(site.state)
 
 
-@test
-def a_slow_object_is_downloaded_once_for_a_receipt(world):
+def test_a_slow_object_is_downloaded_once_for_a_receipt(world):
     """It takes longer than a node waits at a time. The publish reads the file's first chunk once more."""
     site, home = with_version(world, {"w.dat": os.urandom(8 * 2**20 + 300_000)})
     names, since = home.largest(2), len(home.liar.requests)
@@ -194,8 +186,7 @@ def a_slow_object_is_downloaded_once_for_a_receipt(world):
     same(min(counts), 1, "the downloads of the middle chunk are")
 
 
-@test
-def what_a_push_has_sent_reaches_a_quorum(world):
+def test_what_a_push_has_sent_reaches_a_quorum(world):
     """The object is damaged, and only short reads of it get through."""
     files = uneven()
     site, home = with_version(world, files, 3)
@@ -208,8 +199,7 @@ def what_a_push_has_sent_reaches_a_quorum(world):
     expect(len(holders) >= 2, f"only {holders} has the chunk")
 
 
-@test
-def a_hub_upload_of_the_same_files_repairs_them(world):
+def test_a_hub_upload_of_the_same_files_repairs_them(world):
     """Nobody has noticed the loss yet."""
     files = uneven()
     site, home = with_version(world, files)
@@ -222,8 +212,7 @@ def a_hub_upload_of_the_same_files_repairs_them(world):
     site.holds(site.state)
 
 
-@test
-def an_unchanged_commit_to_an_evicted_branch_makes_no_version(world):
+def test_an_unchanged_commit_to_an_evicted_branch_makes_no_version(world):
     """So `latest` stays where it is."""
     files = uneven()
     site, _ = with_version(world, files, is_cold=False)
@@ -236,8 +225,7 @@ def an_unchanged_commit_to_an_evicted_branch_makes_no_version(world):
     expect(site.pull("m") == site.state.models["m@2"], "latest has moved")
 
 
-@test
-def a_copy_of_a_damaged_version_fails(world):
+def test_a_copy_of_a_damaged_version_fails(world):
     """The last chunk of a file has a wrong bit."""
     site, home = with_version(world, {"w.dat": os.urandom(8 * 2**20 + 300_000)})
     flip(home, home.largest(3)[0])
@@ -245,8 +233,7 @@ def a_copy_of_a_damaged_version_fails(world):
     same(list(site.versions()), ["m@1"], "the versions are")
 
 
-@test
-def an_object_whose_reads_break_off_is_repaired(world):
+def test_an_object_whose_reads_break_off_is_repaired(world):
     """A backup has the chunk."""
     site, home = with_version(world, uneven(), is_cold=False)
     site.adopt(world.folder())
@@ -259,8 +246,7 @@ def an_object_whose_reads_break_off_is_repaired(world):
     site.holds(site.state)
 
 
-@test
-def a_restore_refuses_an_undeleted_version_that_its_backup_could_not_read(world):
+def test_a_restore_refuses_an_undeleted_version_that_its_backup_could_not_read(world):
     """The object was archived during the backup, and came back."""
     site, home = with_version(world, uneven())
     site("model", "delete", "m@1")
@@ -295,16 +281,14 @@ def switch_for_good(primary, standby):
     standby.holds(primary.state)
 
 
-@test
-def a_standby_finds_lost_objects_before_a_switchover(world):
+def test_a_standby_finds_lost_objects_before_a_switchover(world):
     """It has just started. It fetches them again, so it needs the former primary no longer."""
     primary, standby, home = with_cold_standby(world)
     home.liar.change(dict.fromkeys(home.largest(3)))
     switch_for_good(primary, standby)
 
 
-@test
-def a_switchover_needs_a_listing_that_has_succeeded(world):
+def test_a_switchover_needs_a_listing_that_has_succeeded(world):
     """The listing is denied at first. Then it takes longer than one command waits."""
     primary, standby, home = with_cold_standby(world)
     home.liar.hook = lambda request: "denied" if request.prefix == "home/chunks/" else None
@@ -318,8 +302,7 @@ def a_switchover_needs_a_listing_that_has_succeeded(world):
     switch_for_good(primary, standby)
 
 
-@test
-def the_bucket_does_not_move_to_a_damaged_copy(world):
+def test_the_bucket_does_not_move_to_a_damaged_copy(world):
     """Names and sizes are right."""
     site, home = with_version(world, uneven())
     weights = home.largest(4)
@@ -330,8 +313,7 @@ def the_bucket_does_not_move_to_a_damaged_copy(world):
     site.holds(site.state)
 
 
-@test
-def the_bucket_does_not_move_without_the_objects_of_a_freed_version(world):
+def test_the_bucket_does_not_move_without_the_objects_of_a_freed_version(world):
     """No row names them, but a backup may rely on them."""
     site, home = with_version(world, uneven(), is_cold=False)
     site.delete("m@1")
@@ -345,8 +327,7 @@ def the_bucket_does_not_move_without_the_objects_of_a_freed_version(world):
     site("bucket", "set", home.liar.url("new"), status="failure", says="lacks 1 of")
 
 
-@test
-def the_bucket_does_not_move_while_chunks_go_to_the_old_place(world):
+def test_the_bucket_does_not_move_while_chunks_go_to_the_old_place(world):
     """A version is stored after the comparison."""
     site, home = with_version(world, uneven(), is_cold=False)
     with home.liar.lock:
@@ -367,8 +348,7 @@ def the_bucket_does_not_move_while_chunks_go_to_the_old_place(world):
     same(stored(site)["url"], home.url, "the address is")
 
 
-@test
-def a_check_repairs_a_record_and_says_so(world):
+def test_a_check_repairs_a_record_and_says_so(world):
     """An import needs it."""
     site, home = with_version(world, uneven(), is_cold=False)
     home.liar.change({name: b"" for name in list(home.liar.objects) if "versions/" in name})
@@ -376,8 +356,7 @@ def a_check_repairs_a_record_and_says_so(world):
     site("bucket", "check", says="Nothing is wrong")
 
 
-@test
-def no_wait_ends_as_complete_while_a_version_cannot_be_pulled(world):
+def test_no_wait_ends_as_complete_while_a_version_cannot_be_pulled(world):
     """The bucket denies everything."""
     site, home = with_version(world, uneven())
     home.liar.hook = lambda request: "denied"
@@ -386,8 +365,7 @@ def no_wait_ends_as_complete_while_a_version_cannot_be_pulled(world):
     runs_out(site, "cluster", "status", "--wait", "complete", status=69, says="m@1")
 
 
-@test
-def leaving_the_bucket_relies_on_no_damaged_file(world):
+def test_leaving_the_bucket_relies_on_no_damaged_file(world):
     """The cache has a wrong bit, and the object is sound."""
     site, _ = with_version(world, uneven(), is_cold=False)
     file = max(site.nodes[0].directory.glob("chunks/??/*"), key=lambda each: each.stat().st_size)
@@ -397,8 +375,7 @@ def leaving_the_bucket_relies_on_no_damaged_file(world):
     site.holds(site.state)
 
 
-@test
-def idle_members_and_a_restart_hide_no_denied_objects(world):
+def test_idle_members_and_a_restart_hide_no_denied_objects(world):
     """Only the leader meets the fault by itself."""
     site, home = with_version(world, uneven(), 3)
     site("cluster", "status", "--wait", "complete")

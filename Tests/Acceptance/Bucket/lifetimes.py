@@ -3,15 +3,16 @@
 import collections
 import time
 
-from conditions import seldom
-from doubles import cloned, copied, fresh, new_repository, recovered, restored, wake
-from excuses import GRACE_SECONDS_MAX, Freeing, Ledger, Life, chunks_in
-from homes import BRIEF, Home, status
-from node import Broken, Node
-from ports import free_ports
-from sites import follow
-from weights import await_standby
-from world import eventually, expect, files_in, same, test
+from harness.checks import Broken, expect, same
+from harness.folders import files_in
+from harness.homes import BRIEF, Home, status
+from harness.node import Node
+from harness.pairs import await_standby, follow
+from harness.ports import free_ports
+from harness.waits import eventually, seldom
+
+from .doubles import cloned, copied, fresh, new_repository, recovered, restored, wake
+from .excuses import GRACE_SECONDS_MAX, Freeing, Ledger, Life, chunks_in
 
 FILE_BYTES, RUNNING_MAX = 20_000, 3
 # A cache has room for one version of two files.
@@ -23,8 +24,7 @@ STEPS = ("push", "push_again", "delete", "erase", "evict", "back_up_all", "back_
 Backup = collections.namedtuple("Backup", "id place state home freed has_models chunks")
 
 
-@test
-def every_version_that_a_running_cluster_lists_can_be_pulled(world):
+def test_every_version_that_a_running_cluster_lists_can_be_pulled(world):
     """Only excuses.py excuses a loss, and the status must then name the version."""
     story = Story(world)
     try:

@@ -3,12 +3,14 @@
 import functools
 import os
 
-from conditions import condition, no_condition
-from doubles import new_repository, owner_of
-from fake_hub import FakeHub
-from doors import Gateway
-from homes import MEGABYTE, QUICK, Home, drop_cache, stored
-from world import eventually, expect, same, test
+from harness.checks import expect, same
+from harness.conditions import condition, no_condition
+from harness.doors import Gateway
+from harness.fake_hub import FakeHub
+from harness.homes import MEGABYTE, QUICK, Home, drop_cache, stored
+from harness.waits import eventually
+
+from .doubles import new_repository, owner_of
 
 
 def lose(site, home, names):
@@ -25,8 +27,7 @@ def comes_back(site, version):
     expect(site.pull(version) == site.state.models[version], f"{version} has other bytes")
 
 
-@test
-def the_leader_mends_lost_chunks_from_a_backup(world):
+def test_the_leader_mends_lost_chunks_from_a_backup(world):
     """First without a bucket and beside a version that no backup has, and then with a bucket."""
     site = world.site(settings=QUICK)
     site.publish("a-lost@1")
@@ -43,8 +44,7 @@ def the_leader_mends_lost_chunks_from_a_backup(world):
     eventually("the bucket had the chunks again", lambda: len(home.names) >= count)
 
 
-@test
-def a_lost_object_makes_backups_incomplete_until_it_is_pushed_again(world):
+def test_a_lost_object_makes_backups_incomplete_until_it_is_pushed_again(world):
     """The rest is saved, and a restore of it needs --allow-missing."""
     site, place = world.site(settings=QUICK), world.folder()
     home = Home(site)
@@ -65,8 +65,7 @@ def a_lost_object_makes_backups_incomplete_until_it_is_pushed_again(world):
     world.restores(place, site.state)
 
 
-@test
-def the_drill_of_a_backup_without_models_reads_the_bucket(world):
+def test_the_drill_of_a_backup_without_models_reads_the_bucket(world):
     """A new bucket starts a backup. The drill fails for a damaged and for a missing object."""
     site, place = world.site(settings=QUICK), world.folder()
     site.publish("m@1")
@@ -90,8 +89,7 @@ def the_drill_of_a_backup_without_models_reads_the_bucket(world):
     site("backup", "init", home.liar.url("home2"), "--name", "near", "--paused", says="same bucket")
 
 
-@test
-def a_drill_names_a_left_out_version_that_was_deleted_since(world):
+def test_a_drill_names_a_left_out_version_that_was_deleted_since(world):
     """The newest moment does not need it, but the backup lists it."""
     site, place = world.site(settings=QUICK), world.folder()
     Home(site).store(site, "m@1")
@@ -102,8 +100,7 @@ def a_drill_names_a_left_out_version_that_was_deleted_since(world):
     site("backup", "verify", backup, "--level", "drill", says="may lack m@1")
 
 
-@test
-def the_list_names_versions_that_were_freed_before_any_backup(world):
+def test_the_list_names_versions_that_were_freed_before_any_backup(world):
     """With and without the cluster. A restore of the revision that it names fails."""
     site, place = world.site(), world.folder()
     site.adopt(place)
@@ -118,8 +115,7 @@ def the_list_names_versions_that_were_freed_before_any_backup(world):
     world.refuses(place, "--revision", unsaved["fromRevision"], says="step@1")
 
 
-@test
-def lost_fetched_files_come_from_the_upstream_again(world):
+def test_lost_fetched_files_come_from_the_upstream_again(world):
     """In the middle of a download, with the listing lost too, and for an import. An extract never makes the name a
     pushed one."""
     site, hub, place = world.site(settings=QUICK), FakeHub(world), world.folder()
@@ -149,8 +145,7 @@ def lost_fetched_files_come_from_the_upstream_again(world):
     expect(site.pull("org/m") == files, "the extract has other files")
 
 
-@test
-def a_fetch_outlasts_the_wait_for_room_in_a_full_cache(world):
+def test_a_fetch_outlasts_the_wait_for_room_in_a_full_cache(world):
     """The bucket takes no chunk meanwhile."""
     site, hub = world.site(settings=QUICK | {"cacheBytes": MEGABYTE}), FakeHub(world)
     home, data = Home(site), os.urandom(MEGABYTE // 2)
@@ -166,8 +161,7 @@ def a_fetch_outlasts_the_wait_for_room_in_a_full_cache(world):
     expect(door.get("/org/m/resolve/main/w.bin").body == data, "the gateway has sent other bytes")
 
 
-@test
-def a_drill_looks_in_the_bucket_also_if_an_older_backup_has_the_version(world):
+def test_a_drill_looks_in_the_bucket_also_if_an_older_backup_has_the_version(world):
     """That backup will go."""
     site, home, objects = owner_of(world, "m@1", settings=QUICK | {"cacheBytes": 1})
     new_repository(site, "main")

@@ -3,10 +3,12 @@
 import itertools
 import re
 
-from homes import MEGABYTE, QUICK, Home, cached, drop_cache, stored
-from node import Node
-from ports import free_ports
-from world import Site, eventually, expect, same, test
+from harness.checks import expect, same
+from harness.homes import MEGABYTE, QUICK, Home, cached, drop_cache, stored
+from harness.node import Node
+from harness.ports import free_ports
+from harness.sites import Site
+from harness.waits import eventually
 
 
 def replace_only_node(site):
@@ -22,8 +24,7 @@ def replace_only_node(site):
 def chunks_in(liar): return {name for name in list(liar.objects) if name.startswith("new/chunks/")}
 
 
-@test
-def the_successor_of_the_only_node_has_every_secret(world):
+def test_the_successor_of_the_only_node_has_every_secret(world):
     """First in a cluster without models, and then in one whose models are all in the bucket."""
     site = world.site(settings=QUICK)
     site.adopt(world.folder())
@@ -40,8 +41,7 @@ def the_successor_of_the_only_node_has_every_secret(world):
     site.holds(site.state)
 
 
-@test
-def a_restored_cluster_grows_without_its_keys(world):
+def test_a_restored_cluster_grows_without_its_keys(world):
     """No member has the key of the bucket or of the repository."""
     site, place = world.site(settings=QUICK), world.folder()
     home = Home(site)
@@ -56,8 +56,7 @@ def a_restored_cluster_grows_without_its_keys(world):
     copy.holds(site.state)
 
 
-@test
-def a_new_node_fetches_the_versions_with_an_alias(world):
+def test_a_new_node_fetches_the_versions_with_an_alias(world):
     """It fetches no other version, and stops when its cache is full."""
     site = world.site(settings=QUICK)
     home = Home(site)
@@ -73,8 +72,7 @@ def a_new_node_fetches_the_versions_with_an_alias(world):
     expect(site.pull("m@prod") == files, "the version has other bytes")
 
 
-@test
-def a_restore_fills_a_bucket_and_goes_on_after_an_interruption(world):
+def test_a_restore_fills_a_bucket_and_goes_on_after_an_interruption(world):
     """The second attempt has the key of the first, and stores no chunk twice. Afterwards the prefix is taken."""
     site, place, liar = world.site(), world.folder(), world.liar()
     site.publish("m@1", files=8)
@@ -91,15 +89,14 @@ def a_restore_fills_a_bucket_and_goes_on_after_an_interruption(world):
     same(cached(node), 0, "the bytes on the disk are")
     same((node.directory / "backup-secrets").stat().st_mode & 0o777, 0o600, "the mode of the key's file is")
     world.refuses(place, "--bucket", liar.url("new"), "--bucket-key", world.key_file(key), says="empty prefix")
-    copy = Site(world, restored=node)
+    copy = Site.of_restored(world, node)
     now = stored(copy)
     same((now["isOwn"], now["objects"]), (True, len(chunks_in(liar))), "ownership and objects are")
     copy("bucket", "check", "--all")
     copy.holds(site.state)
 
 
-@test
-def a_restore_into_a_bucket_does_not_drop_the_old_one_unasked(world):
+def test_a_restore_into_a_bucket_does_not_drop_the_old_one_unasked(world):
     """Only the old bucket has the version that the backup leaves out."""
     site, place = world.site(settings=QUICK), world.folder()
     home = Home(site)

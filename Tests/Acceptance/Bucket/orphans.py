@@ -2,12 +2,13 @@
 
 import re
 
-from conditions import condition, seldom
-from doubles import attached, fresh, names_only, owner_of, restored, wake
-from homes import BRIEF, QUICK, Home, stored
-from sites import follow
-from weights import await_standby
-from world import eventually, expect, same, test
+from harness.checks import expect, same
+from harness.conditions import condition
+from harness.homes import BRIEF, QUICK, Home, stored
+from harness.pairs import await_standby, follow
+from harness.waits import eventually, seldom
+
+from .doubles import attached, fresh, names_only, owner_of, restored, wake
 
 
 def parted(world, settings=QUICK):
@@ -38,8 +39,7 @@ def fail_over(old, new):
     old("site", "rejoin", "--timeout", 60)
 
 
-@test
-def an_import_skips_a_dropped_orphan(world):
+def test_an_import_skips_a_dropped_orphan(world):
     """The drop fails while the bucket takes no record. It replaces a damaged one."""
     old, new, home = parted(world)
     before = records(home)
@@ -72,8 +72,7 @@ def heir_of(world, home):
     return take_over_alone(other, home)
 
 
-@test
-def a_purge_spares_an_orphan_that_was_stored_after_the_rejoin(world):
+def test_a_purge_spares_an_orphan_that_was_stored_after_the_rejoin(world):
     """It was still waiting for the bucket at the failover."""
     old, new, home = parted(world, BRIEF)
     before = set(home.names)
@@ -88,8 +87,7 @@ def a_purge_spares_an_orphan_that_was_stored_after_the_rejoin(world):
     home.has_not_deleted(objects)
 
 
-@test
-def a_restored_deletion_does_not_overwrite_the_record_of_an_orphan(world):
+def test_a_restored_deletion_does_not_overwrite_the_record_of_an_orphan(world):
     """The deletion was undone after the backup."""
     old, new, home = parted(world, BRIEF)
     objects = home.store(old, "undone@1")
@@ -108,8 +106,7 @@ def a_restored_deletion_does_not_overwrite_the_record_of_an_orphan(world):
     home.has_not_deleted(objects)
 
 
-@test
-def a_running_site_holds_a_version_whose_undelete_is_an_orphan(world):
+def test_a_running_site_holds_a_version_whose_undelete_is_an_orphan(world):
     """The record says that it is deleted, because the bucket took no record of the undelete."""
     old, new, home = parted(world)
     objects = home.names
@@ -130,8 +127,7 @@ def a_running_site_holds_a_version_whose_undelete_is_an_orphan(world):
     home.has_not_deleted(objects)
 
 
-@test
-def an_undropped_orphan_keeps_its_record_and_leaves_that_of_an_import(world):
+def test_an_undropped_orphan_keeps_its_record_and_leaves_that_of_an_import(world):
     """A purge names it. Then another cluster imports it, and the old site takes the bucket back."""
     old, new, home = parted(world)
     home.store(old, "undone@1")
@@ -148,8 +144,7 @@ def an_undropped_orphan_keeps_its_record_and_leaves_that_of_an_import(world):
          "the import has brought")
 
 
-@test
-def a_former_owners_deletion_does_not_count_for_an_orphan_with_the_same_files(world):
+def test_a_former_owners_deletion_does_not_count_for_an_orphan_with_the_same_files(world):
     """The heir's push was undone before it had a record."""
     former, home, _ = owner_of(world, "m@1")
     content = former.state.models["m@1"]
@@ -171,8 +166,7 @@ def a_former_owners_deletion_does_not_count_for_an_orphan_with_the_same_files(wo
     home.has_not_deleted(objects)
 
 
-@test
-def dropping_an_older_orphan_keeps_the_bytes_of_a_newer_one(world):
+def test_dropping_an_older_orphan_keeps_the_bytes_of_a_newer_one(world):
     """One failover undoes a retirement. The next one undoes an undelete of the same version."""
     old, new, home = parted(world)
     objects = home.names
@@ -195,8 +189,7 @@ def dropping_an_older_orphan_keeps_the_bytes_of_a_newer_one(world):
     seldom("a check erased it", lambda: old("bucket", "check") and not home.names)
 
 
-@test
-def a_check_writes_the_lost_record_of_an_orphan_again(world):
+def test_a_check_writes_the_lost_record_of_an_orphan_again(world):
     """Without it, another owner would purge the orphan."""
     old, new, home = parted(world)
     home.store(old, "undone@1")
@@ -207,8 +200,7 @@ def a_check_writes_the_lost_record_of_an_orphan_again(world):
     await_orphaned(home)
 
 
-@test
-def a_purge_does_not_choose_between_two_versions_with_one_name(world):
+def test_a_purge_does_not_choose_between_two_versions_with_one_name(world):
     """Both sites have pushed m@2. A repeated command must not go on to the other one."""
     old, new, home = parted(world, BRIEF)
     place, state = names_only(old), old.state
@@ -230,8 +222,7 @@ def a_purge_does_not_choose_between_two_versions_with_one_name(world):
     same((orphan & set(home.names), namesake - set(home.names)), (set(), set()), "left and lost are")
 
 
-@test
-def a_purge_spares_an_orphan_unless_it_is_named(world):
+def test_a_purge_spares_an_orphan_unless_it_is_named(world):
     """The site with the orphan is silent, and another cluster has taken its bucket over."""
     old, new, home = parted(world, BRIEF)
     objects = home.store(old, "undone@1")
@@ -245,8 +236,7 @@ def a_purge_spares_an_orphan_unless_it_is_named(world):
     expect(not set(objects) & set(home.liar.objects), "the purge has left the orphan that it was told to remove")
 
 
-@test
-def a_replay_names_an_erasure_that_it_does_not_repeat(world):
+def test_a_replay_names_an_erasure_that_it_does_not_repeat(world):
     """Its advice ends the warning."""
     old, new, _ = parted(world)
     old.delete("base@1")

@@ -1,14 +1,15 @@
 """A bucket that is down, lies, or has lost something."""
 
-from conditions import condition, no_condition, seldom
-from homes import BRIEF, MEGABYTE, QUICK, Home, drop_cache, status, stored, within
-from sites import follow
-from weights import Weights, await_standby
-from world import eventually, expect, files_in, same, test
+from harness.checks import expect, same
+from harness.conditions import condition, no_condition
+from harness.folders import files_in
+from harness.homes import BRIEF, MEGABYTE, QUICK, Home, drop_cache, status, stored, within
+from harness.pairs import await_standby, follow
+from harness.waits import eventually, seldom
+from harness.weights import Weights
 
 
-@test
-def an_outage_stops_only_reads_of_evicted_models(world):
+def test_an_outage_stops_only_reads_of_evicted_models(world):
     """Keys, aliases, cached models and pushes work. Nothing counts as lost, and everything goes on afterwards."""
     limit = 4 * MEGABYTE
     site = world.site(3, settings=QUICK | {"cacheBytes": limit})
@@ -39,8 +40,7 @@ def an_outage_stops_only_reads_of_evicted_models(world):
     site.holds(site.state)
 
 
-@test
-def a_bucket_that_hangs_or_seems_empty_loses_nothing(world):
+def test_a_bucket_that_hangs_or_seems_empty_loses_nothing(world):
     """Neither is taken for missing objects."""
     site = world.site(settings=QUICK)
     home = Home(site)
@@ -59,8 +59,7 @@ def a_bucket_that_hangs_or_seems_empty_loses_nothing(world):
     site.holds(site.state)
 
 
-@test
-def a_cold_read_makes_the_other_nodes_try_the_bucket(world):
+def test_a_cold_read_makes_the_other_nodes_try_the_bucket(world):
     """Otherwise a client would wait for a silent bucket at each node in turn."""
     site = world.site(3)
     site.publish("m@1")
@@ -85,8 +84,7 @@ def a_cold_read_makes_the_other_nodes_try_the_bucket(world):
     expect(methods.count("GET") <= 2, f"more than one node has waited for the object: {methods}")
 
 
-@test
-def a_push_that_shares_evicted_chunks_works_in_an_outage(world):
+def test_a_push_that_shares_evicted_chunks_works_in_an_outage(world):
     """The leader must read the shared header. No node knows of the outage when the push begins."""
     site, weights = world.site(3, settings=QUICK), Weights(world, 1)
     home = Home(site)
@@ -100,8 +98,7 @@ def a_push_that_shares_evicted_chunks_works_in_an_outage(world):
     expect(site.pull("tuned@1") == files_in(tuned), "the fine-tune has other bytes")
 
 
-@test
-def an_emptied_bucket_is_filled_again_from_the_caches(world):
+def test_an_emptied_bucket_is_filled_again_from_the_caches(world):
     """After `bucket set`, no cache drops a chunk because of an object that is gone."""
     site = world.site(settings=QUICK)
     home = Home(site)
@@ -117,8 +114,7 @@ def an_emptied_bucket_is_filled_again_from_the_caches(world):
     site.holds(site.state)
 
 
-@test
-def an_object_that_cannot_be_deleted_voids_no_upload(world):
+def test_an_object_that_cannot_be_deleted_voids_no_upload(world):
     """The deletion fails again and again. Each chunk is put once, and the object goes when the server allows it."""
     site = world.site(settings=QUICK | {"scrubMilliseconds": 500, "bucketGraceMilliseconds": 2000})
     home = Home(site)
@@ -135,8 +131,7 @@ def an_object_that_cannot_be_deleted_voids_no_upload(world):
     home.loses(locked)
 
 
-@test
-def a_put_counts_only_if_it_is_read_back(world):
+def test_a_put_counts_only_if_it_is_read_back(world):
     """A store that loses, cuts or changes what it has confirmed gets each chunk again, under another name."""
     site = world.site(settings=BRIEF | {"cacheBytes": MEGABYTE})
     home = Home(site)
@@ -153,8 +148,7 @@ def a_put_counts_only_if_it_is_read_back(world):
     site("bucket", "check", "--all")
 
 
-@test
-def bad_objects_are_found_and_mended_from_a_disk(world):
+def test_bad_objects_are_found_and_mended_from_a_disk(world):
     """One is missing, one is cut, one has a wrong bit, and one is archived. The regular check finds all of them."""
     site = world.site(3, settings=BRIEF | {"scrubMilliseconds": 1500, "bucketScrubBytesPerSecond": 1 << 30})
     home = Home(site)
@@ -170,8 +164,7 @@ def bad_objects_are_found_and_mended_from_a_disk(world):
     site.holds(site.state)
 
 
-@test
-def an_object_without_a_copy_is_named_and_never_deleted(world):
+def test_an_object_without_a_copy_is_named_and_never_deleted(world):
     """It comes back after a thaw, after a false 404, and with a push of the same files."""
     site = world.site(settings=BRIEF)
     home = Home(site)
@@ -197,8 +190,7 @@ def an_object_without_a_copy_is_named_and_never_deleted(world):
     site.holds(site.state)
 
 
-@test
-def two_sites_with_small_caches_mend_each_other_and_fail_over(world):
+def test_two_sites_with_small_caches_mend_each_other_and_fail_over(world):
     """Each has its own bucket. The standby is filled with evicted models, passes its drill, and takes over."""
     settings = QUICK | {"cacheBytes": 3 * MEGABYTE}
     primary, standby = world.site(settings=settings), world.site(settings=settings)

@@ -4,14 +4,16 @@ import shutil
 import signal
 import threading
 
-from conditions import condition, no_condition, seldom
-from doubles import (apart, asleep, attached, cloned, copied, fresh, holding, in_terminal, names_only, owner_of,
-                     reads_all_from_the_bucket, recovered, restored, source, wake)
-from histories import UNNEEDED
-from homes import BRIEF, QUICK, Home, status, stored
-from node import Node
-from ports import free_ports
-from world import eventually, expect, same, test
+from harness.checks import expect, same
+from harness.conditions import condition, no_condition
+from harness.copies import UNNEEDED
+from harness.homes import BRIEF, QUICK, Home, status, stored
+from harness.node import Node
+from harness.ports import free_ports
+from harness.waits import eventually, seldom
+
+from .doubles import (apart, asleep, attached, cloned, copied, fresh, holding, in_terminal, names_only, owner_of,
+                      reads_all_from_the_bucket, recovered, restored, source, wake)
 
 
 def takes_over(site, home):
@@ -22,8 +24,7 @@ def takes_over(site, home):
     home.outlast_grace(site)
 
 
-@test
-def two_restores_in_a_row_lose_nothing(world):
+def test_two_restores_in_a_row_lose_nothing(world):
     """The second backup is that of a cluster which only read, and which stored its new version later."""
     site, home, _ = owner_of(world, "old@1")
     place = names_only(site)
@@ -39,8 +40,7 @@ def two_restores_in_a_row_lose_nothing(world):
     reads_all_from_the_bucket(third)
 
 
-@test
-def a_take_over_at_a_practice_restore_asks_and_deletes_nothing(world):
+def test_a_take_over_at_a_practice_restore_asks_and_deletes_nothing(world):
     """The original runs on. It says that it only reads, and both know of each other until one has gone."""
     site, home, _ = owner_of(world, "m@1")
     place = world.folder()
@@ -63,8 +63,7 @@ def a_take_over_at_a_practice_restore_asks_and_deletes_nothing(world):
     no_condition(copy, "bucket-shared")
 
 
-@test
-def a_survivor_that_has_missed_a_version_leaves_it_in_the_bucket(world):
+def test_a_survivor_that_has_missed_a_version_leaves_it_in_the_bucket(world):
     """Nobody holds the version and no row names it. A restore and an import still bring it back."""
     site, home, _ = owner_of(world, "old@1")
     survivor = copied(site)
@@ -78,8 +77,7 @@ def a_survivor_that_has_missed_a_version_leaves_it_in_the_bucket(world):
     survivor.holds(site.state)
 
 
-@test
-def a_clone_erases_nothing_that_its_original_lists(world):
+def test_a_clone_erases_nothing_that_its_original_lists(world):
     """The original has stored nothing since, so both believe that they are the owner."""
     site, home, names = owner_of(world, "m@1")
     clone = cloned(site)
@@ -93,8 +91,7 @@ def a_clone_erases_nothing_that_its_original_lists(world):
     reads_all_from_the_bucket(site)
 
 
-@test
-def a_copy_with_a_new_member_erases_nothing_that_its_original_lists(world):
+def test_a_copy_with_a_new_member_erases_nothing_that_its_original_lists(world):
     """The copy cannot reach the bucket until a node has joined it, whose directory is no copy."""
     site, home, names = owner_of(world, "m@1")
     copy = copied(site)
@@ -115,8 +112,7 @@ def a_copy_with_a_new_member_erases_nothing_that_its_original_lists(world):
     reads_all_from_the_bucket(site)
 
 
-@test
-def two_clusters_that_set_one_prefix_at_once_keep_their_models(world):
+def test_two_clusters_that_set_one_prefix_at_once_keep_their_models(world):
     """Both have found it empty. They take it from each other."""
     first, home = owner_of(world)
     first.nodes[0].kill()
@@ -142,8 +138,7 @@ def two_clusters_that_set_one_prefix_at_once_keep_their_models(world):
     reads_all_from_the_bucket(winner)
 
 
-@test
-def a_restored_row_of_a_damaged_object_costs_no_sound_one(world):
+def test_a_restored_row_of_a_damaged_object_costs_no_sound_one(world):
     """The object was mended under another name after the backup."""
     site, home, names = owner_of(world, "m@1")
     place = names_only(site)
@@ -158,8 +153,7 @@ def a_restored_row_of_a_damaged_object_costs_no_sound_one(world):
     reads_all_from_the_bucket(heir)
 
 
-@test
-def a_leader_that_the_bucket_refuses_hands_over(world):
+def test_a_leader_that_the_bucket_refuses_hands_over(world):
     """The two other nodes reach the bucket, and one of them stores the new version."""
     site = world.site(3, settings=QUICK)
     home, refused, environment = Home(site), site.nodes[0], apart(world, BRIEF)
@@ -172,8 +166,7 @@ def a_leader_that_the_bucket_refuses_hands_over(world):
     expect(home.store(site, "m@1"), "nothing was stored")
 
 
-@test
-def a_take_over_ends_the_ownership_of_a_clone_that_has_not_written(world):
+def test_a_take_over_ends_the_ownership_of_a_clone_that_has_not_written(world):
     """Until one of the two changes something, both are owners."""
     site, home, _ = owner_of(world, "m@1", settings=QUICK)
     site("bucket", "take-over", says="was the owner already")
@@ -187,8 +180,7 @@ def a_take_over_ends_the_ownership_of_a_clone_that_has_not_written(world):
     same(status(site)["isOwn"], True, "the cluster that took over owns the bucket")
 
 
-@test
-def a_take_over_at_a_new_clone_ends_the_ownership_of_its_original(world):
+def test_a_take_over_at_a_new_clone_ends_the_ownership_of_its_original(world):
     """The original has not renewed its hold since the image was made, so the clone knows that hold as its own."""
     site, home, _ = owner_of(world, "m@1", settings=QUICK)
     node = holding(site, home).nodes[0]

@@ -3,19 +3,19 @@
 import pathlib
 import threading
 
-from conditions import condition, no_condition, seldom
-from doubles import copied, fresh, holding, names_only, owner_of, reads_all_from_the_bucket, restored, wake
-from homes import BRIEF, EXTENSIBLE, QUICK, Home, drop_cache, status, stored
-from sites import follow
-from weights import await_standby
-from world import eventually, expect, same, test
+from harness.checks import expect, same
+from harness.conditions import condition, no_condition
+from harness.homes import BRIEF, EXTENSIBLE, QUICK, Home, drop_cache, status, stored
+from harness.pairs import await_standby, follow
+from harness.waits import eventually, seldom
+
+from .doubles import copied, fresh, holding, names_only, owner_of, reads_all_from_the_bucket, restored, wake
 
 
 def below(home, folder): return {name for name in list(home.liar.objects) if name.startswith(home.prefix + folder)}
 
 
-@test
-def an_import_holds_its_versions_before_it_ends(world):
+def test_an_import_holds_its_versions_before_it_ends(world):
     """The owner erases at once, long before the next regular renewal."""
     site, home, names = owner_of(world, "m@1", settings=QUICK)
     reader = fresh(world)
@@ -28,8 +28,7 @@ def an_import_holds_its_versions_before_it_ends(world):
     reads_all_from_the_bucket(reader)
 
 
-@test
-def an_import_refuses_a_version_whose_deletion_is_on_its_way(world):
+def test_an_import_refuses_a_version_whose_deletion_is_on_its_way(world):
     """All objects are still there, and no hold can stop that request."""
     site, home, names = owner_of(world, "m@1", settings=QUICK)
     has_begun, may_end = threading.Event(), threading.Event()
@@ -50,8 +49,7 @@ def an_import_refuses_a_version_whose_deletion_is_on_its_way(world):
     same(list(reader.versions()), [], "the reader lists")
 
 
-@test
-def nothing_is_stored_before_the_first_hold(world):
+def test_nothing_is_stored_before_the_first_hold(world):
     """The server confirms the holds, and loses them."""
     liar, site = world.liar(), fresh(world, BRIEF)
     liar.hook = lambda request: "lose" if request.method == "PUT" and "holds/" in request.name else None
@@ -64,8 +62,7 @@ def nothing_is_stored_before_the_first_hold(world):
     stored(site)
 
 
-@test
-def a_full_bucket_can_be_emptied(world):
+def test_a_full_bucket_can_be_emptied(world):
     """It refuses every put, even that of a record."""
     site, home, kept = owner_of(world, "kept@1", settings=QUICK)
     ways = [(version, home.store(site, version), words)
@@ -78,8 +75,7 @@ def a_full_bucket_can_be_emptied(world):
     same((set(home.names), len(below(home, "versions/"))), (set(kept), 1), "the objects and the records are")
 
 
-@test
-def a_copied_directory_leaves_the_hold_of_its_stopped_original(world):
+def test_a_copied_directory_leaves_the_hold_of_its_stopped_original(world):
     """The copy's log knows the token of that hold. So does a copy of the copy."""
     site, home, _ = owner_of(world, "m@1", settings=QUICK)
     for _ in range(2):
@@ -89,8 +85,7 @@ def a_copied_directory_leaves_the_hold_of_its_stopped_original(world):
         same({f"home/holds/{each['id']}" for each in status(site)["holds"]}, holds, "the other clusters' holds are")
 
 
-@test
-def unreadable_holds_and_records_are_replaced(world):
+def test_unreadable_holds_and_records_are_replaced(world):
     """The server lists them, and its reads break off. Deleting goes on."""
     site, home, names = owner_of(world, "m@1")
     dead = below(home, "versions/") | below(home, "holds/")
@@ -104,8 +99,7 @@ def unreadable_holds_and_records_are_replaced(world):
     home.loses(names)
 
 
-@test
-def a_damaged_record_of_an_unknown_version_stops_deletions_and_says_so(world):
+def test_a_damaged_record_of_an_unknown_version_stops_deletions_and_says_so(world):
     """Nobody knows which chunks it keeps."""
     site, home, names = owner_of(world, "m@1")
     record = f"home/versions/{7:016x}.1.1.listed"
@@ -118,8 +112,7 @@ def a_damaged_record_of_an_unknown_version_stops_deletions_and_says_so(world):
     no_condition(holding(site, home), "bucket-growing")
 
 
-@test
-def a_version_that_is_freed_during_its_first_puts_is_erased(world):
+def test_a_version_that_is_freed_during_its_first_puts_is_erased(world):
     """It has neither rows nor a record."""
     site, home = owner_of(world, settings=QUICK)
     has_begun, is_freed = threading.Event(), threading.Event()
@@ -138,8 +131,7 @@ def a_version_that_is_freed_during_its_first_puts_is_erased(world):
     same(home.names, [], "the objects are")
 
 
-@test
-def an_import_skips_what_a_rejoin_has_undone(world):
+def test_an_import_skips_what_a_rejoin_has_undone(world):
     """The new primary has given one of these names to other files."""
     liar = world.liar()
     site, other = world.site(settings=QUICK), world.site(settings=QUICK)
@@ -163,8 +155,7 @@ def an_import_skips_what_a_rejoin_has_undone(world):
     same((found["imported"], found["deleted"]), (["m@a", "m@b"], ["m@b", "undone@1"]), "imported and skipped are")
 
 
-@test
-def a_restored_deletion_does_not_undo_a_later_undelete(world):
+def test_a_restored_deletion_does_not_undo_a_later_undelete(world):
     """The backup was made in between."""
     site, home, _ = owner_of(world, "m@1", settings=QUICK)
     saved = site.state
@@ -182,8 +173,7 @@ def a_restored_deletion_does_not_undo_a_later_undelete(world):
     same(fresh(world).json("bucket", "import", home.url, "--key", home.key)["imported"], ["m@1"], "the import has")
 
 
-@test
-def a_restored_deletion_does_not_undo_an_undelete_during_an_outage(world):
+def test_a_restored_deletion_does_not_undo_an_undelete_during_an_outage(world):
     """The record has never shown the deletion."""
     site, home, _ = owner_of(world, "m@1", settings=QUICK)
     first = below(home, "versions/")
@@ -200,8 +190,7 @@ def a_restored_deletion_does_not_undo_an_undelete_during_an_outage(world):
     same(fresh(world).json("bucket", "import", home.url, "--key", home.key)["imported"], ["m@1"], "the import has")
 
 
-@test
-def a_cluster_does_not_leave_a_bucket_that_hides_a_version(world):
+def test_a_cluster_does_not_leave_a_bucket_that_hides_a_version(world):
     """The restored rows know no object of it."""
     liar = world.liar()
     site = fresh(world, QUICK)
@@ -220,8 +209,7 @@ def a_cluster_does_not_leave_a_bucket_that_hides_a_version(world):
     heir.holds(site.state)
 
 
-@test
-def a_backup_does_not_claim_a_deleted_version_that_it_could_not_read(world):
+def test_a_backup_does_not_claim_a_deleted_version_that_it_could_not_read(world):
     """The object comes back afterwards, and somebody undeletes the version."""
     site, home, _ = owner_of(world, "m@1", settings=QUICK)
     site.adopt(world.folder())
@@ -236,8 +224,7 @@ def a_backup_does_not_claim_a_deleted_version_that_it_could_not_read(world):
     same([each["state"] for each in places if each["kind"] == "backup"], ["lacking"], "the backup is")
 
 
-@test
-def a_backup_whose_manifest_is_unreadable_still_counts(world):
+def test_a_backup_whose_manifest_is_unreadable_still_counts(world):
     """The sweep and the purge ask the same question."""
     site, _, _ = owner_of(world, "m@1", settings=EXTENSIBLE)
     root = pathlib.Path(names_only(site).url.removeprefix("file://"))

@@ -3,12 +3,14 @@
 import json
 import os
 
-from doubles import attached, names_only, new_repository, owner_of, restored
-from homes import QUICK, cached, drop_cache
-from orphans import fail_over, parted
-from sites import follow
-from weights import await_standby
-from world import eventually, expect, files_in, same, test
+from harness.checks import expect, same
+from harness.folders import files_in
+from harness.homes import QUICK, cached, drop_cache
+from harness.pairs import await_standby, follow
+from harness.waits import eventually
+
+from .doubles import attached, names_only, new_repository, owner_of, restored
+from .orphans import fail_over, parted
 
 
 def push(site, name, *options, files=("w.bin",)):
@@ -36,8 +38,7 @@ def keeps_the_newest(site, newest):
     same([each for each in site.versions() if each != "base@1"], newest[-3:], "in the end, the versions are")
 
 
-@test
-def keep_spares_the_newest_after_an_import(world):
+def test_keep_spares_the_newest_after_an_import(world):
     """Only their times show that the imported versions are old."""
     site, home, _ = owner_of(world, "m@1", settings=QUICK)
     place, state = names_only(site), site.state
@@ -51,8 +52,7 @@ def keep_spares_the_newest_after_an_import(world):
     keeps_the_newest(new, newest)
 
 
-@test
-def keep_spares_the_newest_after_a_replay(world):
+def test_keep_spares_the_newest_after_a_replay(world):
     """Only their numbers show that the replayed versions are old."""
     old, new, _ = parted(world)
     for number in (8, 9, 10, 11):
@@ -63,8 +63,7 @@ def keep_spares_the_newest_after_a_replay(world):
     keeps_the_newest(new, newest)
 
 
-@test
-def a_replay_keeps_every_file(world):
+def test_a_replay_keeps_every_file(world):
     """A push leaves some names out, unless it is told otherwise."""
     old, new, _ = parted(world)
     version = push(old, "m", "--include", "*", "--include", ".dvc", files=("w.bin", "data/.dvc/config"))
@@ -75,8 +74,7 @@ def a_replay_keeps_every_file(world):
     same(new.pull(version), before, "the files are")
 
 
-@test
-def a_replay_deletes_no_version_whose_copy_it_has_skipped(world):
+def test_a_replay_deletes_no_version_whose_copy_it_has_skipped(world):
     """A copy and a deletion are a renaming."""
     old, new, _ = parted(world)
     old("model", "copy", "base@1", "release@v1")
@@ -87,8 +85,7 @@ def a_replay_deletes_no_version_whose_copy_it_has_skipped(world):
     same(rescued(old), [new.pull("base@1")], "the saved files are")
 
 
-@test
-def an_orphaned_undelete_keeps_its_chunks_until_it_is_dropped(world):
+def test_an_orphaned_undelete_keeps_its_chunks_until_it_is_dropped(world):
     """The new primary frees the version."""
     old, new = world.site(settings={"sweepMilliseconds": 500}), world.site()
     follow(new, old)
@@ -108,8 +105,7 @@ def an_orphaned_undelete_keeps_its_chunks_until_it_is_dropped(world):
     eventually("the chunks were gone", lambda: cached(old.nodes[0]) == 0)
 
 
-@test
-def a_snapshot_tells_of_an_orphan_that_it_lacks(world):
+def test_a_snapshot_tells_of_an_orphan_that_it_lacks(world):
     """The operator is about to erase this site."""
     old, new, home = parted(world)
     objects = home.store(old, "o@1")
@@ -121,8 +117,7 @@ def a_snapshot_tells_of_an_orphan_that_it_lacks(world):
     old("snapshot", "restore", file, "--data", old.path("restored"), "--listen", "127.0.0.1:1", says="an orphan")
 
 
-@test
-def a_backup_and_its_restore_tell_of_an_orphan_that_they_lack(world):
+def test_a_backup_and_its_restore_tell_of_an_orphan_that_they_lack(world):
     """The site with the orphan is the primary again."""
     old, new, home = parted(world)
     objects = home.store(old, "o@1")

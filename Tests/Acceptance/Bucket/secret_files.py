@@ -4,17 +4,18 @@ import json
 import re
 import threading
 
-from conditions import condition, no_condition
-from doubles import apart, fresh, new_repository, owner_of, reads_all_from_the_bucket, restored, wake
-from homes import QUICK, Home, status
-from world import eventually, expect, same, test
+from harness.checks import expect, same
+from harness.conditions import condition, no_condition
+from harness.homes import QUICK, Home, status
+from harness.waits import eventually
+
+from .doubles import apart, fresh, new_repository, owner_of, reads_all_from_the_bucket, restored, wake
 
 
 def keys(file): return {each["url"]: each["key"] for each in json.loads(file.read_text()).values()}
 
 
-@test
-def a_running_node_repairs_its_file_of_keys(world):
+def test_a_running_node_repairs_its_file_of_keys(world):
     """It is removed, emptied, and gets a wrong letter. After a restart, the node still has the keys."""
     site, _, _ = owner_of(world, "m@1", settings=QUICK)
     new_repository(site, "main")
@@ -28,8 +29,7 @@ def a_running_node_repairs_its_file_of_keys(world):
     site.back_up()
 
 
-@test
-def a_node_repairs_a_file_of_keys_that_is_lost_just_after_its_start(world):
+def test_a_node_repairs_a_file_of_keys_that_is_lost_just_after_its_start(world):
     """It has no repository, so only the bucket needs the file."""
     site, _, _ = owner_of(world, "m@1", settings=QUICK)
     reads_all_from_the_bucket(site)
@@ -38,8 +38,7 @@ def a_node_repairs_a_file_of_keys_that_is_lost_just_after_its_start(world):
     eventually("the file was repaired", file.exists)
 
 
-@test
-def a_damaged_key_never_replaces_a_sound_one(world):
+def test_a_damaged_key_never_replaces_a_sound_one(world):
     """The node starts with a wrong letter in the file, and the operator puts a saved file back."""
     site, home, _ = owner_of(world, "m@1", settings=QUICK)
     new_repository(site, "main")
@@ -55,8 +54,7 @@ def a_damaged_key_never_replaces_a_sound_one(world):
     same(keys(file)[home.url], key, "the key is")
 
 
-@test
-def a_failed_first_set_prints_the_key_of_its_claim(world):
+def test_a_failed_first_set_prints_the_key_of_its_claim(world):
     """The listing after the claim fails."""
     liar, site = world.liar(), fresh(world)
     liar.hook = lambda each: "denied" if each.prefix == "home/owners/" and any(
@@ -67,8 +65,7 @@ def a_failed_first_set_prints_the_key_of_its_claim(world):
     site("bucket", "set", liar.url("home"), "--key", world.key_file(key[0]))
 
 
-@test
-def a_repeated_set_up_says_where_the_key_is(world):
+def test_a_repeated_set_up_says_where_the_key_is(world):
     """The first run may have lost its output."""
     site, home = owner_of(world, settings=QUICK)
     site("bucket", "set", home.url, says="backup-secrets")
@@ -79,8 +76,7 @@ def a_repeated_set_up_says_where_the_key_is(world):
          "the file has")
 
 
-@test
-def two_clusters_do_not_take_one_prefix_under_two_keys(world):
+def test_two_clusters_do_not_take_one_prefix_under_two_keys(world):
     """Both have found it empty. A refused one leaves nothing there."""
     liar, claiming, both = world.liar(), set(), threading.Event()
     sites = [fresh(world), fresh(world)]
@@ -99,8 +95,7 @@ def two_clusters_do_not_take_one_prefix_under_two_keys(world):
     same(len({name.split(".")[1] for name in list(liar.objects) if "/owners/" in name}), 2 - len(refused), "owners")
 
 
-@test
-def a_purge_deletes_nothing_beside_a_claim_under_another_key(world):
+def test_a_purge_deletes_nothing_beside_a_claim_under_another_key(world):
     """Release 0.2.0 could leave two clusters in one prefix. The other one has no hold and no records."""
     site, home = owner_of(world, settings=QUICK)
     other = fresh(world, QUICK)
@@ -112,8 +107,7 @@ def a_purge_deletes_nothing_beside_a_claim_under_another_key(world):
     same(len(home.names), len(elsewhere.names), "the number of objects is")
 
 
-@test
-def the_bucket_does_not_move_into_a_prefix_with_another_key(world):
+def test_the_bucket_does_not_move_into_a_prefix_with_another_key(world):
     """The operator has copied it to the prefix of the other site."""
     site, home, _ = owner_of(world, "m@1", settings=QUICK)
     theirs = Home(fresh(world, QUICK), home.liar, "other")
@@ -123,8 +117,7 @@ def the_bucket_does_not_move_into_a_prefix_with_another_key(world):
     same(status(site)["url"], home.url, "the bucket is")
 
 
-@test
-def a_member_with_the_wrong_key_of_a_repository_fetches_the_right_one(world):
+def test_a_member_with_the_wrong_key_of_a_repository_fetches_the_right_one(world):
     """Somebody has mended its file by hand, with the key of the bucket."""
     site = world.site(3, environment=apart(world, QUICK))
     home, place, node = Home(site), new_repository(site, "main"), site.nodes[2]
@@ -138,8 +131,7 @@ def a_member_with_the_wrong_key_of_a_repository_fetches_the_right_one(world):
     same(keys(file), sound, "the keys are")
 
 
-@test
-def no_schedule_resumes_without_its_key(world):
+def test_no_schedule_resumes_without_its_key(world):
     """The only node has lost the file while it was down."""
     site = fresh(world, QUICK)
     new_repository(site, "main")
@@ -149,8 +141,7 @@ def no_schedule_resumes_without_its_key(world):
     expect("lacks the key" in site.condition("backup-stopped"), "the status does not name the key")
 
 
-@test
-def a_wrong_address_in_the_file_of_keys_does_no_harm(world):
+def test_a_wrong_address_in_the_file_of_keys_does_no_harm(world):
     """The log has the right ones."""
     site, _, _ = owner_of(world, "m@1", settings=QUICK)
     new_repository(site, "main")
@@ -162,8 +153,7 @@ def a_wrong_address_in_the_file_of_keys_does_no_harm(world):
     site.back_up()
 
 
-@test
-def a_node_erases_no_key_while_it_lacks_that_of_a_repository(world):
+def test_a_node_erases_no_key_while_it_lacks_that_of_a_repository(world):
     """The ID of that entry has a wrong digit. So it looks unused, but it is the only copy."""
     site = fresh(world, QUICK | {"logLevel": "debug"})
     place, file = new_repository(site, "main"), site.nodes[0].directory / "backup-secrets"
@@ -174,8 +164,7 @@ def a_node_erases_no_key_while_it_lacks_that_of_a_repository(world):
     expect(place.key.read_text().strip() in file.read_text(), "the key is gone")
 
 
-@test
-def a_restored_cluster_erases_a_key_that_it_no_longer_needs(world):
+def test_a_restored_cluster_erases_a_key_that_it_no_longer_needs(world):
     """It never gets the key of the repository that its settings name. That must not keep it from pruning."""
     site = fresh(world, QUICK)
     place = new_repository(site, "main")

@@ -3,14 +3,16 @@
 import shutil
 import threading
 
-from conditions import condition, seldom
-from doubles import apart, copied, holding, new_repository, owner_of, reads_all_from_the_bucket, recovered, source, wake
-from histories import UNNEEDED
-from homes import EXTENSIBLE, QUICK, Home, drop_cache, status
-from node import Node
-from ports import free_ports
-from verdicts import is_named
-from world import eventually, test
+from harness.conditions import condition
+from harness.copies import UNNEEDED
+from harness.homes import EXTENSIBLE, QUICK, Home, drop_cache, status
+from harness.node import Node
+from harness.ports import free_ports
+from harness.waits import eventually, seldom
+
+from .doubles import (apart, copied, holding, new_repository, owner_of, reads_all_from_the_bucket, recovered, source,
+                      wake)
+from .verdicts import is_named
 
 
 def outlasts_a_set_back(site, home, place):
@@ -34,15 +36,13 @@ def outlasts_a_set_back(site, home, place):
     home.has_not_deleted(names)
 
 
-@test
-def a_backup_from_before_a_disk_was_set_back_extends_the_grace_period(world):
+def test_a_backup_from_before_a_disk_was_set_back_extends_the_grace_period(world):
     """The cluster writes the backups of that repository."""
     site, home = owner_of(world, settings=EXTENSIBLE)
     outlasts_a_set_back(site, home, new_repository(site, "main"))
 
 
-@test
-def a_backup_from_before_a_set_back_counts_at_a_cluster_that_writes_none(world):
+def test_a_backup_from_before_a_set_back_counts_at_a_cluster_that_writes_none(world):
     """The image is that of a recovered cluster, which was allowed to write backups only afterwards."""
     site, home = owner_of(world, settings=EXTENSIBLE)
     place = new_repository(site, "main")
@@ -52,8 +52,7 @@ def a_backup_from_before_a_set_back_counts_at_a_cluster_that_writes_none(world):
     outlasts_a_set_back(site, home, place)
 
 
-@test
-def a_server_that_was_set_back_is_listed(world):
+def test_a_server_that_was_set_back_is_listed(world):
     """It shows a claim and a hold of this cluster, but lacks the newest version."""
     site, home, _ = owner_of(world, "old@1", settings=QUICK)
     holding(site, home)("bucket", "check")
@@ -91,16 +90,14 @@ def erases_nothing(site, copy):
     reads_all_from_the_bucket(wake(site))
 
 
-@test
-def a_copy_with_new_credentials_leaves_the_hold_of_its_stopped_original(world):
+def test_a_copy_with_new_credentials_leaves_the_hold_of_its_stopped_original(world):
     """The take-over brings them, and makes the directory an original."""
     site, _, copy = cut_off_copy(world)
     copy("bucket", "take-over", AWS_SESSION_TOKEN="new")
     erases_nothing(site, copy)
 
 
-@test
-def a_copy_with_a_new_member_leaves_the_hold_of_its_stopped_original(world):
+def test_a_copy_with_a_new_member_leaves_the_hold_of_its_stopped_original(world):
     """The member joins before the copy has reached the bucket, and its directory is no copy."""
     site, home, copy = cut_off_copy(world)
     add_member(copy)
@@ -109,8 +106,7 @@ def a_copy_with_a_new_member_leaves_the_hold_of_its_stopped_original(world):
     erases_nothing(site, copy)
 
 
-@test
-def a_copy_of_three_voters_beside_a_silent_bucket_leaves_the_hold_of_its_original(world):
+def test_a_copy_of_three_voters_beside_a_silent_bucket_leaves_the_hold_of_its_original(world):
     """The bucket gives no answer until a node has joined the copy. The original is stopped meanwhile."""
     site, is_back = world.site(3, environment=apart(world, QUICK)), threading.Event()
     eventually("the feature version rose", lambda: site.status()["featureVersion"] >= 5)

@@ -4,16 +4,16 @@ import contextlib
 import shutil
 import signal
 
-from conditions import seldom
-from doubles import copied, new_repository, wake
-from histories import UNNEEDED
-from homes import QUICK, Home, drop_cache, stored
-from node import Node
-from ports import free_ports
-from sites import follow
-from weights import await_standby
-from whereabouts import places, shows
-from world import eventually, expect, same, test
+from harness.checks import expect, same
+from harness.copies import UNNEEDED
+from harness.homes import QUICK, Home, drop_cache, stored
+from harness.node import Node
+from harness.pairs import await_standby, follow
+from harness.ports import free_ports
+from harness.waits import eventually, seldom
+
+from .doubles import copied, new_repository, wake
+from .whereabouts import places, shows
 
 
 @contextlib.contextmanager
@@ -46,8 +46,7 @@ def start_while_stalled(site, witness, *nodes):
         site("key", "put", "later", "x", "--timeout", 1, status=None, HOLDFAST_ENDPOINT=nodes[-1].endpoint)
 
 
-@test
-def a_node_on_an_old_disk_waits_for_a_slow_member_before_it_votes(world):
+def test_a_node_on_an_old_disk_waits_for_a_slow_member_before_it_votes(world):
     """Only that member has the write."""
     site = world.site(3)
     leader, old, away, image = write_on_two(site)
@@ -57,8 +56,7 @@ def a_node_on_an_old_disk_waits_for_a_slow_member_before_it_votes(world):
     site("key", "get", "acknowledged", HOLDFAST_ENDPOINT=away.endpoint)
 
 
-@test
-def a_node_on_an_old_disk_waits_for_a_slow_spare_too(world):
+def test_a_node_on_an_old_disk_waits_for_a_slow_spare_too(world):
     """Only the spare remembers the write, so nobody can be elected before the leader is back."""
     site, spare = world.site(3), Node(4, *free_ports(), world.path("spare"))
     token = site("access", "token", "create", "--join").output.decode().strip()
@@ -81,8 +79,7 @@ def a_node_on_an_old_disk_waits_for_a_slow_spare_too(world):
     site("key", "get", "acknowledged", HOLDFAST_ENDPOINT=away.endpoint)
 
 
-@test
-def a_node_on_an_old_disk_follows_no_deposed_leader(world):
+def test_a_node_on_an_old_disk_follows_no_deposed_leader(world):
     """The leader was paused, and the only member that knows its successor is slow."""
     site = world.site(3, settings={"electionMilliseconds": 2000})
     site.write("k", "first")
@@ -106,8 +103,7 @@ def a_node_on_an_old_disk_follows_no_deposed_leader(world):
     same(site("key", "get", "k", "--timeout", 60).text, "acknowledged", "the value is")
 
 
-@test
-def a_stalled_standby_hides_no_loss(world):
+def test_a_stalled_standby_hides_no_loss(world):
     """The link has not noticed the stall yet."""
     primary, standby = world.site(), world.site(settings=QUICK)
     home = Home(standby)
@@ -123,8 +119,7 @@ def a_stalled_standby_hides_no_loss(world):
         expect("Everything works" not in primary("status", status=None).text, "the status hides the loss")
 
 
-@test
-def a_copy_of_the_primary_does_not_count_the_standby_of_its_original(world):
+def test_a_copy_of_the_primary_does_not_count_the_standby_of_its_original(world):
     """The standby is ahead of the copy, in another history."""
     primary, standby = world.site(), world.site()
     follow(standby, primary)
@@ -142,8 +137,7 @@ def a_copy_of_the_primary_does_not_count_the_standby_of_its_original(world):
     expect("Everything works" not in copy("status", status=None).text, "the status counts the standby")
 
 
-@test
-def a_paused_standby_does_not_count_what_the_primary_has_deleted(world):
+def test_a_paused_standby_does_not_count_what_the_primary_has_deleted(world):
     """It still lists the version."""
     primary, standby = world.site(), world.site()
     follow(standby, primary)
@@ -159,8 +153,7 @@ def a_paused_standby_does_not_count_what_the_primary_has_deleted(world):
     same(at_primary(), "unknown", "the other site is")
 
 
-@test
-def the_primary_does_not_count_an_undeleted_version_that_the_standby_has_lost(world):
+def test_the_primary_does_not_count_an_undeleted_version_that_the_standby_has_lost(world):
     """The standby still has it as deleted."""
     primary, standby = world.site(), world.site()
     follow(standby, primary)
@@ -173,8 +166,7 @@ def the_primary_does_not_count_an_undeleted_version_that_the_standby_has_lost(wo
     seldom("the primary knew of the loss", lambda: places(primary, "m@1")["site"][0] == "lacking")
 
 
-@test
-def a_copy_of_the_standby_does_not_take_over_in_a_switchover(world):
+def test_a_copy_of_the_standby_does_not_take_over_in_a_switchover(world):
     """The copy polls the primary too, and sees the same grant."""
     primary, standby = world.site(), world.site()
     follow(standby, primary)
@@ -192,8 +184,7 @@ def a_copy_of_the_standby_does_not_take_over_in_a_switchover(world):
         taker.write(f"after{turn}")
 
 
-@test
-def a_copy_of_an_idle_primary_does_not_count_the_standby(world):
+def test_a_copy_of_an_idle_primary_does_not_count_the_standby(world):
     """The standby answers the copy, but never polls it."""
     primary, standby = world.site(), world.site()
     follow(standby, primary)
@@ -203,8 +194,7 @@ def a_copy_of_an_idle_primary_does_not_count_the_standby(world):
     eventually("the copy had found out", lambda: "may be a copy" in (copy.condition("link-broken") or ""))
 
 
-@test
-def a_former_primary_does_not_count_its_old_backups(world):
+def test_a_former_primary_does_not_count_its_old_backups(world):
     """The new primary may forget them."""
     old, new = world.site(), world.site()
     follow(new, old)
@@ -221,8 +211,7 @@ def a_former_primary_does_not_count_its_old_backups(world):
     eventually("the backup did not count", lambda: in_backup() == "unknown")
 
 
-@test
-def a_standby_that_meets_another_history_has_no_recovery_point(world):
+def test_a_standby_that_meets_another_history_has_no_recovery_point(world):
     """It is pointed at a copy of its primary, whose write is older than the original's last answer."""
     primary, standby = world.site(), world.site()
     follow(standby, primary)

@@ -2,15 +2,15 @@
 
 import threading
 
-from homes import MEGABYTE, QUICK, status, stored, within
-from seaweed import Seaweed
-from world import eventually, expect, same, test
+from harness.checks import expect, same
+from harness.homes import MEGABYTE, QUICK, status, stored, within
+from harness.seaweed import Seaweed
+from harness.waits import eventually
 
 CACHE, VERSIONS = 12 * MEGABYTE, 8
 
 
-@test
-def three_nodes_store_ten_times_their_cache(world):
+def test_three_nodes_store_ten_times_their_cache(world):
     """Nodes and the bucket are killed in the middle of pushes. Every version is then pulled and compared."""
     with Seaweed() as seaweed:
         world.environment |= seaweed.environment

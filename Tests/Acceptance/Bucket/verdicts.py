@@ -3,13 +3,14 @@
 import threading
 import time
 
-from conditions import condition, no_condition, seldom
-from doubles import attached, fresh, holding, names_only, owner_of, restored, wake
-from homes import QUICK, Home, cached, drop_cache, status, stored
-from last_copies import flip, flipped, uneven, with_cold_standby, with_version
-from sites import follow
-from weights import await_standby
-from world import eventually, expect, same, test
+from harness.checks import expect, same
+from harness.conditions import condition, no_condition
+from harness.homes import QUICK, Home, cached, drop_cache, status, stored
+from harness.pairs import await_standby, follow
+from harness.waits import eventually, seldom
+
+from .doubles import attached, fresh, holding, names_only, owner_of, restored, wake
+from .last_copies import flip, flipped, uneven, with_cold_standby, with_version
 
 
 def is_named(site, version): return version in site("status", status=None).text
@@ -22,8 +23,7 @@ def damage_file(site, large):
     file.write_bytes(flipped(file.read_bytes()))
 
 
-@test
-def a_listing_that_is_under_way_answers_no_later_loss(world):
+def test_a_listing_that_is_under_way_answers_no_later_loss(world):
     """Two versions lose an object behind its back. A pull meets only one of them."""
     site, home, first, second, third = owner_of(world, "a@1", "b@1", "c@1", settings=QUICK)
     drop_cache(site, site.nodes[0])
@@ -49,8 +49,7 @@ def a_listing_that_is_under_way_answers_no_later_loss(world):
     seldom("the status named the third version", lambda: is_named(site, "c@1"))
 
 
-@test
-def a_cluster_that_can_write_its_hold_again_lists_the_bucket(world):
+def test_a_cluster_that_can_write_its_hold_again_lists_the_bucket(world):
     """An owner could delete objects until then."""
     site, home = with_version(world, uneven())
     holding_is_denied = threading.Event()
@@ -70,8 +69,7 @@ def a_cluster_that_can_write_its_hold_again_lists_the_bucket(world):
     seldom("the status named the version", lambda: is_named(site, "m@1"))
 
 
-@test
-def a_woken_cluster_trusts_no_listing_before_it_has_found_its_hold(world):
+def test_a_woken_cluster_trusts_no_listing_before_it_has_found_its_hold(world):
     """Its hold has expired, and an object is gone. The list of holds is slow."""
     site, home = with_version(world, uneven())
     site.nodes[0].kill()
@@ -85,8 +83,7 @@ def a_woken_cluster_trusts_no_listing_before_it_has_found_its_hold(world):
     seldom("the status named the version", lambda: is_named(site, "m@1"))
 
 
-@test
-def one_denied_object_counts_as_bad(world):
+def test_one_denied_object_counts_as_bad(world):
     """All others can be read. A restart hides nothing, and a cached chunk is stored again."""
     site, home = with_version(world, uneven())
     denied = set(home.largest(1))
@@ -107,8 +104,7 @@ def one_denied_object_counts_as_bad(world):
     site.holds(site.state)
 
 
-@test
-def a_full_check_reads_the_versions_without_rows(world):
+def test_a_full_check_reads_the_versions_without_rows(world):
     """An import needs those of a former owner."""
     former, home, _ = owner_of(world, "kept@1", settings=QUICK)
     heir = restored(world, names_only(former), former.state, settings=QUICK)
@@ -120,8 +116,7 @@ def a_full_check_reads_the_versions_without_rows(world):
     heir("bucket", "check", "--all", status="failure", says="other@1 is damaged")
 
 
-@test
-def an_extraction_at_a_lone_node_replaces_a_damaged_file(world):
+def test_an_extraction_at_a_lone_node_replaces_a_damaged_file(world):
     """The version has more chunks than one batch."""
     site, place, large = world.site(), world.folder(), world.random.randbytes(12 * 2**20)
     files = site.publish("m@1", content={f"{number}.dat": b"%d" % number for number in range(300)} | {"w.dat": large})
@@ -132,8 +127,7 @@ def an_extraction_at_a_lone_node_replaces_a_damaged_file(world):
     expect(site.pull("m") == files, "the version has other bytes")
 
 
-@test
-def a_lone_node_makes_no_copy_of_a_damaged_file(world):
+def test_a_lone_node_makes_no_copy_of_a_damaged_file(world):
     """Nobody has noticed the wrong bit."""
     site, large = world.site(), world.random.randbytes(12 * 2**20)
     site.publish("m@1", content={"w.dat": large})
@@ -142,8 +136,7 @@ def a_lone_node_makes_no_copy_of_a_damaged_file(world):
     same(list(site.versions()), ["m@1"], "the versions are")
 
 
-@test
-def a_push_to_a_sole_voter_replaces_a_damaged_file(world):
+def test_a_push_to_a_sole_voter_replaces_a_damaged_file(world):
     """The second node has no vote, and is down."""
     site, large = world.site(), world.random.randbytes(12 * 2**20)
     site.join(site.path("learner")).kill()
@@ -153,8 +146,7 @@ def a_push_to_a_sole_voter_replaces_a_damaged_file(world):
     expect(site.pull("n") == {"w.dat": large}, "the version has other bytes")
 
 
-@test
-def leaving_warns_of_backups_without_models(world):
+def test_leaving_warns_of_backups_without_models(world):
     """No place but the disks would have a new model. The advice ends that."""
     site, _, _ = owner_of(world, "m@1", settings=QUICK)
     site.adopt(world.folder(), "--exclude", "*")
@@ -163,8 +155,7 @@ def leaving_warns_of_backups_without_models(world):
     same(site.back_up()["versions"], 1, "the number of saved versions is")
 
 
-@test
-def leaving_at_a_standby_leaves_the_standbys_bucket(world):
+def test_leaving_at_a_standby_leaves_the_standbys_bucket(world):
     """The token works at both sites, and the primary has a bucket too."""
     primary, standby = world.site(settings=QUICK), world.site(settings=QUICK)
     own, other = Home(standby), Home(primary)
@@ -179,8 +170,7 @@ def leaving_at_a_standby_leaves_the_standbys_bucket(world):
     expect(cached(standby.nodes[0]) > 0, "the standby has not fetched its models")
 
 
-@test
-def a_damaged_record_hides_no_other_finding_of_a_check(world):
+def test_a_damaged_record_hides_no_other_finding_of_a_check(world):
     """The record of a freed version cannot be repaired, and so nothing is erased."""
     site, home, lost, freed = owner_of(world, "lost@1", "freed@1", settings=QUICK)
     site.delete("freed@1")
@@ -193,8 +183,7 @@ def a_damaged_record_hides_no_other_finding_of_a_check(world):
     home.has_not_deleted(freed)
 
 
-@test
-def a_check_and_an_import_name_a_lost_version_without_rows(world):
+def test_a_check_and_an_import_name_a_lost_version_without_rows(world):
     """The backup was made while the version was waiting for the bucket."""
     site, home, _ = owner_of(world, "a@1", settings=QUICK)
     home.liar.hook = lambda request: "denied" if request.method == "PUT" and "chunks/" in request.name else None
@@ -208,8 +197,7 @@ def a_check_and_an_import_name_a_lost_version_without_rows(world):
     copy("bucket", "import", home.url, "--key", home.key, status="failure", says="FAILED: m@1")
 
 
-@test
-def an_import_from_a_mirror_does_not_move_the_bucket(world):
+def test_an_import_from_a_mirror_does_not_move_the_bucket(world):
     """New models would go only to the mirror."""
     site, home, _ = owner_of(world, "m@1", settings=QUICK)
     with home.liar.lock:
@@ -219,16 +207,14 @@ def an_import_from_a_mirror_does_not_move_the_bucket(world):
     same(status(site)["url"], home.url, "the address is")
 
 
-@test
-def no_repository_begins_at_the_prefix_of_the_models_under_another_address(world):
+def test_no_repository_begins_at_the_prefix_of_the_models_under_another_address(world):
     """The server has two names."""
     site, home = owner_of(world, settings=QUICK)
     site("backup", "init", home.url.replace("127.0.0.1", "localhost"), status="failure", says="keeps its models")
     site("backup", "init", home.liar.url("home/below").replace("127.0.0.1", "localhost"), says="deletes both")
 
 
-@test
-def a_restore_warns_of_a_bucket_inside_its_repository(world):
+def test_a_restore_warns_of_a_bucket_inside_its_repository(world):
     """An operator who empties the repository would delete the models too."""
     site, liar = fresh(world, QUICK), world.liar()
     key = world.key_file(site.json("backup", "init", liar.url("data"), "--paused", **liar.environment)["key"])
@@ -239,8 +225,7 @@ def a_restore_warns_of_a_bucket_inside_its_repository(world):
     expect("deletes both" not in apart.text, "the restore warns of a prefix beside the repository")
 
 
-@test
-def a_repository_that_contains_the_models_must_not_be_emptied(world):
+def test_a_repository_that_contains_the_models_must_not_be_emptied(world):
     """The server has two names. Then the repository moves."""
     site, liar = fresh(world, QUICK), world.liar()
     key = world.key_file(site.json("backup", "init", liar.url("data").replace("127.0.0.1", "localhost"), "--paused",
@@ -251,8 +236,7 @@ def a_repository_that_contains_the_models_must_not_be_emptied(world):
     site("backup", "init", liar.url("safe"), "--key", key, says="Do NOT empty the old place", **liar.environment)
 
 
-@test
-def a_bad_object_makes_the_leader_repair_the_records(world):
+def test_a_bad_object_makes_the_leader_repair_the_records(world):
     """Nobody runs a check. An import needs them."""
     site, home, _ = owner_of(world, "m@1", settings=QUICK)
     lost = home.store(site, "lost@1")
@@ -267,8 +251,7 @@ def a_bad_object_makes_the_leader_repair_the_records(world):
     expect(heir.pull("m@1") == site.state.models["m@1"], "the version has other bytes")
 
 
-@test
-def a_push_to_a_lone_node_replaces_a_damaged_file(world):
+def test_a_push_to_a_lone_node_replaces_a_damaged_file(world):
     """Nobody has noticed the wrong bit, and there is no bucket."""
     site, files = world.site(), {"w.dat": world.random.randbytes(8 * 2**20 + 300_000)}
     site.publish("m@1", content=files)
@@ -280,8 +263,7 @@ def a_push_to_a_lone_node_replaces_a_damaged_file(world):
     site.holds(site.state)
 
 
-@test
-def a_slow_bucket_makes_a_switchover_slower(world):
+def test_a_slow_bucket_makes_a_switchover_slower(world):
     """Each request takes longer than a client waits for one attempt, and one command is enough."""
     primary, standby, home = with_cold_standby(world)
     seldom("the status was good", lambda: "Everything works" in primary("status", status=None).text)
@@ -292,8 +274,7 @@ def a_slow_bucket_makes_a_switchover_slower(world):
     standby.holds(primary.state)
 
 
-@test
-def an_undelete_warns_of_a_version_that_is_lost(world):
+def test_an_undelete_warns_of_a_version_that_is_lost(world):
     """It must still work, so that a push can repair the version."""
     site, home = with_version(world, uneven())
     site("model", "delete", "m@1")

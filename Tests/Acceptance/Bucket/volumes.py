@@ -1,13 +1,13 @@
 """A real SeaweedFS loses its volume files. It still lists every object, and fails each read."""
 
-from doubles import fresh
-from homes import QUICK, drop_cache, stored
-from seaweed import Seaweed
-from world import expect, same, test
+from harness.checks import expect, same
+from harness.homes import QUICK, drop_cache, stored
+from harness.seaweed import Seaweed
+
+from .doubles import fresh
 
 
-@test
-def a_check_names_what_a_server_has_lost_with_its_volumes(world):
+def test_a_check_names_what_a_server_has_lost_with_its_volumes(world):
     """The leader stores the cached version again with its record, so an import brings that one back."""
     with Seaweed() as seaweed:
         world.environment |= seaweed.environment

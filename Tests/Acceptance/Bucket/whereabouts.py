@@ -1,10 +1,11 @@
 """Where a model is: what the status, `model show`, a wait and the guards say."""
 
-from doors import new_token
-from homes import QUICK, Home, drop_cache, runs_out, stored
-from sites import follow
-from weights import await_standby
-from world import Site, eventually, expect, same, test
+from harness.checks import expect, same
+from harness.commands import new_token
+from harness.homes import QUICK, Home, drop_cache, runs_out, stored
+from harness.pairs import await_standby, follow
+from harness.sites import Site
+from harness.waits import eventually
 
 
 def overview(site, **environment):
@@ -26,8 +27,7 @@ def places(site, version, **options):
             for each in site.json("model", "show", version, **options)["copies"]["places"]}
 
 
-@test
-def the_status_says_where_the_versions_are_and_names_all_that_cannot_be_pulled(world):
+def test_the_status_says_where_the_versions_are_and_names_all_that_cannot_be_pulled(world):
     """An evicted version is not whole on a node. A restored cluster first lacks the key, and then one version."""
     site, place = world.site(settings=QUICK), world.folder()
     home = Home(site)
@@ -78,8 +78,7 @@ def the_status_says_where_the_versions_are_and_names_all_that_cannot_be_pulled(w
     shows(copy, "unavailable", ["m@1"])
 
 
-@test
-def a_standby_that_cannot_read_its_bucket_does_not_take_over(world):
+def test_a_standby_that_cannot_read_its_bucket_does_not_take_over(world):
     """The primary tells of it. A paused link is a fault too, and a restored primary misses its standby."""
     primary, standby = world.site(), world.site(settings=QUICK)
     home = Home(standby)
@@ -112,8 +111,7 @@ def a_standby_that_cannot_read_its_bucket_does_not_take_over(world):
     eventually("the warning had ended", lambda: not copy.condition("no-standby"))
 
 
-@test
-def no_node_leaves_while_the_others_need_a_bucket_that_they_cannot_read(world):
+def test_no_node_leaves_while_the_others_need_a_bucket_that_they_cannot_read(world):
     """It has the only copy within reach."""
     site = world.site(3, settings=QUICK)
     home = Home(site)
@@ -132,8 +130,7 @@ def no_node_leaves_while_the_others_need_a_bucket_that_they_cannot_read(world):
     site.nodes.pop().kill()
 
 
-@test
-def the_plan_shows_the_traffic_of_the_scrub(world):
+def test_the_plan_shows_the_traffic_of_the_scrub(world):
     """At 4 MiB/s with a pause of a week, 10 TB cost almost 9 TB a month. A cluster's own setting counts."""
     def traffic(caller, *options): return caller.json("plan", *options)["setup"]["bucket"]["scrubBytesPerMonth"]
 
@@ -144,8 +141,7 @@ def the_plan_shows_the_traffic_of_the_scrub(world):
     site("plan", says="scrub downloads 0 B a month")
 
 
-@test
-def the_status_knows_its_own_site_while_the_other_is_down(world):
+def test_the_status_knows_its_own_site_while_the_other_is_down(world):
     """The node waits for the other site, and the command must wait longer than that."""
     site, standby = world.site(settings=QUICK), world.site()
     follow(standby, site)

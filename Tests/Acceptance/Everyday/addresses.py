@@ -7,11 +7,12 @@ import signal
 import socket
 import subprocess
 
-from node import Node, processes, until
-from ports import free_ports
-from sites import follow
-from wire import address
-from world import eventually, expect, same, test
+from harness.checks import expect, same
+from harness.node import Node
+from harness.pairs import follow
+from harness.ports import free_ports
+from harness.waits import eventually, until
+from harness.wire import address
 
 
 def on(host): return f"{host}:{free_ports()[0]}"
@@ -86,8 +87,7 @@ def silence(endpoint):
     return socket.create_server(address(endpoint), backlog=1000)
 
 
-@test
-def members_move_alone_and_all_at_once(world):
+def test_members_move_alone_and_all_at_once(world):
     """They keep their IDs, their cluster and their data, and a restart without options keeps the addresses."""
     site = world.site(3)
     site.publish("model@1")
@@ -110,8 +110,7 @@ def members_move_alone_and_all_at_once(world):
     site("cluster", "status", "--wait", "complete")
 
 
-@test
-def a_member_that_was_away_finds_those_that_moved(world):
+def test_a_member_that_was_away_finds_those_that_moved(world):
     """Two of three move while the third is down. It needs no option when it comes back."""
     site = world.site(3)
     site.write("before")
@@ -126,8 +125,7 @@ def a_member_that_was_away_finds_those_that_moved(world):
                lambda: site.keys("--endpoint", away.endpoint, "--stale") == site.state.keys)
 
 
-@test
-def a_node_leaves_a_silent_address_only_if_no_quorum_can_be_there(world):
+def test_a_node_leaves_a_silent_address_only_if_no_quorum_can_be_there(world):
     """Behind the old address, the original might still form a quorum with the third node."""
     site = world.site(3)
     site.write("before")
@@ -144,8 +142,7 @@ def a_node_leaves_a_silent_address_only_if_no_quorum_can_be_there(world):
     site.holds(site.state)
 
 
-@test
-def a_copy_takes_no_place_while_the_original_runs(world):
+def test_a_copy_takes_no_place_while_the_original_runs(world):
     """It ends and says why, and waits if the original hangs. Once the copy has the place, the original ends."""
     site = world.site(3)
     original = site.nodes[2]
@@ -171,8 +168,7 @@ def a_copy_takes_no_place_while_the_original_runs(world):
     site.holds(site.state)
 
 
-@test
-def copies_that_name_each_other_take_no_place(world):
+def test_copies_that_name_each_other_take_no_place(world):
     """A copy ends although its original is down. Copies that have met do not win over an original that returns."""
     site = world.site(3)
     for node in site.nodes:
@@ -197,8 +193,7 @@ def copies_that_name_each_other_take_no_place(world):
     site.holds(site.state)
 
 
-@test
-def the_original_takes_its_place_back(world):
+def test_the_original_takes_its_place_back(world):
     """It does not help a node that has missed a write to lead, although only the copy had acknowledged that write."""
     site = world.site(3)
     one, two, original = site.nodes
@@ -226,8 +221,7 @@ def the_original_takes_its_place_back(world):
     site.holds(site.state)
 
 
-@test
-def the_original_does_not_vote_while_a_member_is_connected_to_its_copy(world):
+def test_the_original_does_not_vote_while_a_member_is_connected_to_its_copy(world):
     """The copy is frozen. The third node has missed the copy's write."""
     site = world.site(3)
     witness, other, original = site.nodes
@@ -249,8 +243,7 @@ def the_original_does_not_vote_while_a_member_is_connected_to_its_copy(world):
     site.holds(site.state)
 
 
-@test
-def an_original_that_listens_under_another_name_asks_for_its_place(world):
+def test_an_original_that_listens_under_another_name_asks_for_its_place(world):
     """So does one behind a proxy. The member that knows of the copy campaigns late."""
     site = world.site(3)
     witness, other, original = site.nodes
@@ -289,8 +282,7 @@ def with_a_write_of_a_copy(site, witnesses, absent):
     return site, witnesses, absent
 
 
-@test
-def the_writes_of_a_copy_that_a_quorum_has_missed_can_be_exported(world):
+def test_the_writes_of_a_copy_that_a_quorum_has_missed_can_be_exported(world):
     """No node that has them ran during the election. These nodes know only the copy's address."""
     site, witnesses, absent = with_a_missed_copy(world)
     for node in absent:
@@ -308,8 +300,7 @@ def the_writes_of_a_copy_that_a_quorum_has_missed_can_be_exported(world):
     expect("with the copy" in file.read_text(), file.read_text())
 
 
-@test
-def the_original_forms_no_quorum_with_members_that_missed_its_copy(world):
+def test_the_original_forms_no_quorum_with_members_that_missed_its_copy(world):
     """The two other voters have the write. They dial only the copy, and campaign late."""
     site, witnesses, absent = with_a_missed_copy(world)
     for node in witnesses:
@@ -324,8 +315,7 @@ def the_original_forms_no_quorum_with_members_that_missed_its_copy(world):
     site.holds(site.state)
 
 
-@test
-def a_cluster_that_serve_made_moves_and_logins_follow(world):
+def test_a_cluster_that_serve_made_moves_and_logins_follow(world):
     """A lone node moves, then a learner, which still gets its vote, then all. Without --join, a node says so."""
     site = world.site(1)
     site.nodes[0].kill()
@@ -361,8 +351,7 @@ def a_cluster_that_serve_made_moves_and_logins_follow(world):
     same(world.keys("--login", "prod"), site.state.keys, "the login finds")
 
 
-@test
-def either_site_moves_and_the_link_goes_on(world):
+def test_either_site_moves_and_the_link_goes_on(world):
     """After all nodes of a site have moved, the two commands that pair sites bring the link back."""
     primary, standby = world.site(3), world.site(1)
     follow(standby, primary)
@@ -377,8 +366,7 @@ def either_site_moves_and_the_link_goes_on(world):
     standby.holds(primary.state)
 
 
-@test
-def serve_shows_join_tokens_only_on_a_terminal(world):
+def test_serve_shows_join_tokens_only_on_a_terminal(world):
     """A log has the commands without tokens, and no token is made for it."""
     node = Node(1, *free_ports(), world.path("node"))
     try:
@@ -391,10 +379,8 @@ def serve_shows_join_tokens_only_on_a_terminal(world):
     finally:
         node.kill()
     screen, terminal = pty.openpty()
-    process = subprocess.Popen([world.program, "serve", "--data", node.directory], stdin=subprocess.DEVNULL,
-                               stdout=terminal, stderr=subprocess.DEVNULL, env=world.environment)
-    processes.append(process)
-    world.commands.append(process)
+    world.spawn([world.program, "serve", "--data", node.directory], stdout=terminal, stderr=subprocess.DEVNULL,
+                env=world.environment)
     os.close(terminal)
     with open(screen, "rb", buffering=0) as output:
         os.set_blocking(screen, False)

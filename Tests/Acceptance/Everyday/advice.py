@@ -2,14 +2,13 @@
 
 import os
 
-from conditions import condition, no_condition
-from kinds import envelope
-from wire import text, u8, u32, v
-from world import eventually, expect, same, test
+from harness.checks import expect, same
+from harness.conditions import condition, no_condition
+from harness.waits import eventually
+from harness.wire import envelope, text, u8, u32, v
 
 
-@test
-def a_version_that_no_node_has_is_named(world):
+def test_a_version_that_no_node_has_is_named(world):
     """A wait for it ends, and both commands that the condition names mend it."""
     site = world.site()
     contents = [site.publish(version) for version in ("pushed@1", "deleted@1")]
@@ -30,8 +29,7 @@ def a_version_that_no_node_has_is_named(world):
     no_condition(site, "version-lost")
 
 
-@test
-def advice_about_nodes_fits_their_state(world):
+def test_advice_about_nodes_fits_their_state(world):
     """A node that may be starting is not to be replaced, a ready cluster misses none, and a last member says so."""
     site = world.site(3)
     follower = next(node for node in site.nodes if node is not site.leader())
@@ -50,8 +48,7 @@ def advice_about_nodes_fits_their_state(world):
     site("cluster", "status", "--wait", "ready", says="is the only member that is left")
 
 
-@test
-def an_administrator_cannot_take_all_uploads(world):
+def test_an_administrator_cannot_take_all_uploads(world):
     """The refusal says what to type, and another token can still push."""
     site = world.site()
     eventually("the cluster had its newest features", lambda: site.status()["featureVersion"] >= 4)

@@ -15,10 +15,13 @@ import socketserver
 import subprocess
 import threading
 
-from documents import DOCS, fenced
-from liar import Liar
-from places import Bucket, Place
-from world import eventually, expect, moment, now, same, test
+from harness.checks import expect, same
+from harness.liar import Liar
+from harness.manual import fenced
+from harness.paths import DOCS
+from harness.places import Bucket, Place
+from harness.times import moment, now
+from harness.waits import eventually
 
 FILE, COMMAND = "HOLDFAST_S3_CREDENTIALS_FILE", "HOLDFAST_S3_CREDENTIALS_COMMAND"
 NO_KEYS = {"AWS_ACCESS_KEY_ID": "", "AWS_SECRET_ACCESS_KEY": ""}
@@ -79,8 +82,7 @@ def proxy_to(liar):
             server.shutdown()
 
 
-@test
-def variables_proxies_and_styles_lead_to_the_bucket(world):
+def test_variables_proxies_and_styles_lead_to_the_bucket(world):
     """HTTPS_PROXY, NO_PROXY, both styles and the AWS variables work. What the URL says comes first."""
     clean(world)
     ca = world.work / "ca.pem"
@@ -140,8 +142,7 @@ def variables_proxies_and_styles_lead_to_the_bucket(world):
         same(added["url"], f"{bare[:-1]}?endpoint={endpoint}&region=south&ca={ca}", "the URL is")
 
 
-@test
-def a_node_renews_its_credentials(world):
+def test_a_node_renews_its_credentials(world):
     """From a file or a command of its own environment: before they expire, and when they are refused."""
     place, path = bucket(world), world.work / "credentials.json"
     liar = place.liar
@@ -194,8 +195,7 @@ def a_node_renews_its_credentials(world):
                lambda: site("backup", "list") and liar.requests[-1].token == "third")
 
 
-@test
-def the_guide_leads_back_after_everything_was_destroyed(world):
+def test_the_guide_leads_back_after_everything_was_destroyed(world):
     """With versions, init and forget promise no free space. As-of shows the bucket as it was, and writes nothing."""
     clean(world)
     liar = world.liar()
@@ -232,8 +232,7 @@ def the_guide_leads_back_after_everything_was_destroyed(world):
     same(len(liar.versions), changes, "the number of versions is")
 
 
-@test
-def a_bucket_lock_is_a_refusal_and_no_failure(world):
+def test_a_bucket_lock_is_a_refusal_and_no_failure(world):
     """A bucket that lets nothing be deleted or overwritten takes backups and the archive."""
     place = bucket(world)
     liar = place.liar
@@ -252,8 +251,7 @@ def a_bucket_lock_is_a_refusal_and_no_failure(world):
     same(site.condition("backup-failed"), None, "the warning is")
 
 
-@test
-def an_archived_object_is_no_proven_backup(world):
+def test_an_archived_object_is_no_proven_backup(world):
     """Every level names the cause. A thaw lets a restore work, and the next backup sends the bytes again."""
     place = bucket(world)
     liar, files = place.liar, push(world, "model@1")
@@ -280,8 +278,7 @@ def an_archived_object_is_no_proven_backup(world):
            "the archived object was used again")
 
 
-@test
-def passing_errors_do_not_end_init(world):
+def test_passing_errors_do_not_end_init(world):
     """500, 503 and 408 are tried again, also for the first object of a repository. Other causes are named."""
     clean(world)
     liar, numbers = world.liar(), itertools.count(1)
@@ -298,8 +295,7 @@ def passing_errors_do_not_end_init(world):
     world("backup", "list", *place.options, "--key", key, status=64, says="post-quantum")
 
 
-@test
-def a_job_waits_for_a_bucket_that_says_slow_down(world):
+def test_a_job_waits_for_a_bucket_that_says_slow_down(world):
     """Once the bucket has served the job, more than the usual seven attempts are made."""
     place, refusals = bucket(world), iter(["slow-down"] * 7)
     place.liar.hook = lambda request: next(refusals, None) if request.method == "LIST" else None
@@ -307,8 +303,7 @@ def a_job_waits_for_a_bucket_that_says_slow_down(world):
     same(list(refusals), [], "the refusals that are left are")
 
 
-@test
-def directories_without_links_locks_or_write_access(world):
+def test_directories_without_links_locks_or_write_access(world):
     """Init and snapshots need no hard links, flags of rename or locks. A read-only disk names the unit's setting."""
     def injected(faults, *arguments, status=0, says=""):
         options = [word for fault in faults for word in ("-e", f"inject={fault}")]

@@ -1,8 +1,8 @@
 """A follower where nobody reads gathers writes of keys for a moment. It loses none of them."""
 
-from kinds import envelope
-from wire import SUCCESS, frame, text, u8, u32, v
-from world import eventually, same, test
+from harness.checks import same
+from harness.waits import eventually
+from harness.wire import SUCCESS, envelope, frame, text, u8, u32, v
 
 COMMAND = 32
 
@@ -18,8 +18,7 @@ def burst(site, value, count=200):
     site.written.keys.update(puts)
 
 
-@test
-def followers_apply_bursts_of_puts(world):
+def test_followers_apply_bursts_of_puts(world):
     """They do so without a reader and without a later write, and also when the leader dies right after the burst."""
     site = world.site(3)
     burst(site, "first")

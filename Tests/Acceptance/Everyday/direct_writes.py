@@ -4,9 +4,11 @@ import os
 import re
 import subprocess
 
-from file_systems import injected
-from weights import Weights
-from world import expect, files_in, same, test
+from harness.checks import expect, same
+from harness.folders import files_in
+from harness.weights import Weights
+
+from .file_systems import injected
 
 
 def traced_pull(site, directory, fault, *options):
@@ -14,8 +16,7 @@ def traced_pull(site, directory, fault, *options):
                     HOLDFAST_ENDPOINT=site.nodes[0].endpoint)
 
 
-@test
-def a_pull_writes_whole_blocks_directly_where_it_can(world):
+def test_a_pull_writes_whole_blocks_directly_where_it_can(world):
     """A refused direct write is repeated through the cache, and any other error ends the pull."""
     site, model = world.site(), world.path("model")
     model.mkdir()
@@ -36,8 +37,7 @@ def a_pull_writes_whole_blocks_directly_where_it_can(world):
     traced_pull(site, world.path("pulled"), "pwrite64:error=ENOSPC:when=1").end("failure", "No space left")
 
 
-@test
-def servers_keep_their_copies_of_a_push_out_of_the_page_cache(world):
+def test_servers_keep_their_copies_of_a_push_out_of_the_page_cache(world):
     """A node that passes a chunk on has it in memory, and the leader inspects both ends of a file."""
     site, weights = world.site(3), Weights(world)
     site("model", "push", "m", weights.save())

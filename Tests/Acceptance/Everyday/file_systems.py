@@ -3,10 +3,11 @@
 import hashlib
 import os
 import signal
-import types
 
-from node import until
-from world import Command, expect, files_in, same, test
+from harness.checks import expect, same
+from harness.commands import Command
+from harness.folders import files_in
+from harness.waits import until
 
 NO_FLAGS, NO_LINKS, NO_LOCKS = "renameat2:error=EINVAL", "link,linkat:error=EPERM", "flock:error=ENOSYS"
 STOP = "signal=STOP"
@@ -16,12 +17,10 @@ def injected(world, faults, *arguments, **environment):
     """Begins a command with these faults. Its `trace` is the path of strace's log."""
     trace = world.path("trace")
     calls = ",".join(fault.split(":")[0] for fault in faults)
-    tracer = types.SimpleNamespace(program="strace", environment=world.environment, work=world.work,
-                                   commands=world.commands)
     # A filter in the kernel is faster, but with it strace delivers no signals.
     fast = [] if any(STOP in fault for fault in faults) else ["--seccomp-bpf"]
     options = ["-Df", *fast, "-o", trace, f"--trace={calls}", *(f"--inject={fault}" for fault in faults)]
-    command = Command(tracer, [*options, world.program, *arguments], environment)
+    command = Command(world, ["strace", *options, world.program, *arguments], world.environment | environment)
     command.trace = trace
     return command
 
@@ -55,8 +54,7 @@ def damage(chunk):
     chunk.write_bytes(b"rot!" + chunk.read_bytes()[4:])
 
 
-@test
-def a_scrub_counts_damage_whatever_becomes_of_the_file(world):
+def test_a_scrub_counts_damage_whatever_becomes_of_the_file(world):
     """Without flags of rename the chunk is put aside, and a push mends it. If it cannot be moved, the scrub fails."""
     local, model, chunk = store_with_model(world)
     damage(chunk)
@@ -71,8 +69,7 @@ def a_scrub_counts_damage_whatever_becomes_of_the_file(world):
         same(world.pull("m", *local), files_in(model), "the files are")
 
 
-@test
-def a_store_needs_locks_but_neither_links_nor_flags(world):
+def test_a_store_needs_locks_but_neither_links_nor_flags(world):
     """Without locks a store refuses at once. Without the others it takes models, gives them, and makes checkpoints."""
     local, model, _ = store_with_model(world)
     for error in ("ENOLCK", "ENOSYS"):
@@ -86,8 +83,7 @@ def a_store_needs_locks_but_neither_links_nor_flags(world):
     same(world.pull("m", "--local", copy), files_in(model), "the restored files are")
 
 
-@test
-def pulls_into_one_directory_never_report_a_mix(world):
+def test_pulls_into_one_directory_never_report_a_mix(world):
     """With locks the second pull waits. Without them, a pull that was disturbed fails, and the next one mends all."""
     site = world.site()
     versions = {number: site.publish(f"m@{number}") for number in (1, 2)}
@@ -116,8 +112,7 @@ def pulls_into_one_directory_never_report_a_mix(world):
     same(files_in(target), versions[2], "without locks the files are")
 
 
-@test
-def a_pull_can_fall_back_to_a_stale_answer(world):
+def test_a_pull_can_fall_back_to_a_stale_answer(world):
     """--or-stale warns only if no fresh answer comes."""
     site = world.site(2)
     files, target = site.publish("m@1"), world.path("pulled")

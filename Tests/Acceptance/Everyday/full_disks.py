@@ -1,53 +1,13 @@
-"""Disks that another program has filled. A preloaded library reports them as full, so nothing must be mounted."""
+"""Disks that another program has filled."""
 
-import subprocess
-
-from conditions import condition, no_condition, seldom
-from sites import follow
-from world import eventually, expect, same, test
-
-LIBRARY = r"""
-#define _GNU_SOURCE
-#include <dlfcn.h>
-#include <stdlib.h>
-#include <sys/statvfs.h>
-#include <unistd.h>
-
-int statvfs(const char *path, struct statvfs *status) {
-    int (*real)(const char *, struct statvfs *) = dlsym(RTLD_NEXT, "statvfs");
-    int result = real(path, status);
-    if (result == 0 && access(getenv("FULL_IF"), F_OK) == 0) status->f_bavail = (32 << 20) / status->f_frsize;
-    return result;
-}
-"""
+from harness.checks import expect, same
+from harness.conditions import condition, no_condition
+from harness.full_disks import ballast, fill, with_fillable_disks
+from harness.pairs import follow
+from harness.waits import eventually, seldom
 
 
-def ballast(node):
-    """The node's disk is full while this file exists."""
-    return node.directory.with_suffix(".full")
-
-
-def with_fillable_disks(site):
-    library = site.path("library")
-    subprocess.run(["gcc", "-shared", "-fPIC", "-x", "c", "-o", library, "-"], input=LIBRARY.encode(), check=True)
-    for node in site.nodes:
-        script = site.path("program")
-        lines = f'#!/bin/sh\nexec env LD_PRELOAD="{library}" FULL_IF="{ballast(node)}" "{site.program}" "$@"\n'
-        # If this process wrote the file, a child of another test could hold it open, and it would not start.
-        subprocess.run(["install", "/dev/stdin", script], input=lines.encode(), check=True)
-        node.kill()
-        node.start(script)
-    site("cluster", "status", "--wait", "complete")
-    return site
-
-
-def fill(site, node):
-    ballast(node).touch()
-    seldom(f"{node} was full", lambda: site.status()["nodes"][node.number - 1]["full"])
-
-
-@test
-def one_full_disk_costs_the_cluster_nothing(world):
+def test_one_full_disk_costs_the_cluster_nothing(world):
     """A full leader hands over, and deleted versions stay. When a quorum is full they go, and aliases still move."""
     site = with_fillable_disks(world.site(3))
     site.publish("kept@1")
@@ -71,8 +31,7 @@ def one_full_disk_costs_the_cluster_nothing(world):
     site("model", "alias", "set", "kept", "prod", "1")
 
 
-@test
-def a_full_standby_is_stuck_at_both_sites(world):
+def test_a_full_standby_is_stuck_at_both_sites(world):
     """Its progress counts only what it has stored, and nobody advises deleting models."""
     primary, standby = world.site(), with_fillable_disks(world.site())
     follow(standby, primary)

@@ -4,46 +4,18 @@ import pathlib
 import shutil
 import tarfile
 
-from node import Node
-from places import Folder
-from ports import free_ports
-from sites import follow
-from world import Site, State, eventually, expect, moment, now, same, test
+from harness.checks import expect, same
+from harness.copies import UNNEEDED, copy_of, move_to_new_disk, start
+from harness.pairs import follow, switch_over
+from harness.places import Folder
+from harness.sites import Site, State
+from harness.times import moment, now
+from harness.waits import eventually
 
 QUICK = ("--archive-every", "1s")
-UNNEEDED = shutil.ignore_patterns("socket", "reserve")
-
-
-def copy_of(site):
-    """Copies the directory of a cluster of one node, which stops for that."""
-    node, copy = site.nodes[0], Node(1, *free_ports(), site.path("copy"))
-    node.kill()
-    shutil.copytree(node.directory, copy.directory, ignore=UNNEEDED)
-    site.start(node)
-    return copy
-
-
-def move_to_new_disk(site, node):
-    node.kill()
-    node.directory = shutil.copytree(node.directory, site.path("disk"), ignore=UNNEEDED)
-    site.start(node)
-
-
-def start(world, node, original):
-    node.start(world.program, arguments=["--listen", node.endpoint])
-    site = Site.__new__(Site)
-    site.__dict__ |= original.__dict__ | {"nodes": [node], "written": original.state, "siblings": []}
-    world.sites.append(site)
-    site("cluster", "status", "--wait", "ready")
-    return site
 
 
 def owners(world, place): return {backup["clusterID"] for backup in world.catalog(place)["backups"]}
-
-
-def switch_over(primary, standby):
-    primary("site", "switchover")
-    standby.written, standby.token = primary.written, primary.token
 
 
 def stays_apart(world, site, copy, place):
@@ -70,8 +42,7 @@ def stays_apart(world, site, copy, place):
     return own["clusterID"]
 
 
-@test
-def a_recovered_site_has_its_own_name_also_with_a_new_standby(world):
+def test_a_recovered_site_has_its_own_name_also_with_a_new_standby(world):
     """A copy of a primary is recovered. Its name stays when it gets a standby, and that one goes on under it."""
     site, place = world.site(), world.folder()
     follow(world.site(), site)
@@ -87,8 +58,7 @@ def a_recovered_site_has_its_own_name_also_with_a_new_standby(world):
     same(standby.back_up()["clusterID"], name, "after a switchover, the name is")
 
 
-@test
-def a_copied_directory_has_its_own_name_and_a_moved_one_keeps_it(world):
+def test_a_copied_directory_has_its_own_name_and_a_moved_one_keeps_it(world):
     """Nothing is recovered, so the copy has the ID of the original."""
     site, place = world.site(), world.folder()
     site.adopt(place, *QUICK)
@@ -101,8 +71,7 @@ def a_copied_directory_has_its_own_name_and_a_moved_one_keeps_it(world):
     same({site.back_up()["clusterID"]}, name, "after a move, the name is")
 
 
-@test
-def a_clone_of_the_disk_stops_when_the_repository_has_another_history(world):
+def test_a_clone_of_the_disk_stops_when_the_repository_has_another_history(world):
     """Its directory does not tell that it is a copy. It has as many revisions as the original, but other ones."""
     site, place = world.site(), world.folder()
     site.adopt(place, *QUICK)
@@ -119,8 +88,7 @@ def a_clone_of_the_disk_stops_when_the_repository_has_another_history(world):
     world.restores(place, site.state)
 
 
-@test
-def two_copies_that_only_a_client_backs_up_are_told_apart(world):
+def test_two_copies_that_only_a_client_backs_up_are_told_apart(world):
     """Their cluster knows no repository, so both have one name. The second backup contradicts the first."""
     place = world.folder()
     world("key", "put", "who", "nobody", "--local", "one")
@@ -133,8 +101,7 @@ def two_copies_that_only_a_client_backs_up_are_told_apart(world):
     same(world.restores(place, State({"who": "two"}, {}))["backup"]["id"], second, "the backup is")
 
 
-@test
-def one_copied_member_does_not_stop_the_backups(world):
+def test_one_copied_member_does_not_stop_the_backups(world):
     """A node gets a new disk, and then leads."""
     site, place = world.site(3), world.folder()
     site.adopt(place)
@@ -144,8 +111,7 @@ def one_copied_member_does_not_stop_the_backups(world):
     same(site.back_up()["clusterID"], name, "the name is")
 
 
-@test
-def changes_of_roles_leave_no_gap_and_a_forced_one_is_marked(world):
+def test_changes_of_roles_leave_no_gap_and_a_forced_one_is_marked(world):
     """Every moment around site enroll and a switchover can be restored. What a promotion gave up has a warning."""
     first, second, place, moments = world.site(), world.site(), world.folder(), []
     first.adopt(place, "--archive-every", "1h")
@@ -189,8 +155,7 @@ def changes_of_roles_leave_no_gap_and_a_forced_one_is_marked(world):
     same(world.restores(place, kept).get("warning"), None, "the warning is")
 
 
-@test
-def repositories_that_the_first_release_has_mixed_are_recognised(world):
+def test_repositories_that_the_first_release_has_mixed_are_recognised(world):
     """29448e9 wrote them. A recovered copy of a primary used one, and a plain copy of a cluster the other."""
     with tarfile.open(pathlib.Path(__file__).with_name("mixed-by-29448e9.tar.xz")) as archive:
         archive.extractall(world.work)
@@ -205,8 +170,7 @@ def repositories_that_the_first_release_has_mixed_are_recognised(world):
         same(world.keys("--local", backup), keys, "the keys are")
 
 
-@test
-def a_restore_keeps_the_first_administrator_unless_it_was_revoked(world):
+def test_a_restore_keeps_the_first_administrator_unless_it_was_revoked(world):
     """The old token works once it is converted. Its revocation makes no revision, so it starts a backup."""
     site, place, old = world.site(), world.folder(), world.path("token")
     site.adopt(place, *QUICK)
@@ -225,8 +189,7 @@ def a_restore_keeps_the_first_administrator_unless_it_was_revoked(world):
     whoami(status="failure", says="revoked")
 
 
-@test
-def a_restore_that_lacks_a_push_names_the_last_whole_moment(world):
+def test_a_restore_that_lacks_a_push_names_the_last_whole_moment(world):
     """It also says how to mend the cluster that --allow-missing makes."""
     site, place = world.site(), world.bucket()
     site.adopt(place, *QUICK)
@@ -243,8 +206,7 @@ def a_restore_that_lacks_a_push_names_the_last_whole_moment(world):
           says="holdfast model delete late@1 --now")
 
 
-@test
-def no_object_is_written_twice_and_a_quiet_cluster_writes_few_marks(world):
+def test_no_object_is_written_twice_and_a_quiet_cluster_writes_few_marks(world):
     """Old marks are removed. The cluster still restores the present moment."""
     site, place = world.site(), world.bucket()
     site.adopt(place, *QUICK)

@@ -9,10 +9,13 @@ import json
 import os
 import shutil
 
-from node import Broken, Node
-from ports import free_ports
-from sites import follow
-from world import Site, State, eventually, expect, moment, now, same, test
+from harness.checks import Broken, expect, same
+from harness.node import Node
+from harness.pairs import follow
+from harness.ports import free_ports
+from harness.sites import Site, State
+from harness.times import moment, now
+from harness.waits import eventually
 
 
 class Mixture:
@@ -97,7 +100,7 @@ class Mixture:
         self.write()
         self.world("cluster", "recover", "--from-survivors", "--data", node.directory, "--listen", node.endpoint,
                    "--yes")
-        self.try_out(Site(self.world, restored=node), copied)
+        self.try_out(Site.of_restored(self.world, node), copied)
 
     def recover_primary(self):
         """That ends the pair, and both sites say so. The primary gets a new standby, and is told to back up again."""
@@ -170,8 +173,7 @@ class Mixture:
             eventually("a healthy site had no critical condition", lambda critical=critical: not critical())
 
 
-@test
-def every_order_of_mishaps_keeps_what_was_acknowledged(world):
+def test_every_order_of_mishaps_keeps_what_was_acknowledged(world):
     """After each step, both sites hold exactly the model, and say nothing better or worse than the truth."""
     mixture, done = Mixture(world), []
     steps = [mixture.push, mixture.back_up, mixture.switch_over, mixture.promote, mixture.recover_copy,

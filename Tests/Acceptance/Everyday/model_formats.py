@@ -6,7 +6,8 @@ import json
 import struct
 import subprocess
 
-from world import expect, files_in, same, test
+from harness.checks import expect, same
+from harness.folders import files_in
 
 COMPOSED, DECOMPOSED = "caf\u00e9", "cafe\u0301"
 
@@ -38,8 +39,7 @@ def contents(world, model, local):
     return {file["path"]: file["content"] for file in world.json("model", "show", model, *local)["files"]}
 
 
-@test
-def a_newer_format_is_stored_with_a_note(world):
+def test_a_newer_format_is_stored_with_a_note(world):
     """The push and the list of tensors name the file and the reason. The metadata decides whether it may run code."""
     local = ("--local", world.path("store"))
     cases = {
@@ -67,8 +67,7 @@ def a_newer_format_is_stored_with_a_note(world):
     world("model", "push", "cut", cut, *local, status="failure", says="truncated")
 
 
-@test
-def tensors_are_found_by_content_and_named_by_bytes(world):
+def test_tensors_are_found_by_content_and_named_by_bytes(world):
     """Also with the newest types of GGUF, and with spaces before the header. A repeated name shows its files."""
     local = ("--local", world.path("store"))
     files = {
@@ -92,8 +91,7 @@ def tensors_are_found_by_content_and_named_by_bytes(world):
     same([each["name"] for each in changes], ["w"], "the changes are")
 
 
-@test
-def a_path_in_a_model_may_be_spelt_as_in_a_shell(world):
+def test_a_path_in_a_model_may_be_spelt_as_in_a_shell(world):
     """--file takes ./, doubled slashes, backslashes and folders."""
     local = ("--local", world.path("store"))
     files = {name: name.encode() for name in ["config.txt", "onnx/a", "onnx/b/c", "onnx2/a", COMPOSED, DECOMPOSED]}
@@ -107,8 +105,7 @@ def a_path_in_a_model_may_be_spelt_as_in_a_shell(world):
         world("model", "pull", "m", "--file", typed, *local, status="failure", says="has no file")
 
 
-@test
-def settings_that_call_code_are_marked(world):
+def test_settings_that_call_code_are_marked(world):
     """Hydra's targets and Python's tags count in JSON, YAML and metadata. Words that only contain them do not."""
     local = ("--local", world.path("store"))
     cases = {
@@ -132,8 +129,7 @@ def settings_that_call_code_are_marked(world):
     world("model", "push", "l", folder(world, {"labels.txt": b"\n" + words, "m.gguf": gguf(77)}), *local)
 
 
-@test
-def a_signer_may_be_a_chain_and_an_ended_certificate_names_the_way_out(world):
+def test_a_signer_may_be_a_chain_and_an_ended_certificate_names_the_way_out(world):
     """Each block of the file is trusted. The bare key of an ended certificate still counts."""
     local = ("--local", world.path("store"))
 

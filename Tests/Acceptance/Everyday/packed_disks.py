@@ -3,19 +3,19 @@
 import hashlib
 import json
 import os
-import pathlib
 import shutil
 import struct
 
-from conditions import seldom
-from documents import extract
-from full_disks import ballast, fill, with_fillable_disks
-from places import Folder
-from sites import follow
-from weights import await_standby
-from world import eventually, expect, files_in, same, test
+from harness.checks import expect, same
+from harness.folders import files_in
+from harness.full_disks import ballast, fill, with_fillable_disks
+from harness.manual import extract
+from harness.pairs import await_standby, follow
+from harness.paths import REPOSITORY
+from harness.places import Folder
+from harness.waits import eventually, seldom
 
-GOLDEN = pathlib.Path(__file__).resolve().parents[2] / "BackupTests/Golden"
+GOLDEN = REPOSITORY / "Tests/BackupTests/Golden"
 PACKED = {"chunkForm": "packed"}
 # The upper bytes of BF16 values, about as spread as those of real weights.
 UPPER = bytes(sign | upper for sign in (0, 0x80) for upper in [0x3C] * 80 + [0x3B] * 28 + [0x3D] * 16 + [0x3A] * 4)
@@ -57,8 +57,7 @@ def wait_for_features(site):
         eventually("the feature version rose", lambda node=node: site.metric(node, "feature_version") >= 4)
 
 
-@test
-def members_of_both_forms_serve_mend_and_convert(world):
+def test_members_of_both_forms_serve_mend_and_convert(world):
     """A packed node takes less room. It mends damaged files, and a scrub changes the form."""
     site = world.site(2)
     raw, packed = site.nodes
@@ -114,8 +113,7 @@ def members_of_both_forms_serve_mend_and_convert(world):
     eventually("both forms were swept", lambda: not chunks(raw.directory) + chunks(packed.directory))
 
 
-@test
-def packing_waits_for_the_upgrade_and_makes_room_on_a_full_disk(world):
+def test_packing_waits_for_the_upgrade_and_makes_room_on_a_full_disk(world):
     """Before feature version 4, disks and repositories stay as 0.1.0 reads them. Unpacking stops at a full disk."""
     world("serve", "--data", world.path("node"), "--chunk-form", "small", status=64, says="raw or packed")
     site = world.site(settings=PACKED | {"featureVersionMax": 1})
@@ -150,8 +148,7 @@ def packing_waits_for_the_upgrade_and_makes_room_on_a_full_disk(world):
     site.holds(site.state)
 
 
-@test
-def packed_models_survive_backups_and_drills(world):
+def test_packed_models_survive_backups_and_drills(world):
     """A new repository is packed, and restores into either form. The script and later releases read it."""
     site, standby, place = world.site(settings=PACKED), world.site(settings=PACKED), world.folder()
     follow(standby, site)
@@ -192,8 +189,7 @@ def packed_models_survive_backups_and_drills(world):
     expect("damaged" in extract(world, bare, "m"), "the script did not notice the damage")
 
 
-@test
-def push_frees_old_steps_at_once(world):
+def test_push_frees_old_steps_at_once(world):
     """With --keep and --now, old versions are gone for good. One with an alias stays. A local store can pack too."""
     store, file = world.path("store"), world.path("step")
     for step in range(1, 5):

@@ -3,14 +3,12 @@
 import contextlib
 import json
 import os
-import pathlib
-import sys
 
-sys.path.append(str(pathlib.Path(__file__).resolve().parents[3] / "Cluster"))
-from line import Line
-from sites import follow
-from weights import Weights, await_standby
-from world import expect, files_in, same, test
+from harness.checks import expect, same
+from harness.folders import files_in
+from harness.links import Link
+from harness.pairs import await_standby, follow
+from harness.weights import Weights
 
 # The least and the most that cross, as shares of the raw bytes.
 DIFFERENCE, PACKED, WHOLE = (0, 0.006), (0.6, 0.7), (0.6, 1.001)
@@ -56,8 +54,7 @@ def damage(file):
     os.utime(file, ns=(before.st_atime_ns, before.st_mtime_ns))
 
 
-@test
-def steps_cross_as_differences(world):
+def test_steps_cross_as_differences(world):
     """To a standby, a follower and a pull. That holds with a new leader, new shards, a new name and swapped sites."""
     primary, standby, weights = world.site(3), world.site(), Weights(world)
     follow(standby, primary)
@@ -84,8 +81,7 @@ def steps_cross_as_differences(world):
     pull(standby, "tuned", world.path("pulled"), tuned, "--stale")
 
 
-@test
-def a_bad_base_costs_only_bytes(world):
+def test_a_bad_base_costs_only_bytes(world):
     """It may be wrong, damaged at either end, or deleted. Each receiver still gets the bytes that were pushed."""
     primary, standby, weights = world.site(), world.site(), Weights(world, 2)
     follow(standby, primary)
@@ -111,8 +107,7 @@ def a_bad_base_costs_only_bytes(world):
     step("random bytes after weights", shares=(0.99, 1.001))
 
 
-@test
-def an_unreadable_base_costs_only_bytes(world):
+def test_an_unreadable_base_costs_only_bytes(world):
     """The node's disk answers each read of one base with an error. The other chunk still comes as a difference."""
     site, weights, pulled = world.site(), Weights(world, 2), world.path("pulled")
     node, first = site.nodes[0], weights.save()
@@ -131,8 +126,7 @@ exec strace -Df --seccomp-bpf -o /dev/null -P '{weights.chunk_file(node)}' --tra
     costs(pull(site, "m", pulled, second), weights, (0.3, 0.36), "a pull with one unreadable base")
 
 
-@test
-def a_hidden_base_is_answered_like_an_absent_one(world):
+def test_a_hidden_base_is_answered_like_an_absent_one(world):
     """A token that may not read the base gets no difference to it, and cannot tell that it exists."""
     site, weights = world.site(), Weights(world, 2)
     secret, tuned = weights.save(), weights.step().save()
@@ -156,11 +150,10 @@ def a_hidden_base_is_answered_like_an_absent_one(world):
     same(hidden, as_guest(directories[2]), "with a hidden base, the bytes of a pull and the words of a push are")
 
 
-@test
-def a_slow_line_packs_pushes_and_pulls(world):
+def test_a_slow_line_packs_pushes_and_pulls(world):
     """The commands report what the line has counted. Random bytes do not grow."""
     site = world.site()
-    with contextlib.closing(Line(20e6)) as line:
+    with contextlib.closing(Link(20e6)) as line:
         far = {"HOLDFAST_ENDPOINT": line.to(site.nodes[0].endpoint)}
         for name, weights, shares in (("bf16", Weights(world, 8), PACKED),
                                       ("random", Weights(world, 3, is_random=True), (0.99, 1.001))):

@@ -10,7 +10,8 @@ import signal
 import struct
 import subprocess
 
-from world import eventually, expect, same, test
+from harness.checks import expect, same
+from harness.waits import eventually
 
 POINTER = b"version https://git-lfs.github.com/spec/v1\noid sha256:" + b"a" * 64 + b"\nsize 440473133\n"
 APPLE_DOUBLE = b"\x00\x05\x16\x07\x00\x02\x00\x00".ljust(4096, b"\0")
@@ -55,8 +56,7 @@ def warned(published):
     return kinds
 
 
-@test
-def a_push_takes_the_model_and_nothing_else(world):
+def test_a_push_takes_the_model_and_nothing_else(world):
     """What other programs and Holdfast keep in the directory is left out at any depth, and the push says so."""
     kept = MODEL | {".gitattributes": b"", ".cache/own": b"1", "sub/identity": b"me", "sub/repository": b"{}"}
     clutter = {".git/config": TOKEN, "sub/.git": b"gitdir: ..", "sub/.cache/huggingface/download/a.metadata": b"1",
@@ -80,8 +80,7 @@ def a_push_takes_the_model_and_nothing_else(world):
     (directory / "lost+found").chmod(0o700)
 
 
-@test
-def a_push_of_a_home_directory_publishes_no_login(world):
+def test_a_push_of_a_home_directory_publishes_no_login(world):
     """In a container, the home directory is often the one with the model."""
     local(world)
     secrets = [".config/holdfast/logins.json", "keys/holdfast/disk.key", ".git-credentials", ".cache/huggingface/token",
@@ -94,8 +93,7 @@ def a_push_of_a_home_directory_publishes_no_login(world):
     same(warned(published)["left-out"], named, "left out are")
 
 
-@test
-def patterns_choose_the_files_of_a_push(world):
+def test_patterns_choose_the_files_of_a_push(world):
     """Only a pattern that spells its name out brings back what a push leaves out."""
     local(world)
     files = ["a.bin", "a.json", "onnx/a.bin", "onnx/b.json", "x/onnx"]
@@ -120,8 +118,7 @@ def patterns_choose_the_files_of_a_push(world):
     world("model", "push", "m", directory, status=64, says="caf\\xe9")
 
 
-@test
-def a_push_notices_what_the_files_say_is_missing(world):
+def test_a_push_notices_what_the_files_say_is_missing(world):
     """Pointers are refused. Missing shards, unfinished downloads and files without a tensor table give warnings."""
     local(world)
     for name in ("pytorch_model.bin", "model.safetensors", "sub/m.gguf"):
@@ -146,8 +143,7 @@ def a_push_notices_what_the_files_say_is_missing(world):
     world("model", "push", "m", directory, says="'te/two.safetensors'")
 
 
-@test
-def a_push_fails_if_its_directory_changes(world):
+def test_a_push_fails_if_its_directory_changes(world):
     """It does not matter whether the push has already read the file."""
     def rewrite_keeping_the_time(path):
         before = path.stat()
@@ -183,8 +179,7 @@ def read_line(command):
     return line
 
 
-@test
-def a_push_says_what_it_has_done(world):
+def test_a_push_says_what_it_has_done(world):
     """It names the version that stays the latest, the version that it has mended, and how far it is."""
     local(world)
     one, two = (folder(world.path("model"), {"a": os.urandom(3000)}) for _ in range(2))
@@ -203,8 +198,7 @@ def a_push_says_what_it_has_done(world):
     expect(len(lines) > 3, f"the progress jumps: {lines}")
 
 
-@test
-def a_signed_model_keeps_what_its_signature_covers(world):
+def test_a_signed_model_keeps_what_its_signature_covers(world):
     """But no signature makes a push publish the settings of git."""
     local(world)
     key, public = world.path("key"), world.path("public")
@@ -253,8 +247,7 @@ def cache(world, name, commit, files, listed=None):
     return model
 
 
-@test
-def an_import_believes_what_the_cache_knows(world):
+def test_an_import_believes_what_the_cache_knows(world):
     """It names the files that are missing or damaged, also in JSON, and can take another commit or name."""
     local(world)
     world.environment = {name: value for name, value in world.environment.items() if not name.endswith("HUB_CACHE")}
@@ -282,15 +275,14 @@ def an_import_believes_what_the_cache_knows(world):
 
 def pair(world):
     first = world.site()
-    second = first.another(members=1, writes=False)
+    second = world.site()
     token = first("site", "enroll").output.decode().strip()
     second.run("site", "follow", "--primary", first.nodes[0].endpoint, "--token", token)
     eventually("the link was connected", lambda: first.json("site", "status")["link"] == "connected")
     return first, second
 
 
-@test
-def pushes_and_copies_survive_changes_of_the_primary(world):
+def test_pushes_and_copies_survive_changes_of_the_primary(world):
     """Each one publishes exactly one version, whichever step a switchover meets, also after a forced promotion."""
     site, other = pair(world)
     addresses = [site.nodes[0].endpoint, other.nodes[0].endpoint]

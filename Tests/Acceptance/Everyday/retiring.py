@@ -1,12 +1,12 @@
 """Retired versions, and the other things that scripts for the early release use."""
 
-from node import Node
-from ports import free_ports
-from world import eventually, expect, same, test
+from harness.checks import expect, same
+from harness.node import Node
+from harness.ports import free_ports
+from harness.waits import eventually
 
 
-@test
-def a_retired_version_stays_until_it_is_deleted(world):
+def test_a_retired_version_stays_until_it_is_deleted(world):
     """It is listed and readable, also after a compaction. Only `latest` passes over it."""
     place = ["--local", world.path("store")]
     for number in (1, 2):
@@ -29,8 +29,7 @@ def a_retired_version_stays_until_it_is_deleted(world):
     expect(world.versions(*place)["m@2"]["retired"], "it has come back without its mark")
 
 
-@test
-def the_token_of_node_format_tells_clusters_apart(world):
+def test_the_token_of_node_format_tells_clusters_apart(world):
     """It changes the bootstrap ID, and does not take the place of a secret."""
     def format_node(members, token, **expected):
         return world("node", "format", "--data", world.path("node"), "--id", 1, "--cluster", "c", "--members", members,
@@ -39,8 +38,7 @@ def the_token_of_node_format_tells_clusters_apart(world):
     format_node("1=127.0.0.1:1,2=127.0.0.1:2", "a", status=64, says="--secret-file")
 
 
-@test
-def no_directory_gets_a_version_of_the_early_release(world):
+def test_no_directory_gets_a_version_of_the_early_release(world):
     """A node that is held back to feature version 3 stays at 1, and does not pass for an early one."""
     node = Node(1, *free_ports(), world.path("held-back"))
     node.start(world.program, arguments=["--listen", node.endpoint, "--feature-version-max", "3"])

@@ -1,9 +1,10 @@
 """What two sites say about the link between them."""
 
-from conditions import condition, no_condition
-from ports import free_ports
-from sites import follow
-from world import eventually, expect, same, test
+from harness.checks import expect, same
+from harness.conditions import condition, no_condition
+from harness.pairs import follow
+from harness.ports import free_ports
+from harness.waits import eventually
 
 
 def pair(world):
@@ -30,8 +31,7 @@ def expect_broken(site, cause):
     site("node", "metrics", says='holdfast_condition{id="link-broken",severity="critical"} 1')
 
 
-@test
-def a_recovered_primary_has_no_link(world):
+def test_a_recovered_primary_has_no_link(world):
     """The recovery warns of it, both sites name the cause, and a new standby ends the condition."""
     primary, standby = pair(world)
     standby("cluster", "status", says="site standby")
@@ -46,8 +46,7 @@ def a_recovered_primary_has_no_link(world):
     same(primary.json("site", "status")["link"], "connected", "the link is")
 
 
-@test
-def a_recovered_standby_has_no_link(world):
+def test_a_recovered_standby_has_no_link(world):
     """Both sites name the cause, and neither says that the other is silent."""
     primary, standby = pair(world)
     recover(standby)
@@ -57,8 +56,7 @@ def a_recovered_standby_has_no_link(world):
         no_condition(site, "site-silent")
 
 
-@test
-def a_link_that_works_in_one_direction_is_not_connected(world):
+def test_a_link_that_works_in_one_direction_is_not_connected(world):
     """The primary reaches the standby, which asks at an address that the primary has left."""
     primary, standby = pair(world)
     node, old = primary.nodes[0], primary.nodes[0].endpoint
@@ -69,8 +67,7 @@ def a_link_that_works_in_one_direction_is_not_connected(world):
     expect(standby.condition("site-silent"), "the standby has no condition")
 
 
-@test
-def a_verification_checks_what_it_has_waited_for(world):
+def test_a_verification_checks_what_it_has_waited_for(world):
     """The first key reaches the standby only after the command has begun. On a slow machine the wait may end first."""
     primary, standby = world.site(), world.site()
     follow(standby, primary)
@@ -83,8 +80,7 @@ def a_verification_checks_what_it_has_waited_for(world):
     expect(verify.end(None).status == 0 or "The standby has only revision" in verify.text, verify.text)
 
 
-@test
-def a_failover_suggests_only_what_can_help(world):
+def test_a_failover_suggests_only_what_can_help(world):
     """No drill is suggested or recorded without a primary. The promotion names the backups, and orphans speak JSON."""
     primary, standby = pair(world)
     primary.nodes[0].kill()

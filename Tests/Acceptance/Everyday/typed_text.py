@@ -10,8 +10,10 @@ import subprocess
 import tempfile
 import time
 
-from ports import free_ports
-from world import expect, same, test
+import pytest
+
+from harness.checks import expect, same
+from harness.ports import free_ports
 
 WEIGHTS = bytes(range(16))
 NOBODY = 65534
@@ -58,8 +60,7 @@ def saved(text):
     ]
 
 
-@test
-def an_output_path_is_written_to_or_refused_and_never_replaced(world):
+def test_an_output_path_is_written_to_or_refused_and_never_replaced(world):
     """A pipe, a link and standard output get the bytes of a tensor. A file that must be new refuses them."""
     world.environment["HOLDFAST_LOCAL"] = "store"
     world("model", "push", "m", model(world.path("model")))
@@ -84,8 +85,7 @@ def an_output_path_is_written_to_or_refused_and_never_replaced(world):
     same(len((world.work / "s").read_text().strip()), 64, "the length of the secret is")
 
 
-@test
-def no_store_is_made_at_a_path_that_nobody_meant(world):
+def test_no_store_is_made_at_a_path_that_nobody_meant(world):
     """A tilde and a line end are dealt with. URLs, quotes and variables are refused, unless the store exists."""
     home = world.path("home")
     home.mkdir()
@@ -117,8 +117,7 @@ def no_store_is_made_at_a_path_that_nobody_meant(world):
     world("key", "get", "a", "--local=~/restored", status=64, says="Both")
 
 
-@test
-def text_that_could_mean_two_things_writes_nothing(world):
+def test_text_that_could_mean_two_things_writes_nothing(world):
     """Bytes that are not UTF-8, a missing value, and a name that is twice in a transaction."""
     world.environment["HOLDFAST_LOCAL"] = "store"
     run(world, "key", "put", "mode", input=b"fast")
@@ -141,8 +140,7 @@ def text_that_could_mean_two_things_writes_nothing(world):
     same(world.keys(), {"mode": "", "c": "é"}, "the keys are")
 
 
-@test
-def times_and_sizes_are_read_alike_by_every_option(world):
+def test_times_and_sizes_are_read_alike_by_every_option(world):
     """An offset counts, a time that does not exist is refused, and sizes take units."""
     world.environment["HOLDFAST_LOCAL"] = "store"
     world("model", "push", "m", model(world.path("model")), "--rate-limit", "50MB", "--timeout", "1m")
@@ -154,8 +152,7 @@ def times_and_sizes_are_read_alike_by_every_option(world):
     world("site", "limit", "--rate", "50Mb/s", status=64)
 
 
-@test
-def secrets_work_as_editors_save_them(world):
+def test_secrets_work_as_editors_save_them(world):
     """A founding secret, a token and a certificate mean the same in each encoding, and a token may come from a pipe."""
     file, found = world.path("file"), set()
     for content in [b"s" * 40, *saved("s" * 40 + "\n")]:
@@ -201,8 +198,7 @@ def secrets_work_as_editors_save_them(world):
     )
 
 
-@test
-def a_watch_ends_when_its_reader_has_gone(world):
+def test_a_watch_ends_when_its_reader_has_gone(world):
     """As in `watch | head -1`, with no further event."""
     world.environment["HOLDFAST_LOCAL"] = "store"
     world("model", "push", "m", model(world.path("model")))
@@ -214,11 +210,10 @@ def a_watch_ends_when_its_reader_has_gone(world):
         same(process.wait(60), 0, f"the status of {words} is")
 
 
-@test
-def root_leaves_no_files_that_the_owner_of_a_store_cannot_read(world):
+def test_root_leaves_no_files_that_the_owner_of_a_store_cannot_read(world):
     """Root is refused, and files that root has left are named at once, with the chown that mends them."""
     if os.geteuid() != 0:
-        return print("root_leaves_no_files tried nothing: only root can act as another user")
+        pytest.skip("only root can act as another user")
     # The other user may be unable to reach the program and the directory of the test by their paths.
     world.environment.pop("LD_PRELOAD", None)
     with tempfile.TemporaryDirectory(dir="/tmp") as name, open(world.program, "rb") as program:
@@ -260,14 +255,12 @@ def root_leaves_no_files_that_the_owner_of_a_store_cannot_read(world):
         (home / "empty").mkdir()
         os.chown(home / "empty", NOBODY, NOBODY)
         world("key", "put", "a", "1", "--local", home / "empty", says="chown -R nobody")
-    return None
 
 
-@test
-def what_root_adds_to_a_repository_or_to_the_logins_belongs_to_their_owner(world):
+def test_what_root_adds_to_a_repository_or_to_the_logins_belongs_to_their_owner(world):
     """As with sudo. The link to a file of logins stays a link."""
     if os.geteuid() != 0:
-        return print("what_root_adds tried nothing: only root can give files to another user")
+        pytest.skip("only root can give files to another user")
     site, place, config = world.site(), world.folder(), world.work / "config"
     site.adopt(place)
     site.back_up()
@@ -287,8 +280,7 @@ def what_root_adds_to_a_repository_or_to_the_logins_belongs_to_their_owner(world
     return same([path for path in paths if path.lstat().st_uid != NOBODY], [], "root has left")
 
 
-@test
-def settings_and_answers_of_the_first_release_stay(world):
+def test_settings_and_answers_of_the_first_release_stay(world):
     """A file in braces, the settings for plaintext, --version after a verb, and the endpoint in an error."""
     home, file = world.path("home"), world.work / "node.yaml"
     home.mkdir()

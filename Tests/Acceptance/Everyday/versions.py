@@ -1,10 +1,9 @@
 """Which version is `latest`, and the feature version that decides it."""
 
-from world import same, test
+from harness.checks import same
 
 
-@test
-def a_release_is_the_latest_beside_its_candidates(world):
+def test_a_release_is_the_latest_beside_its_candidates(world):
     """Also in the first moment of a new store, and for an alias, which a command resolves."""
     for version in ("v1.0.0-rc1", "v1.0.0", "v1.0.0-rc2"):
         folder = world.path("model")

@@ -11,14 +11,19 @@ import re
 import shutil
 import subprocess
 import threading
-import unittest
 
-from following import Follower, environment_of
-from doors import QUIET, Client, Local
-from node import in_full, until
-from real_clients import find
-from small_models import gpt2, safetensors
-from world import expect, files_in, same, test
+import pytest
+
+from harness.checks import expect, in_full, same
+from harness.clients import find
+from harness.commands import Client
+from harness.doors import QUIET
+from harness.folders import files_in
+from harness.sites import Local
+from harness.small_models import gpt2, safetensors
+from harness.waits import until
+
+from .following import Follower, environment_of
 
 CHUNK = 4 << 20
 HOMES = {"plain": ".", "hf": "models--a--b", "triton": "b"}
@@ -46,7 +51,7 @@ def move(site, version): site("model", "alias", "set", "a/b", "prod", version)
 def traced(store, options, *arguments, status=0):
     """Runs the program under strace, and returns the process and the calls."""
     if not shutil.which("strace"):
-        raise unittest.SkipTest("strace is not installed")
+        pytest.skip("strace is not installed")
     log = store.path("calls")
     place = ["--local", store.directory] if isinstance(store, Local) else []
     words = ["strace", "-f", "-qq", "-y", "-o", log, *options, store.world.program, *arguments, *place]
@@ -71,7 +76,7 @@ def small_disk(world, size):
     disk = world.path("disk")
     disk.mkdir()
     if subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={size}", "tmpfs", disk], capture_output=True).returncode:
-        raise unittest.SkipTest("this user may not mount a tmpfs")
+        pytest.skip("this user may not mount a tmpfs")
     try:
         yield disk
     finally:
@@ -85,8 +90,7 @@ def fill(path):
             file.write(bytes(1 << 16))
 
 
-@test
-def a_pull_moves_only_new_chunks_and_fsyncs(world):
+def test_a_pull_moves_only_new_chunks_and_fsyncs(world):
     """A pull finds chunks in the old files, also if tensors have shifted or the file has another name. It fsyncs a file
     before it renames it, and then the folders."""
     store, directory, count = Local(world), world.path("pulled"), CHUNK // 4 + 1
@@ -108,8 +112,7 @@ def a_pull_moves_only_new_chunks_and_fsyncs(world):
     expect(fetched == CHUNK and files_in(directory) == second, f"over an edited file, the pull fetched {fetched} bytes")
 
 
-@test
-def a_follower_fetches_only_what_it_lacks_and_mends_damage(world):
+def test_a_follower_fetches_only_what_it_lacks_and_mends_damage(world):
     """Equal files are linked and equal chunks copied. A rollback, or another name for the same files, fetches nothing.
     Changed files are never put in force or passed on. A held version stays until its reader lets go."""
     site, large = world.site(), os.urandom(CHUNK)
@@ -160,8 +163,7 @@ def a_follower_fetches_only_what_it_lacks_and_mends_damage(world):
     until("the version was gone that nobody holds any more", lambda: not two.exists(), 120)
 
 
-@test
-def transformers_loads_from_the_layout_hf(world):
+def test_transformers_loads_from_the_layout_hf(world):
     """With HF_HUB_OFFLINE=1, transformers loads the version in force from a cache that holds other models too."""
     store, cache = Local(world), world.path("cache")
     for reference, words in (("a/b@1", 32), ("a/b@2", 40), ("c@1", 48)):
@@ -177,8 +179,7 @@ def transformers_loads_from_the_layout_hf(world):
     Client(world, [find("hub2/python"), "-c", script], variables).end(says=says)
 
 
-@test
-def the_layout_triton_is_a_model_repository(world):
+def test_the_layout_triton_is_a_model_repository(world):
     """The repository holds only models. The number rises with each switch, and never names nothing. The version's
     configuration and labels lie beside the numbers, unless the user has written others."""
     store, repository = Local(world), world.path("repository")
@@ -202,8 +203,7 @@ def the_layout_triton_is_a_model_repository(world):
     same(sorted(os.listdir(repository / "b")), ["3", "4", "_holdfast"], "the model holds")
 
 
-@test
-def a_follower_takes_only_its_own_directory(world):
+def test_a_follower_takes_only_its_own_directory(world):
     """It refuses other people's files, another model or layout, and a second follower, and changes nothing. It accepts
     a link, the clutter of an empty volume, and a corrected name."""
     site = world.site()
@@ -236,8 +236,7 @@ def a_follower_takes_only_its_own_directory(world):
     expect(files_in(in_force(volume)) == content, "the files have changed")
 
 
-@test
-def a_full_disk_loses_nothing(world):
+def test_a_full_disk_loses_nothing(world):
     """A version that does not fit is refused. If the disk fills up in the middle, the old version stays in force, and
     the follower goes on when there is room. A rollback needs no room."""
     site = world.site()
@@ -272,8 +271,7 @@ def a_full_disk_loses_nothing(world):
         follower.stop()
 
 
-@test
-def a_crash_at_any_step_leaves_a_whole_version(world):
+def test_a_crash_at_any_step_leaves_a_whole_version(world):
     """Files and folders are fsynced before the switch, and the switch after it. Wherever the follower is killed, a
     whole version is in force, and the next start goes on."""
     site = world.site()
@@ -303,8 +301,7 @@ def a_crash_at_any_step_leaves_a_whole_version(world):
             expect(files_in(in_force(directory, layout)) == versions[2], f"{layout} is wrong after {call} {count}")
 
 
-@test
-def no_reader_sees_a_mixture(world):
+def test_no_reader_sees_a_mixture(world):
     """In 1,000 switches with kills, a reader that holds a version finds all its files, and none of another."""
     site, directory, is_over, seen, faults = world.site(), world.path("followed"), threading.Event(), set(), []
     versions = [site.publish(f"a/b@{n}", content={name: f"{n} {name}".encode() * 999 for name in ("a", "b/c", f"d{n}")}

@@ -7,12 +7,17 @@ import shutil
 import signal
 import subprocess
 
-from following import PATIENCE, Follower, environment_of
-from doors import Local, new_token
-from node import Node, until
-from ports import free_ports
-from sites import follow
-from world import Site, eventually, expect, files_in, same, test
+from harness.checks import expect, same
+from harness.commands import new_token
+from harness.folders import files_in
+from harness.libraries import INTERPOSER, compiled
+from harness.node import Node
+from harness.pairs import follow
+from harness.ports import free_ports
+from harness.sites import Local, Site
+from harness.waits import eventually, until
+
+from .following import PATIENCE, Follower, environment_of
 
 MODEL = "team/model"
 PROD = f"{MODEL}@prod"
@@ -56,8 +61,7 @@ def is_gone(pid):
         return True
 
 
-@test
-def a_follower_says_what_is_wrong_with_a_name(world):
+def test_a_follower_says_what_is_wrong_with_a_name(world):
     """A missing model, a mistyped alias and a deleted version are told once, and the files stay."""
     site, directory = world.site(), world.path("followed")
     site("model", "follow", "a/b/c@prod", directory, status=64, says="not a model name")
@@ -96,8 +100,7 @@ def a_follower_says_what_is_wrong_with_a_name(world):
     follower.stop().end(0)
 
 
-@test
-def a_version_stays_only_if_its_command_has_succeeded(world):
+def test_a_version_stays_only_if_its_command_has_succeeded(world):
     """The command fails, hangs, and loses its follower by SIGTERM and by SIGKILL."""
     site, work = world.site(), world.work
 
@@ -154,8 +157,7 @@ def a_version_stays_only_if_its_command_has_succeeded(world):
     same(calls(), before, "after a restart with an accepted version, the calls are")
 
 
-@test
-def the_engine_ends_on_the_version_in_force(world):
+def test_the_engine_ends_on_the_version_in_force(world):
     """An owed command runs after a restart, and a mended version does not give way to one that was rolled back."""
     site, work, directory = world.site(), world.work, world.path("followed")
 
@@ -187,8 +189,7 @@ def the_engine_ends_on_the_version_in_force(world):
     same((files_in(directory / "current"), last_call()), (site.written.models[f"{MODEL}@1"], "1"), "in force is")
 
 
-@test
-def a_follower_leaves_what_belongs_to_others(world):
+def test_a_follower_leaves_what_belongs_to_others(world):
     """Another alias's version is not ready, a user's .holdfast stays, and so does an ALIAS-next that has followers."""
     site, directory, foreign = world.site(), world.path("followed"), world.path("foreign")
     release(site, "1")
@@ -208,8 +209,7 @@ def a_follower_leaves_what_belongs_to_others(world):
     Follower(site, f"{MODEL}@prod-next", directory, "--once", "--timeout", 1).end(0).serves("2")
 
 
-@test
-def a_follower_outlives_nodes_and_never_goes_back(world):
+def test_a_follower_outlives_nodes_and_never_goes_back(world):
     """It loses each node in turn, starts without any, meets only one that lags, and returns to a compacted log."""
     site = world.site(3)
     release(site, "0")
@@ -241,8 +241,7 @@ def a_follower_outlives_nodes_and_never_goes_back(world):
     same([event["version"] for event in follower.events if event["event"] == "switched"], ["5"], "the switches are")
 
 
-@test
-def a_follower_takes_new_tokens_and_a_restored_cluster(world):
+def test_a_follower_takes_new_tokens_and_a_restored_cluster(world):
     """A token expires, another is revoked, and then the login names a restored cluster at another address."""
     site, token_file, snapshot = world.site(), world.path("token"), world.path("snapshot")
     release(site, "1")
@@ -268,7 +267,7 @@ def a_follower_takes_new_tokens_and_a_restored_cluster(world):
     site.nodes[0].kill()
     node = Node(1, *free_ports(), world.path("restored"))
     world("snapshot", "restore", snapshot, "--data", node.directory, "--listen", node.endpoint)
-    restored = Site(world, restored=node)
+    restored = Site.of_restored(world, node)
     by_file.kill()
     restored("login", "add", "main")
     by_login.wait("notice", says="may have lost moves")
@@ -278,8 +277,7 @@ def a_follower_takes_new_tokens_and_a_restored_cluster(world):
     serves(Follower(restored, PROD, by_file.directory, "--once").end(0), restored, "3")
 
 
-@test
-def a_follower_goes_on_after_a_failover_and_a_recovery(world):
+def test_a_follower_goes_on_after_a_failover_and_a_recovery(world):
     """The failover loses a move, and the lost name gets other content. One follower reads the standby."""
     primary, standby = world.site(), world.site()
     follow(standby, primary)
@@ -310,12 +308,9 @@ def a_follower_goes_on_after_a_failover_and_a_recovery(world):
     serves(follower, standby, "3")
 
 
-@test
-def a_full_disk_and_a_stalled_fetch_delay_no_other_version(world):
+def test_a_full_disk_and_a_stalled_fetch_delay_no_other_version(world):
     """The follower goes on when the disk has room, a move passes a fetch that stands still, and memory comes back."""
-    site, rules, library = world.site(), world.work / "rules", world.work / "interposer.so"
-    source = pathlib.Path(__file__).parents[2] / "FaultTests/Interposer/interposer.c"
-    subprocess.run([shutil.which("cc") or "clang", "-shared", "-fPIC", "-o", library, source, "-ldl"], check=True)
+    site, rules, library = world.site(), world.work / "rules", compiled(INTERPOSER, world.work)
 
     def rule(text):
         (world.work / "new").write_text(text)
@@ -347,14 +342,12 @@ def a_full_disk_and_a_stalled_fetch_delay_no_other_version(world):
           lambda: int(status.read_text().split("RssAnon:")[1].split()[0]) < 15_000, PATIENCE)
 
 
-@test
-def a_follower_ends_with_its_input(world):
+def test_a_follower_ends_with_its_input(world):
     """So a program that has started one never leaves it behind. Without --json, it speaks to people."""
     store, directory = Local(world), world.path("followed")
     release(store, "1")
     words = [world.program, "model", "follow", PROD, directory, "--until-end-of-input", "--local", store.directory]
-    process = subprocess.Popen(words, stdin=subprocess.PIPE, stdout=subprocess.PIPE, env=environment_of(store))
-    world.commands.append(process)
+    process = world.spawn(words, stdin=subprocess.PIPE, stdout=subprocess.PIPE, env=environment_of(store))
     expect(process.stdout.readline().startswith(f"ready with {MODEL}@1 in ".encode()), "the first line is not 'ready'")
     process.communicate(timeout=PATIENCE)
     same(process.returncode, 0, "the status is")

@@ -2,27 +2,27 @@
 
 import json
 import signal
-import subprocess
-import sys
 import textwrap
 
-from doors import Client, Local, present
-from node import BACKTRACE, processes, until
-from world import expect
+from harness.checks import expect
+from harness.clients import find
+from harness.commands import Client
+from harness.processes import BACKTRACE, present
+from harness.sites import Local
+from harness.waits import until
 
 PATIENCE = 120
 
 
 def environment_of(store, **variables):
     """The variables of a process that uses `store`, which is a site or a `Local`. One that is None is left out."""
-    own = {} if isinstance(store, Local) else {
-        "HOLDFAST_TOKEN": store.token, "HOLDFAST_ENDPOINT": ",".join(node.endpoint for node in store.nodes)}
+    own = {} if isinstance(store, Local) else {"HOLDFAST_TOKEN": store.token, "HOLDFAST_ENDPOINT": store.endpoints}
     return present(store.world.environment | BACKTRACE | own | variables)
 
 
 def python(store, script, *arguments, **variables):
     """Starts an indented script, in which `holdfast.connect()` reaches `store`. `.end()` waits for it."""
-    words = [sys.executable, "-c", textwrap.dedent(script), *arguments]
+    words = [find("arrays/python"), "-c", textwrap.dedent(script), *arguments]
     return Client(store.world, words, environment_of(store, **variables))
 
 
@@ -36,10 +36,8 @@ class Follower:
         place = ["--local", store.directory] if isinstance(store, Local) else []
         words = [world.program, "model", "follow", reference, self.directory, "--json", *options, *place]
         with open(self.output, "wb") as output, open(self.log, "wb") as log:
-            self.process = subprocess.Popen(list(map(str, words)), stdin=subprocess.DEVNULL, stdout=output, stderr=log,
-                                            env=environment_of(store, **variables), cwd=world.work)
-        processes.append(self.process)
-        world.commands.append(self.process)
+            self.process = world.spawn(words, stdout=output, stderr=log, env=environment_of(store, **variables),
+                                       cwd=world.work)
 
     @property
     def events(self):

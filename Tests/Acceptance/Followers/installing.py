@@ -1,25 +1,25 @@
 """What the pages tell a new user of Python to type. Tests/release tries the wheel of a release."""
 
 import os
-import pathlib
 import re
 import shutil
 import zipfile
 
-from following import python
-from doors import Client, Local, present
-from real_clients import find
-from small_models import safetensors
-from world import same, test
+from harness.checks import same
+from harness.clients import find
+from harness.commands import Client
+from harness.paths import REPOSITORY
+from harness.processes import present
+from harness.sites import Local
+from harness.small_models import safetensors
 
-REPOSITORY = pathlib.Path(__file__).resolve().parents[3]
+from .following import python
 
 
 def blocks(page): return re.findall(r"```python\n(.*?)```", (REPOSITORY / page).read_text(), re.S)
 
 
-@test
-def pip_says_which_program_it_takes_from_a_git_url(world):
+def test_pip_says_which_program_it_takes_from_a_git_url(world):
     """It takes the last commit, and passes over a script and another program that have the name."""
     script, other, wheels = world.path("script"), world.path("other"), world.path("wheels")
     for folder in (script, other):
@@ -37,8 +37,7 @@ def pip_says_which_program_it_takes_from_a_git_url(world):
         same(wheel.getinfo("holdfast/bin/holdfast").file_size, world.program.stat().st_size, "the program's size is")
 
 
-@test
-def the_python_of_the_pages_runs(world):
+def test_the_python_of_the_pages_runs(world):
     """Each loop ends after its first round here."""
     (world.work / "weights").mkdir()
     (world.work / "weights/model.safetensors").write_bytes(safetensors({"embeddings.weight": (3, 4)}))

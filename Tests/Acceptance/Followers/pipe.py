@@ -5,11 +5,12 @@ import json
 import os
 import subprocess
 
-from following import PATIENCE, environment_of
-from doors import Local
-from node import processes
-from small_models import safetensors
-from world import eventually, expect, same, test
+from harness.checks import expect, same
+from harness.sites import Local
+from harness.small_models import safetensors
+from harness.waits import eventually
+
+from .following import PATIENCE, environment_of
 
 
 def coded(data): return base64.b64encode(data).decode()
@@ -19,10 +20,8 @@ class Pipe:
     """A process of `holdfast pipe`."""
 
     def __init__(self, store, *options, **variables):
-        self.process = subprocess.Popen([store.world.program, "pipe", *map(str, options)], stdin=subprocess.PIPE,
-                                        stdout=subprocess.PIPE, env=environment_of(store, **variables))
-        processes.append(self.process)
-        store.world.commands.append(self.process)
+        self.process = store.world.spawn([store.world.program, "pipe", *options], stdin=subprocess.PIPE,
+                                         stdout=subprocess.PIPE, env=environment_of(store, **variables))
         same(self.answer(), {"ready": True, "protocol": 1}, "the first line is")
 
     def answer(self): return json.loads(self.process.stdout.readline())
@@ -47,8 +46,7 @@ def refused(answer, code, says=""):
     expect(error.get("code") == code and says in error["message"], f"{answer} instead of {code} with '{says}'")
 
 
-@test
-def a_pipe_gives_one_answer_for_each_line(world):
+def test_a_pipe_gives_one_answer_for_each_line(world):
     """Keys and tensors of any bytes go through, and a wrong line is refused without a write or an end."""
     store = Local(world)
     pipe = Pipe(store, "--local", store.directory)
@@ -86,8 +84,7 @@ def a_pipe_gives_one_answer_for_each_line(world):
     same(pipe.end(b'{"op":"get","key":"eA=="}'), b'{"entry":null}\n', "a last line without its end gets")
 
 
-@test
-def a_pipe_outlives_its_cluster(world):
+def test_a_pipe_outlives_its_cluster(world):
     """A pipe starts without its cluster, refuses while that is down, and works whenever it is back."""
     site = world.site()
     node = site.nodes[0]
@@ -103,8 +100,7 @@ def a_pipe_outlives_its_cluster(world):
     same(pipe.end(), b"", "the rest of the output is")
 
 
-@test
-def progress_comes_as_json_on_standard_error(world):
+def test_progress_comes_as_json_on_standard_error(world):
     """With HOLDFAST_PROGRESS=json, a push and a pull count up to the whole, and print only their result."""
     store, source = Local(world), world.path("weights")
     source.write_bytes(os.urandom(50_000))

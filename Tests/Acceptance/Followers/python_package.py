@@ -7,15 +7,17 @@ import os
 import pathlib
 import signal
 import subprocess
-import sys
-import unittest
 
-import real_clients
-from following import PATIENCE, environment_of, python
-from doors import Client, Local, new_token
-from node import processes, until
-from small_models import gguf, safetensors
-from world import expect, long_test, same, test
+import pytest
+
+from harness.checks import expect, same
+from harness.clients import find
+from harness.commands import Client, new_token
+from harness.sites import Local
+from harness.small_models import gguf, safetensors
+from harness.waits import until
+
+from .following import PATIENCE, environment_of, python
 
 USERS = pathlib.Path(__file__).with_name("python_users.py")
 EXAMPLE = """
@@ -33,7 +35,8 @@ EXAMPLE = """
 
 def run(store, name, *arguments, **variables):
     """Runs a program of python_users.py to its end."""
-    return Client(store.world, [sys.executable, USERS, name, *arguments], environment_of(store, **variables)).end()
+    words = [find("arrays/python"), USERS, name, *arguments]
+    return Client(store.world, words, environment_of(store, **variables)).end()
 
 
 class Partner:
@@ -42,11 +45,9 @@ class Partner:
     def __init__(self, store, name, *arguments):
         self.output = store.path("output")
         with open(self.output, "wb") as output:
-            self.process = subprocess.Popen([sys.executable, "-u", USERS, name, *arguments], stdin=subprocess.PIPE,
-                                            stdout=output, stderr=output, env=environment_of(store), bufsize=0,
-                                            cwd=store.world.work)
-        processes.append(self.process)
-        store.world.commands.append(self.process)
+            self.process = store.world.spawn(
+                [find("arrays/python"), "-u", USERS, name, *arguments], stdin=subprocess.PIPE, stdout=output,
+                stderr=output, env=environment_of(store), bufsize=0, cwd=store.world.work)
 
     def says(self, word):
         """Waits for a line that begins with this word, and returns its other words."""
@@ -67,8 +68,7 @@ def lives(process):
         return False
 
 
-@test
-def the_python_example_runs_word_for_word(world):
+def test_the_python_example_runs_word_for_word(world):
     """The five lines run with a login, and with a directory and no server. A token's limits hold."""
     (world.work / "weights").mkdir()
     (world.work / "weights/model.safetensors").write_bytes(safetensors({"embeddings.weight": (3, 4)}))
@@ -82,44 +82,36 @@ def the_python_example_runs_word_for_word(world):
     run(site, "tokens", site.nodes[0].endpoint, new_token(site, "reader", "reader", "--models", "team/*"), **alone)
 
 
-@test
-def python_keeps_every_kind_of_array(world):
+def test_python_keeps_every_kind_of_array(world):
     """What is pushed from a dict is what safetensors reads, and what safetensors writes is what a Model shows."""
     (world.work / "tiny.gguf").write_bytes(gguf())
     run(Local(world), "arrays")
 
 
-@long_test
-def python_pushes_the_tensors_of_pytorch(world):
+@pytest.mark.long
+def test_python_pushes_the_tensors_of_pytorch(world):
     """BF16, FP8, gradients, strides and shared storage arrive as safetensors reads them."""
-    try:
-        packages = next(real_clients.find("hub2/python").parents[1].glob("lib/*/site-packages"))
-    except real_clients.Missing as error:
-        raise unittest.SkipTest(str(error)) from None
+    packages = next(find("hub2/python").parents[1].glob("lib/*/site-packages"))
     run(Local(world), "pytorch", packages)
 
 
-@test
-def python_takes_odd_names_and_says_what_is_wrong(world):
+def test_python_takes_odd_names_and_says_what_is_wrong(world):
     """Odd text stays text. Errors are exceptions by kind, without flags or commands. Only a terminal gets a bar."""
     run(Local(world), "everyday", HOME=world.work)
 
 
-@test
-def python_survives_forks_threads_and_dying_children(world):
+def test_python_survives_forks_threads_and_dying_children(world):
     """Each answer goes to its own request, and a write whose outcome is unknown is not repeated."""
     site = world.site()
     run(site, "mishaps", site.nodes[0].process.pid)
 
 
-@test
-def python_workers_share_one_directory(world):
+def test_python_workers_share_one_directory(world):
     """Eight workers map one file, one of them follows, another takes over, and a view keeps its version."""
     run(Local(world), "workers")
 
 
-@test
-def python_outlasts_the_cluster_and_no_child_outlives_python(world):
+def test_python_outlasts_the_cluster_and_no_child_outlives_python(world):
     """A watch and a follower go on after the leader and then all nodes were lost. They end when Python is killed."""
     site = world.site(3)
     user = Partner(site, "failover")

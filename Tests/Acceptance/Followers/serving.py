@@ -6,12 +6,15 @@ import signal
 import socket
 import subprocess
 
-import wire
-from following import PATIENCE, Follower
-from doors import Local, new_token
-from node import until
-from sites import follow
-from world import eventually, expect, now, same, test
+from harness import wire
+from harness.checks import expect, same
+from harness.commands import new_token
+from harness.pairs import follow
+from harness.sites import Local
+from harness.times import now
+from harness.waits import eventually, until
+
+from .following import PATIENCE, Follower
 
 GET_CHUNK = 58
 REPORTS_MAX = 3072
@@ -69,8 +72,7 @@ def with_versions(store, count=2):
 def together(version, *options): return "model", "alias", "set", "team/m", "prod", version, "--together", *options
 
 
-@test
-def reports_stay_within_their_token(world):
+def test_reports_stay_within_their_token(world):
     """A token reports and sees only its models. It neither replaces nor crowds out the followers of another token."""
     site = world.site()
     roots = with_versions(site)
@@ -108,8 +110,7 @@ def reports_stay_within_their_token(world):
         same(names(site, "team/m"), ["late", "renewed"], "after the old token has ended, the followers are")
 
 
-@test
-def an_alias_moves_when_all_are_prepared(world):
+def test_an_alias_moves_when_all_are_prepared(world):
     """--together waits for every follower, heeds conditions and policies, and leaves ALIAS-next only if it gives up."""
     site = world.site()
     roots = with_versions(site, 3)
@@ -158,8 +159,7 @@ def an_alias_moves_when_all_are_prepared(world):
         same(aliases(site), {"prod": "2"}, "in the end the aliases are")
 
 
-@test
-def a_restart_hides_no_follower(world):
+def test_a_restart_hides_no_follower(world):
     """After a restart, followers get time to report. A silent follower stops the move, unless it is skipped."""
     site = world.site()
     with_versions(site)
@@ -185,8 +185,7 @@ def a_restart_hides_no_follower(world):
     same(names(site), ["gone"], "after a follower has ended, the followers are")
 
 
-@test
-def followers_spare_the_leader(world):
+def test_followers_spare_the_leader(world):
     """Followers that know only the leader get no chunk from it, also after an election and the loss of a node."""
     site = world.site(3)
     with_versions(site, 3)
@@ -223,8 +222,7 @@ def followers_spare_the_leader(world):
     same(names(site), list("abc"), "after the loss of a node the followers are")
 
 
-@test
-def a_follower_waits_for_a_bulk_connection(world):
+def test_a_follower_waits_for_a_bulk_connection(world):
     """If a node has no bulk connection left, a follower waits without an error. It hangs up when it has the version."""
     site = world.site()
     with_versions(site, 1)
@@ -255,8 +253,7 @@ def a_follower_waits_for_a_bulk_connection(world):
     until("the follower had one connection", lambda: sockets() == 1, PATIENCE, pause=0.2)
 
 
-@test
-def both_sites_and_a_local_store_know_their_followers(world):
+def test_both_sites_and_a_local_store_know_their_followers(world):
     """The primary sees and waits for a follower at the standby. With --local, the follower's own process answers."""
     site, standby, local = world.site(), world.site(), Local(world)
     roots = with_versions(site)

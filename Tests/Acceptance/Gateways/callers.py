@@ -10,9 +10,12 @@ import ssl
 import subprocess
 import time
 
-from doors import Gateway, Local, new_token, node_door
-from sites import follow
-from world import Site, eventually, expect, same, test
+from harness.checks import expect, same
+from harness.commands import new_token
+from harness.doors import Gateway, node_door
+from harness.pairs import follow
+from harness.sites import Local, Site
+from harness.waits import eventually
 
 BUNDLES = ["SSL_CERT_FILE", "REQUESTS_CA_BUNDLE", "CURL_CA_BUNDLE", "AWS_CA_BUNDLE"]
 UNSET = dict.fromkeys(BUNDLES, "")
@@ -58,8 +61,7 @@ def commit(door, model, status=200):
                         {"Content-Type": "application/x-ndjson"}, status)
 
 
-@test
-def env_sets_a_shell_up(world):
+def test_env_sets_a_shell_up(world):
     """The variables survive a shell, the bundle keeps the user's authorities, and a second run changes nothing."""
     site, other = world.site(), world.site()
     home = {"XDG_CONFIG_HOME": str(world.work / "it's $(a) `b`")}
@@ -97,8 +99,7 @@ def env_sets_a_shell_up(world):
     same(Local(world)("env", status=64, says="holdfast gateway").output, b"", "a shell would evaluate")
 
 
-@test
-def a_node_answers_under_more_names(world):
+def test_a_node_answers_under_more_names(world):
     """The names are in the first certificate and in renewed ones. A name that no certificate can have is refused."""
     site = world.site()
     node, door = site.nodes[0], node_door(site)
@@ -124,8 +125,7 @@ def a_node_answers_under_more_names(world):
         world("serve", "--data", world.path("unused"), "--certificate-names", names, status=64, says="certificateNames")
 
 
-@test
-def a_caller_has_its_own_rights_at_every_node(world):
+def test_a_caller_has_its_own_rights_at_every_node(world):
     """Writes and refusals count for the caller's token: at the leader, at a follower, and through a gateway."""
     site = world.site(3)
     token = new_token(site, "ci", "publisher", "--models", "team/*")
@@ -157,8 +157,7 @@ def a_caller_has_its_own_rights_at_every_node(world):
     same([each["by"] for each in trail(local) if each["subject"] == "team/m@1"], ["ci"], "the local trail names")
 
 
-@test
-def s3_keys_work_wherever_their_token_does(world):
+def test_s3_keys_work_wherever_their_token_does(world):
     """Keys outlive their node, a restart and a failover. They end with their token, and with a restore."""
     site, standby, place = world.site(), world.site(), world.folder()
     for name in ("team/m", "public/m"):

@@ -8,11 +8,15 @@ import os
 import socket
 import tarfile
 
-from doors import Gateway, new_token, node_door
-from hub_uploads import address, by_hash, commit
-from sites import follow
-from small_models import gpt2
-from world import Site, eventually, expect, files_in, same, test
+from harness.checks import expect, same
+from harness.commands import new_token
+from harness.doors import Gateway, node_door
+from harness.folders import files_in
+from harness.hub_commits import address, by_hash, commit
+from harness.pairs import follow
+from harness.sites import Site
+from harness.small_models import gpt2
+from harness.waits import eventually
 
 MIB = 1 << 20
 # More than a gateway reads ahead and two sockets hold.
@@ -72,8 +76,7 @@ def serves(door, name, version, files):
     return info["sha"], manifest.headers["Docker-Content-Digest"]
 
 
-@test
-def downloads_outlive_their_node_and_an_outage_is_no_404(world):
+def test_downloads_outlive_their_node_and_an_outage_is_no_404(world):
     """A download through a gateway goes on when its node is killed. Without a quorum, every door answers 5xx."""
     site = world.site(3)
     content = publish_large(site)
@@ -120,8 +123,7 @@ def downloads_outlive_their_node_and_an_outage_is_no_404(world):
     serves(gateway, "org/small", "1", files)
 
 
-@test
-def a_standby_and_a_restored_cluster_serve_the_same(world):
+def test_a_standby_and_a_restored_cluster_serve_the_same(world):
     """The files, the commit and the image's digest are those of the primary: at a standby, promoted, and restored."""
     primary, standby, place = world.site(), world.site(), world.folder()
     follow(standby, primary)
@@ -153,8 +155,7 @@ def a_standby_and_a_restored_cluster_serve_the_same(world):
     expect(files_in(restored.home / "copy") == files, "hf has downloaded other files from the restored cluster")
 
 
-@test
-def a_revocation_cuts_a_download(world):
+def test_a_revocation_cuts_a_download(world):
     """At a node, and at a gateway with the caller's token or its own. What has arrived is right, and it is not all."""
     site = world.site()
     content, token = publish_large(site), new_token(site, "server")
@@ -171,8 +172,7 @@ def a_revocation_cuts_a_download(world):
         expect(content.startswith(arrived), f"{door.url} has sent wrong bytes")
 
 
-@test
-def an_upload_outlives_a_failover_and_a_recovery(world):
+def test_an_upload_outlives_a_failover_and_a_recovery(world):
     """The bytes wait in the gateway. Their commit makes a whole version at the site that writes then."""
     primary, standby = world.site(), world.site()
     follow(standby, primary)

@@ -3,9 +3,12 @@
 import hashlib
 import os
 
-from failures import MIB, begin_download, rest_of
-from doors import Gateway, new_token, node_door
-from world import eventually, expect, same, test
+from harness.checks import expect, same
+from harness.commands import new_token
+from harness.doors import Gateway, node_door
+from harness.waits import eventually
+
+from .failures import MIB, begin_download, rest_of
 
 CHUNK = 4 * MIB
 PATH = "/org/m/resolve/1/weights.bin"
@@ -25,8 +28,7 @@ def flip_last_bit(path):
         file.write(bytes([last ^ 1]))
 
 
-@test
-def a_damaged_chunk_is_mended_and_never_sent(world):
+def test_a_damaged_chunk_is_mended_and_never_sent(world):
     """A node has sent the chunks before they are damaged. If every copy is bad, no byte of that chunk goes out."""
     site = world.site(3)
     content = site.publish("org/m@1", content={"weights.bin": os.urandom(4 * CHUNK + 5)})["weights.bin"]
@@ -52,8 +54,7 @@ def a_damaged_chunk_is_mended_and_never_sent(world):
         expect(status >= 500, f"{server.url} answers {status} for a range that begins in a lost chunk")
 
 
-@test
-def readers_that_stall_hold_little_and_starve_nobody(world):
+def test_readers_that_stall_hold_little_and_starve_nobody(world):
     """100 downloads stop in the middle of a chunk. Another one ends meanwhile. Each ends whole or visibly cut."""
     site = world.site()
     content = site.publish("org/m@1", content={"weights.bin": os.urandom(8 * CHUNK)})["weights.bin"]
@@ -73,8 +74,7 @@ def readers_that_stall_hold_little_and_starve_nobody(world):
         expect(content.startswith(arrived), "a download that had stalled has wrong bytes")
 
 
-@test
-def small_ranges_fetch_their_chunk_once(world):
+def test_small_ranges_fetch_their_chunk_once(world):
     """A gateway keeps the chunk for the caller that has fetched it, and for no other token."""
     site = world.site()
     content = site.publish("org/m@1", content={"weights.bin": os.urandom(2 * CHUNK)})["weights.bin"]

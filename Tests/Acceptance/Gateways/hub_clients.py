@@ -1,8 +1,9 @@
 """Reading from the Hub with the real clients."""
 
-from doors import Gateway, Local, node_door
-from small_models import folder, gguf, gpt2
-from world import expect, test
+from harness.checks import expect
+from harness.doors import Gateway, node_door
+from harness.sites import Local
+from harness.small_models import folder, gguf, gpt2
 
 READS = """
     import importlib, pathlib, sys
@@ -81,8 +82,7 @@ TRANSFORMERS = """
 """
 
 
-@test
-def hub_clients_and_transformers_read(world):
+def test_hub_clients_and_transformers_read(world):
     """huggingface_hub 2.x, 1.x and 0.36 download, list and read ranges, and transformers loads a model."""
     site = world.site()
     source = folder(world, gpt2() | {"a b/50% #1 é.txt": b"odd", "empty": b""})
@@ -96,8 +96,7 @@ def hub_clients_and_transformers_read(world):
     node.acting(site.token).python("hub036", READS, source)
 
 
-@test
-def llama_cpp_runs_a_model_by_its_name(world):
+def test_llama_cpp_runs_a_model_by_its_name(world):
     """`-hf` picks the file of a quantisation: through a gateway without a token, and from a node with one."""
     site, store = world.site(), Local(world)
     files = {"tiny-Q4_K_M.gguf": gguf(), "tiny-Q8_0.gguf": gguf(64)}

@@ -5,9 +5,12 @@ import hashlib
 import os
 from urllib.parse import quote
 
-from doors import Gateway, Local, new_token, node_door
-from sites import follow
-from world import eventually, expect, same, test
+from harness.checks import expect, same
+from harness.commands import new_token
+from harness.doors import Gateway, node_door
+from harness.pairs import follow
+from harness.sites import Local
+from harness.waits import eventually
 
 ODD_FILES = {"a b/50% #1?.txt": b"odd", "größe/模型+x.json": b"{}", "empty": b"", "a b/c/d/e": b"deep", "a b.x": b"x",
              "resolve/main/f": b"inner", "%2e%2e/x": b"dots", "line\nbreak": b"line"}
@@ -19,8 +22,7 @@ def code(door, path, method="GET"): return door.request(method, path, status=404
 def paths(entries): return [entry["path"] + "/" * (entry["type"] == "directory") for entry in entries]
 
 
-@test
-def names_that_look_like_routes_and_odd_files_are_served(world):
+def test_names_that_look_like_routes_and_odd_files_are_served(world):
     """A model may be called like a route, with an organisation or without. A file may have any name."""
     site = world.site()
     names = ["api", "v2", "models", "metrics", "resolve", "tree", "api/models", "v2/m", "models/m", "org/resolve",
@@ -60,8 +62,7 @@ def names_that_look_like_routes_and_odd_files_are_served(world):
          ["org/refs", "org/tree", "org/resolve"], "the newest first are")
 
 
-@test
-def revisions_follow_aliases_versions_and_deletions(world):
+def test_revisions_follow_aliases_versions_and_deletions(world):
     """`main` is that alias or else the latest version. A commit lasts while any version has its content."""
     site = world.site()
     for version, content in (("1", b"one"), ("2", b"two"), ("3", b"one"), ("4", b"four")):
@@ -98,8 +99,7 @@ def revisions_follow_aliases_versions_and_deletions(world):
         same(code(door, path), "RepoNotFound", path)
 
 
-@test
-def ranges_and_conditions_follow_the_standard(world):
+def test_ranges_and_conditions_follow_the_standard(world):
     """Ranges cross chunks and may end behind the file. Long lists are whole."""
     store, content = Local(world), os.urandom((4 << 20) + 100)
     store.publish("m@1", content={"f": content, "empty": b""} | {f"many/{number:03}": b"" for number in range(600)})
@@ -124,8 +124,7 @@ def ranges_and_conditions_follow_the_standard(world):
     same(len(door.get("/api/models/m?blobs=true").json["siblings"]), 602, "the siblings are")
 
 
-@test
-def a_caller_has_the_rights_of_its_own_token(world):
+def test_a_caller_has_the_rights_of_its_own_token(world):
     """A hidden model looks like a missing one. A bad token is refused, and a foreign one is ignored."""
     site = world.site()
     site.publish("team/m@1", content={"f": b"ours"})
@@ -168,8 +167,7 @@ def a_caller_has_the_rights_of_its_own_token(world):
         expect(not any(text in log.read_text() for text in (token[13:], "Foreign")), f"{log.name} has a credential")
 
 
-@test
-def bad_requests_get_a_clear_refusal(world):
+def test_bad_requests_get_a_clear_refusal(world):
     """`..` in any spelling, a foreign Host, and JSON that is too deep or too large. Names stay text in headers."""
     store = Local(world)
     store.publish("org/m@1", content={"f": b"x"})
@@ -202,8 +200,7 @@ def bad_requests_get_a_clear_refusal(world):
     same(door.get(f"/api/models?cursor={2**63 - 1}").json, [], "behind the last page is")
 
 
-@test
-def a_gateway_reads_from_a_standby_whose_primary_is_gone(world):
+def test_a_gateway_reads_from_a_standby_whose_primary_is_gone(world):
     """With its own token or the caller's. A model that the standby lacks is missing."""
     primary, standby = world.site(), world.site()
     follow(standby, primary)

@@ -1,39 +1,17 @@
 """Commits, branches and tags of Hub clients, by Git LFS and by Xet."""
 
-import base64
 import hashlib
-import json
 import os
 import struct
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from doors import Gateway, new_token, node_door
-from small_models import folder, numbers, safetensors
-from world import eventually, expect, same, test
-
-
-def sha(data): return hashlib.sha256(data).hexdigest()
-
-
-def inline(path, data): return "file", {"path": path, "encoding": "base64", "content": base64.b64encode(data).decode()}
-
-
-def by_hash(path, data): return "lfsFile", {"path": path, "algo": "sha256", "oid": sha(data), "size": len(data)}
-
-
-def commit(door, name, *changes, branch="main", status=200, **header):
-    lines = [("header", {"summary": "a commit"} | header), *changes]
-    body = "".join(json.dumps({"key": key, "value": value}) + "\n" for key, value in lines)
-    return door.request("POST", f"/api/models/{name}/commit/{branch}", body.encode(), status=status)
-
-
-def address(door, name, data, status=200):
-    """Where Git LFS sends these bytes. None if the server has them."""
-    asked = {"operation": "upload", "objects": [{"oid": sha(data), "size": len(data)}]}
-    answer = door.request("POST", f"/{name}.git/info/lfs/objects/batch", asked, status=status)
-    actions = status == 200 and answer.json["objects"][0].get("actions")
-    return actions["upload"]["href"].removeprefix(door.url) if actions else None
+from harness.checks import expect, same
+from harness.commands import new_token
+from harness.doors import Gateway, node_door
+from harness.hub_commits import address, by_hash, commit, inline, sha
+from harness.small_models import folder, numbers, safetensors
+from harness.waits import eventually
 
 
 def paths(door, name, revision="main"):
@@ -51,8 +29,7 @@ def spooled(process):
     return total
 
 
-@test
-def real_clients_upload_what_the_command_line_pushes(world):
+def test_real_clients_upload_what_the_command_line_pushes(world):
     """Each client, by Xet and by Git LFS, at a node and at a gateway. The spool is empty afterwards."""
     site = world.site()
     token, gateway = new_token(site, "ci", "publisher", "--models", "team/*"), Gateway(site)
@@ -100,8 +77,7 @@ def real_clients_upload_what_the_command_line_pushes(world):
          [("plain@1", ["dev"])], "the versions after two uploads")
 
 
-@test
-def commits_at_once_keep_each_others_files(world):
+def test_commits_at_once_keep_each_others_files(world):
     """Through a node and a gateway, to `main` without an alias and to a branch."""
     site = world.site()
     doors = [node_door(site), Gateway(site).acting(site.token)]
@@ -126,8 +102,7 @@ def commits_at_once_keep_each_others_files(world):
     same(site.json("model", "uploads", "list")["uploads"], [], "the open uploads")
 
 
-@test
-def branches_tags_and_repositories_are_aliases_versions_and_models(world):
+def test_branches_tags_and_repositories_are_aliases_versions_and_models(world):
     """Also: a repeated commit makes no version, and a push by the command line shows on `main`."""
     site = world.site()
     door, api = node_door(site), "/api/models/org/m"
@@ -179,8 +154,7 @@ def branches_tags_and_repositories_are_aliases_versions_and_models(world):
     same(paths(door, "org/m"), ["again"], "the files of the model that was made again")
 
 
-@test
-def bad_uploads_are_refused_and_leave_nothing(world):
+def test_bad_uploads_are_refused_and_leave_nothing(world):
     """Wrong hashes, sizes and paths, cut bodies, missing rights, and hashes of other people's files."""
     site = world.site()
     gateway, data, hidden = Gateway(site), os.urandom(3 << 20), os.urandom(999)

@@ -8,9 +8,12 @@ import random
 import re
 import tarfile
 
-from doors import Gateway, Local, new_token, node_door
-from small_models import gguf
-from world import expect, files_in, same, test
+from harness.checks import expect, same
+from harness.commands import new_token
+from harness.doors import Gateway, node_door
+from harness.folders import files_in
+from harness.sites import Local
+from harness.small_models import gguf
 
 FIXED = {"a/b/empty": b"", "a/é.json": b"{}", "d" * 120 + "/" + "f" * 200: b"long", "p" * 100: bytes(512),
          "a/large.bin": bytes(range(256)) * 4097}
@@ -38,8 +41,7 @@ def unpacked(*layers):
     return files
 
 
-@test
-def a_version_is_an_image_that_never_changes(world):
+def test_a_version_is_an_image_that_never_changes(world):
     """Layers unpack to the files and serve ranges. Tags page, names ignore capitals, and damaged digests heal."""
     store = Local(world)
     store.publish("Org/M@1", content=FIXED)
@@ -92,8 +94,7 @@ def a_version_is_an_image_that_never_changes(world):
     same(again.get(f"/v2/org/m/manifests/{pinned}").body, answer.body, "the image after its digests were damaged")
 
 
-@test
-def every_node_gives_the_same_image_to_those_who_may_read_it(world):
+def test_every_node_gives_the_same_image_to_those_who_may_read_it(world):
     """skopeo and crane pull, also by digest where no tag was asked for. A digest gives no right."""
     site = world.site(members=1)
     content = site.publish("team/m@1", content=FIXED | {"w.bin": os.urandom(5_000_000)})
@@ -123,8 +124,7 @@ def every_node_gives_the_same_image_to_those_who_may_read_it(world):
     node.get(f"/v2/team/m/blobs/{digest(largest)}", basic, 404)
 
 
-@test
-def ollama_pulls_a_gguf_model(world):
+def test_ollama_pulls_a_gguf_model(world):
     """It gets the usual quantisation or the one in its tag, and a clear refusal where there is no GGUF file."""
     store = Local(world)
     content = store.publish("tiny@1", content={

@@ -5,11 +5,15 @@ import http.client
 import os
 import threading
 
-from fake_hub import FakeHub, Proxy, entry
-from doors import Gateway, Local, new_token, node_door
-from sites import follow
-from small_models import safetensors
-from world import Site, eventually, expect, files_in, same, test
+from harness.checks import expect, same
+from harness.commands import new_token
+from harness.doors import Gateway, node_door
+from harness.fake_hub import FakeHub, Proxy, entry
+from harness.folders import files_in
+from harness.pairs import follow
+from harness.sites import Local, Site
+from harness.small_models import safetensors
+from harness.waits import eventually
 
 NAME = "org/model"
 OUTAGE = (502, 503, 504)
@@ -39,8 +43,7 @@ def code_of(door, path, status=404): return door.get(path, status=status).header
 def parts(store, *options): return store.json("model", "list", "--partial", *options)["models"]
 
 
-@test
-def a_model_is_fetched_once_under_its_commit(world):
+def test_a_model_is_fetched_once_under_its_commit(world):
     """hf gets it through the gateway. It becomes a whole version, and later commits fetch only what is new."""
     hub, store, files = FakeHub(world), Local(world), model()
     first = hub.commit(NAME, files, first_digit="f")
@@ -88,8 +91,7 @@ def a_model_is_fetched_once_under_its_commit(world):
     expect("hf_ours" not in (log := door.log.read_text()) and "Foreign" not in log, "the log has a token")
 
 
-@test
-def a_part_of_a_model_outlives_its_upstream(world):
+def test_a_part_of_a_model_outlives_its_upstream(world):
     """With the upstream hanging or gone: at any gateway, at a node, at a standby, and after a restore."""
     hub, primary, standby, place, files = FakeHub(world), world.site(), world.site(), world.folder(), model()
     follow(standby, primary)
@@ -127,8 +129,7 @@ def a_part_of_a_model_outlives_its_upstream(world):
         check(each)
 
 
-@test
-def one_fetch_serves_all_clients_while_it_runs(world):
+def test_one_fetch_serves_all_clients_while_it_runs(world):
     """Bytes arrive before the upstream has sent all. The fetch outlives its first client, and a broken connection."""
     hub, store, content = FakeHub(world), Local(world), os.urandom(6 << 20)
     commit = hub.commit(NAME, {"large.bin": content, "other.bin": content[1:]})
@@ -169,8 +170,7 @@ def one_fetch_serves_all_clients_while_it_runs(world):
     same([path for path in door.directory.rglob("fetch-*")], [], "the spools that are left are")
 
 
-@test
-def nothing_wrong_from_an_upstream_is_kept(world):
+def test_nothing_wrong_from_an_upstream_is_kept(world):
     """Wrong bytes, sizes, paths, pages and redirects are an outage. The next request starts afresh."""
     hub, store, files = FakeHub(world), Local(world), model() | {"damaged.safetensors": b"no header"}
     commit = hub.commit(NAME, files)
@@ -216,8 +216,7 @@ def nothing_wrong_from_an_upstream_is_kept(world):
         same(door.get(address(path.replace(" b#ü", "%20b%23%C3%BC"))).body, content, f"{path} is")
 
 
-@test
-def only_names_that_nobody_pushed_go_upstream(world):
+def test_only_names_that_nobody_pushed_go_upstream(world):
     """Also deleted and hidden names stay at home. Rights, quotas and policies hold for what is fetched."""
     hub, site, files = FakeHub(world), world.site(), model() | {"run.py": b"import os\n"}
     for name in ("org/pushed", "org/deleted", "org/freed", "org/later", "small/model", "safe/model", NAME):
@@ -261,8 +260,7 @@ def only_names_that_nobody_pushed_go_upstream(world):
     reading.get(address("other.bin"), status=403)
 
 
-@test
-def a_push_is_seen_behind_many_fetched_files(world):
+def test_a_push_is_seen_behind_many_fetched_files(world):
     """The gateway does not read past the first page of fetched files. It still finds the listing, and a later push."""
     hub, store = FakeHub(world), Local(world)
     hub.page_entries = 1000
@@ -275,8 +273,7 @@ def a_push_is_seen_behind_many_fetched_files(world):
     expect(b"somebody has pushed" in door.get(address("left.bin", commit), status=503).body, "the push was not seen")
 
 
-@test
-def an_import_fetches_ahead_of_time_through_a_proxy(world):
+def test_an_import_fetches_ahead_of_time_through_a_proxy(world):
     """`model import hf://` keeps what a gateway would, in part or whole. With --as it is a push."""
     hub, proxy, store, files = FakeHub(world, tls=True), Proxy(), Local(world), model()
     commit, tagged = hub.commit(NAME, files), hub.commit(NAME, {"config.json": b"{}"}, branch="feat/x")

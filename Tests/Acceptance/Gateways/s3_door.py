@@ -8,9 +8,12 @@ import time
 import urllib.parse
 import xml.etree.ElementTree as xml
 
-from doors import Gateway, Local, new_token, node_door
-from small_models import folder, safetensors
-from world import expect, files_in, same, test
+from harness.checks import expect, same
+from harness.commands import new_token
+from harness.doors import Gateway, node_door
+from harness.folders import files_in
+from harness.sites import Local
+from harness.small_models import folder, safetensors
 
 ODD = {"a b+c%20&<d>.txt": b"odd", "a-b": b"1", "a/b": b"2", "a/c/d": b"3", "empty": b"", "é/\u0301ü=@.json": b"{}"}
 
@@ -55,8 +58,7 @@ def sign(door, path, age=0, life=None, secret=None, access=None):
                   f"{algorithm} Credential={access}/{scope}, SignedHeaders=host, Signature={key.hex()}"}
 
 
-@test
-def s3_lists_and_reads_as_s3_does(world):
+def test_s3_lists_and_reads_as_s3_does(world):
     """Keys come in byte order with any prefix, delimiter and page size. Ranges and conditions hold."""
     store = Local(world)
     versions = {"m@1": ODD, "m@10": {"x": b"ten"}, "m/n@1": {"y": b"y"}, "m-n@1": {"z": b"z"}}
@@ -109,8 +111,7 @@ def s3_lists_and_reads_as_s3_does(world):
         expect(b"only for reading" in door.request(method, "/models/m@10/x", b"x", status=403).body, method)
 
 
-@test
-def s3_signatures_give_the_rights_of_their_token(world):
+def test_s3_signatures_give_the_rights_of_their_token(world):
     """At a node and at a gateway. Old, wrong and revoked signatures are refused, and a hidden model looks missing."""
     site = world.site(members=1)
     for name in ("team/m", "secret/m"):
@@ -184,8 +185,7 @@ CLIENTS = """
 """
 
 
-@test
-def real_clients_read_from_s3(world):
+def test_real_clients_read_from_s3(world):
     """boto3, s3fs and the Run:ai streamer read from a node, and rclone from a node and a gateway."""
     site = world.site(members=1)
     content = ODD | {"w.safetensors": safetensors({"a": (1500, 1500), "b": (3,)}, os.urandom)}

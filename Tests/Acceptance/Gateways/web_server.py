@@ -7,9 +7,10 @@ import json
 import random
 import signal
 
-from doors import Gateway, Local, node_door
-from node import until
-from world import eventually, expect, same, test
+from harness.checks import expect, same
+from harness.doors import Gateway, node_door
+from harness.sites import Local
+from harness.waits import eventually, until
 
 SMALL, LARGE, PATHS = "/org/m/resolve/1/small", "/org/m/resolve/1/large", "/api/models/org/m/paths-info/1"
 FILES = {"small": b"a few bytes", "large": random.Random(1).randbytes(2 << 20)}
@@ -56,8 +57,7 @@ class Talk(contextlib.ExitStack):
         same(self.file.read(), b"", "after the last answer")
 
 
-@test
-def one_connection_carries_many_requests(world):
+def test_one_connection_carries_many_requests(world):
     """Requests follow each other with and without a pause, in chunks, and after `100 Continue`."""
     form = "Content-Type: application/x-www-form-urlencoded"
     for door in doors(world)[1:]:
@@ -79,8 +79,7 @@ def one_connection_carries_many_requests(world):
             talk.last_answer(200, FILES["small"])
 
 
-@test
-def bad_http_gets_a_clear_refusal(world):
+def test_bad_http_gets_a_clear_refusal(world):
     """The refusal also reaches a client that reads only after it has sent a large body."""
     _, node, gateway = doors(world)
     body = bytes(24 << 20)
@@ -109,8 +108,7 @@ def bad_http_gets_a_clear_refusal(world):
         talk.last_answer(401)
 
 
-@test
-def stalled_callers_are_closed_and_idle_ones_stay(world):
+def test_stalled_callers_are_closed_and_idle_ones_stay(world):
     """A node and a gateway give up on a head, a body and a download that stand still, and on a stranger."""
     huge = bytes(48 << 20)
     _, node, gateway = doors(world, FILES | {"huge": huge})
@@ -138,8 +136,7 @@ def stalled_callers_are_closed_and_idle_ones_stay(world):
             same(talk.answer(200), FILES["small"], "an answer after a long pause")
 
 
-@test
-def many_callers_come_at_once(world):
+def test_many_callers_come_at_once(world):
     """A hundred new connections to a node all get their download."""
     site = world.site()
     site.publish("org/m@1", content=FILES)
@@ -150,8 +147,7 @@ def many_callers_come_at_once(world):
         expect(all(whole), "a download has other bytes")
 
 
-@test
-def gateways_keep_their_scratch_apart(world):
+def test_gateways_keep_their_scratch_apart(world):
     """Each has a private directory. It goes with SIGTERM, or after a kill with the next start."""
     store = Local(world)
     store.publish("org/m@1", content=FILES)
@@ -176,8 +172,7 @@ def gateways_keep_their_scratch_apart(world):
     same(list(shared.iterdir()), [], "what the gateways have left")
 
 
-@test
-def a_gateway_starts_while_its_cluster_is_down(world):
+def test_a_gateway_starts_while_its_cluster_is_down(world):
     """It answers with 503 at first, and serves when the node is back."""
     site = world.site()
     site.publish("org/m@1", content=FILES)
@@ -188,8 +183,7 @@ def a_gateway_starts_while_its_cluster_is_down(world):
     eventually("the gateway served", lambda: gateway.request("GET", SMALL, status=None).status == 200)
 
 
-@test
-def too_many_downloads_are_refused(world):
+def test_too_many_downloads_are_refused(world):
     """Small answers go on meanwhile, and a caller that leaves makes room."""
     store = Local(world)
     store.publish("org/m@1", content=FILES | {"huge": bytes(16 << 20)})

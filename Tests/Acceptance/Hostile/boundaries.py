@@ -3,12 +3,14 @@
 Whatever comes, from a client or a stolen member, the node answers every request and goes on.
 """
 
-from attacks import ATTACKS, Attack
-from fields import numbers, shown
-from kinds import (COMMANDS, MESSAGES, PROPOSE, RAFT, RAFT_MESSAGE, RAFT_NUMBERS, UPLOAD, entry, envelope, raft)
-from liars import stolen_member
-from node import Broken
-from wire import CALL, CLIENT, CONSENSUS, PURPOSES, REQUEST, Closed, Silence, text, u8, u32, u64
+import pytest
+
+from harness.checks import Broken
+from harness.wire import CALL, CLIENT, CONSENSUS, REQUEST, Closed, Silence, envelope, text, u8, u32, u64
+
+from .fields import numbers, shown
+from .kinds import COMMANDS, MESSAGES, PROPOSE, RAFT, RAFT_MESSAGE, RAFT_NUMBERS, UPLOAD, entry, raft
+from .liars import stolen_member
 
 # Kinds that are answered only when something happens, or never.
 OPEN_ENDED = {17, 18, 19, 44}
@@ -99,61 +101,45 @@ def grouped(named):
     groups = {}
     for each in named:
         groups.setdefault(each.name.split(",")[0], []).append(each)
-    return groups.items()
+    return [pytest.param(group, id=name.replace(" ", "-")) for name, group in groups.items()]
 
 
-def register(name, rule, run): ATTACKS.append(Attack(f"boundary-{name}".replace(" ", "-"), rule, run))
-
-
-def of_messages(name, messages):
+@pytest.mark.parametrize("messages", grouped(MESSAGES))
+def test_boundary(cluster, messages):
+    """A node outlives every boundary value in this message."""
     kind, purpose = messages[0].kind, messages[0].purpose
     forms = [form for message in messages for form in message.field.odd]
-
-    def run(cluster):
-        prepare(cluster)
-        if purpose == CONSENSUS:
-            send_to_consensus(cluster, kind, lambda node: [forms])
-        else:
-            send_forms(cluster, purpose, kind, forms)
-        if kind in OF_MEMBERS:
-            with stolen_member(cluster) as (liar, others):
-                send_forms(cluster, purpose, kind, forms, others, liar)
-
-    register(name, f"A node outlives every boundary value in message {kind} on a {PURPOSES[purpose]} connection.", run)
+    prepare(cluster)
+    if purpose == CONSENSUS:
+        send_to_consensus(cluster, kind, lambda node: [forms])
+    else:
+        send_forms(cluster, purpose, kind, forms)
+    if kind in OF_MEMBERS:
+        with stolen_member(cluster) as (liar, others):
+            send_forms(cluster, purpose, kind, forms, others, liar)
 
 
-def of_commands(name, commands):
+@pytest.mark.parametrize("commands", grouped(COMMANDS))
+def test_boundary_command(cluster, commands):
+    """A node outlives every boundary value in this command, sent or proposed."""
     forms = [form for command in commands for form in [(command.name, command.honest), *command.odd]]
-
-    def run(cluster):
-        prepare(cluster)
-        send_forms(cluster, REQUEST, 32, [(what, u32(2000) + envelope(data)) for what, data in forms])
-        send_to_consensus(cluster, RAFT_MESSAGE, lambda node: [
-            [(what, raft(PROPOSE, to=node.number, entries=[(0, 0, entry(data))])) for what, data in forms]])
-
-    register(f"command-{name}", f"A node outlives every boundary value in the command '{name}', sent or proposed.", run)
+    prepare(cluster)
+    send_forms(cluster, REQUEST, 32, [(what, u32(2000) + envelope(data)) for what, data in forms])
+    send_to_consensus(cluster, RAFT_MESSAGE, lambda node: [
+        [(what, raft(PROPOSE, to=node.number, entries=[(0, 0, entry(data))])) for what, data in forms]])
 
 
-def of_raft(kind, name):
-    def run(cluster):
-        status = cluster.status()
-        term, applied = status["term"], status["nodes"][0]["applied"]
-        honest = {"term": term, "logTerm": term, "index": applied, "commit": applied}
-        # No entries in an append: a member that lies may replace a write with them.
-        if kind == PROPOSE:
-            honest["entries"] = [(0, term, b"")]
-        # The term comes last, because a high term makes a node ignore the other messages.
-        fields = [field for field in RAFT_NUMBERS if field not in ("from", "term")] + ["term"]
-        send_to_consensus(cluster, RAFT_MESSAGE, lambda node: [
-            [(f"{field} {shown(value)}", raft(kind, **({"to": node.number} | honest | {field: value})))
-             for value in numbers(64)] for field in fields])
-
-    register(f"raft-{name}", f"A node outlives every boundary value in a Raft message '{name}' of a member.", run)
-
-
-for name, messages in grouped(MESSAGES):
-    of_messages(name, messages)
-for name, commands in grouped(COMMANDS):
-    of_commands(name, commands)
-for kind, name in enumerate(RAFT):
-    of_raft(kind, name)
+@pytest.mark.parametrize("kind", range(len(RAFT)), ids=[name.replace(" ", "-") for name in RAFT])
+def test_boundary_raft(cluster, kind):
+    """A node outlives every boundary value in this Raft message of a member."""
+    status = cluster.status()
+    term, applied = status["term"], status["nodes"][0]["applied"]
+    honest = {"term": term, "logTerm": term, "index": applied, "commit": applied}
+    # No entries in an append: a member that lies may replace a write with them.
+    if kind == PROPOSE:
+        honest["entries"] = [(0, term, b"")]
+    # The term comes last, because a high term makes a node ignore the other messages.
+    fields = [field for field in RAFT_NUMBERS if field not in ("from", "term")] + ["term"]
+    send_to_consensus(cluster, RAFT_MESSAGE, lambda node: [
+        [(f"{field} {shown(value)}", raft(kind, **({"to": node.number} | honest | {field: value})))
+         for value in numbers(64)] for field in fields])

@@ -10,15 +10,18 @@ import subprocess
 import sys
 import zlib
 
-from attacks import attack
-from boundaries import prepare
-from impostors import Impostor, nothing
-from keys import Keys
-from kinds import COMMANDS, MESSAGES, envelope
-from node import Broken, until
-from silence import plain
-from wire import (CALL, CLIENT, CONSENSUS, PURPOSES, REFUSAL, REQUEST, Closed, Connection, Refused, address, call, frame,
-                  hello, secured, tls, u32)
+import pytest
+
+from harness.checks import Broken
+from harness.waits import until
+from harness.wire import (CALL, CLIENT, CONSENSUS, PURPOSES, REFUSAL, REQUEST, Closed, Connection, Refused, address,
+                          call, envelope, frame, hello, secured, tls, u32)
+
+from .boundaries import prepare
+from .impostors import Impostor, nothing
+from .keys import Keys
+from .kinds import COMMANDS, MESSAGES
+from .silence import plain
 
 DIGITS = string.digits + string.ascii_uppercase + string.ascii_lowercase
 PERMISSION_DENIED = 6
@@ -61,8 +64,7 @@ def insist(node, identity, purpose, waits):
     return answers
 
 
-@attack
-def every_request_without_a_valid_credential(cluster):
+def test_every_request_without_a_valid_credential(cluster):
     """A missing, wrong, expired or revoked credential gets a refusal that gives nothing away (CVE-2023-28432, CVE-2026-40344)."""
     prepare(cluster)
     leader = cluster.leader()
@@ -91,8 +93,7 @@ def every_request_without_a_valid_credential(cluster):
         raise Broken("somebody without a valid credential has changed something")
 
 
-@attack
-def every_request_with_a_token_that_is_too_small(cluster):
+def test_every_request_with_a_token_that_is_too_small(cluster):
     """A token for one other key may send nothing else, and a join token may only join (CVE-2026-2652)."""
     prepare(cluster)
     cluster.run("access", "role", "set", "tiny", "get=elsewhere")
@@ -117,8 +118,7 @@ def every_request_with_a_token_that_is_too_small(cluster):
         raise Broken("; ".join(wrong) or "a small token has changed something")
 
 
-@attack
-def the_list_of_requests_is_whole(cluster):
+def test_the_list_of_requests_is_whole(cluster):
     """These attacks know every request that a node counts."""
     counted = set(re.findall(r'requests_total\{[^}]*"(\w+\.\w+)"', cluster.run("node", "metrics").stdout.decode()))
     with_own_frames = {"key.range", "key.watch", "key.stopWatch", "chunk.message", "chunk.put", "chunk.get",
@@ -129,8 +129,7 @@ def the_list_of_requests_is_whole(cluster):
         raise Broken(f"of {len(counted)} requests, kinds.py lacks {sorted(missing)}")
 
 
-@attack
-def guesses_lock_nobody_out(cluster):
+def test_guesses_lock_nobody_out(cluster):
     """A token works, however often somebody at its address has guessed its secret (CVE-2025-6004)."""
     node, guess = cluster.nodes[0], CLIENT.but(token=forged(cluster.token))
     with contextlib.ExitStack() as stack:
@@ -140,8 +139,7 @@ def guesses_lock_nobody_out(cluster):
             connection.ask(CALL, u32(9000) + call("cluster.members"))
 
 
-@attack
-def a_false_node_gets_no_token(cluster):
+def test_a_false_node_gets_no_token(cluster):
     """The program says nothing to a node that only shows copies of the cluster's certificates."""
     node = cluster.nodes[0]
     with Impostor(cluster.identity(node).but(keys=Keys(node, stolen=False)), nothing) as impostor:
@@ -150,8 +148,7 @@ def a_false_node_gets_no_token(cluster):
             raise Broken(f"the program did not call, or said hello: {done.stderr}")
 
 
-@attack
-def one_port_with_one_protocol(cluster):
+def test_one_port_with_one_protocol(cluster):
     """A node listens on one port (CVE-2025-30202), and lets nobody in without TLS 1.3."""
     node, old, files = cluster.nodes[0], tls(), set()
     for each in pathlib.Path(f"/proc/{node.process.pid}/fd").iterdir():
@@ -169,8 +166,8 @@ def one_port_with_one_protocol(cluster):
         raise Broken(f"{node} takes a token without TLS")
 
 
-@attack(members=3)
-def the_disk_of_a_removed_member(cluster):
+@pytest.mark.own_cluster(members=3)
+def test_the_disk_of_a_removed_member(cluster):
     """The key of a removed member opens nothing, under its own name or an invented one."""
     leader = cluster.leader()
     gone = next(node for node in cluster.nodes if node is not leader)
@@ -188,11 +185,10 @@ def the_disk_of_a_removed_member(cluster):
             raise Broken(f"a removed member is let in as node {identity.node}")
 
 
-@attack
-def another_user_at_the_socket(cluster):
+def test_another_user_at_the_socket(cluster):
     """The socket in a node's directory lets no other user in, even if its permissions do."""
     if os.geteuid() != 0:
-        return print("another_user_at_the_socket tried nothing: only root can act as another user")
+        pytest.skip("only root can act as another user")
     path = next(each for each in cluster.leader().directory.iterdir() if each.is_socket())
     mode = path.stat().st_mode
     if mode & 0o077:

@@ -5,7 +5,7 @@ A record of fields is a field as well. Its odd forms are the honest one with one
 
 import json
 
-from wire import text, text16, u8, u16, u32, u64, v
+from harness.wire import text, text16, u8, u16, u32, u64, v
 
 LAST = 2**64 - 1
 LONG_TEXT = 10_000

@@ -3,12 +3,14 @@
 import os
 import subprocess
 
-from attacks import attack
-from kinds import envelope
-from node import Broken
-from readers import FOREVER, STALE, flood, query
-from silence import plain
-from wire import CALL, CONSENSUS, REQUEST, Closed, Refused, Silence, call, frame, hello, secured, text, u8, u32, v
+import pytest
+
+from harness.checks import Broken
+from harness.wire import (CALL, CONSENSUS, REQUEST, Closed, Refused, Silence, call, envelope, frame, hello, secured,
+                          text, u8, u32, v)
+
+from .readers import FOREVER, STALE, flood, query
+from .silence import plain
 
 
 def frames(requests):
@@ -16,8 +18,7 @@ def frames(requests):
     return b"".join(frame(kind, number, payload) for number, (kind, payload) in enumerate(requests, 1))
 
 
-@attack
-def twenty_thousand_watches(cluster):
+def test_twenty_thousand_watches(cluster):
     """Another client's watch delivers its change, or is refused with an error, however many watches there are."""
     crowd = flood(cluster, [(44, FOREVER + query(f"w/{number}") + v(0)) for number in range(1000)], 20)
     try:
@@ -40,8 +41,7 @@ def twenty_thousand_watches(cluster):
             connection.close()
 
 
-@attack
-def watches_on_huge_keys(cluster):
+def test_watches_on_huge_keys(cluster):
     """No key is as long as these. So a node refuses to watch them, and keeps none of them in memory."""
     for node in cluster.nodes:
         with cluster.connect(node) as connection:
@@ -53,8 +53,7 @@ def watches_on_huge_keys(cluster):
                 raise Broken(f"{node} watches a key of {length} bytes")
 
 
-@attack
-def watches_over_one_large_deletion(cluster):
+def test_watches_over_one_large_deletion(cluster):
     """However many watches begin at a revision that deleted many keys, others read as before."""
     for first in range(0, 6_000, 1_000):
         puts = b"".join(u8(1) + text(f"gone/{first + number}") + text("") + v(0) for number in range(1_000))
@@ -71,8 +70,7 @@ def watches_over_one_large_deletion(cluster):
             connection.close()
 
 
-@attack
-def sixty_snapshots(cluster):
+def test_sixty_snapshots(cluster):
     """A client that asks for state snapshots again and again leaves only a few of them on the disk."""
     node = cluster.nodes[0]
     index = cluster.status()["nodes"][0]["applied"]
@@ -88,8 +86,7 @@ def sixty_snapshots(cluster):
         raise Broken(f"{node} keeps {len(kept)} state snapshots")
 
 
-@attack
-def waits_for_what_never_comes(cluster):
+def test_waits_for_what_never_comes(cluster):
     """A node forgets a request that waits for a later state when its deadline has passed."""
     node, upload, never, soon = cluster.nodes[0], bytes(16), 10**12, u32(50)
     waits = [(CALL, soon + call("node.snapshot", index=never)),
@@ -109,8 +106,7 @@ def waits_for_what_never_comes(cluster):
         raise Broken(f"60,000 requests that waited for 50 ms left {node.memory_mib() - before} MiB behind")
 
 
-@attack
-def a_thousand_interrupted_pushes(cluster):
+def test_a_thousand_interrupted_pushes(cluster):
     """Interrupted uploads do not block a new push."""
     with cluster.connect(cluster.leader()) as connection:
         begins = [envelope(u8(8) + os.urandom(16) + text(f"left{number}") + u8(0)) for number in range(1100)]
@@ -120,8 +116,7 @@ def a_thousand_interrupted_pushes(cluster):
     cluster.push("mine")
 
 
-@attack
-def sessions_without_end(cluster):
+def test_sessions_without_end(cluster):
     """A client that works keeps its session, however many others open sessions and leave."""
     mine, opened = cluster.random.getrandbits(63) + 1, u8(5)
     cluster.ask(32, envelope(opened, mine))
@@ -134,8 +129,7 @@ def sessions_without_end(cluster):
             cluster.ask(32, envelope(u8(1) + text("mine") + text("") + v(0), mine, number))
 
 
-@attack
-def a_transaction_that_reads_everything(cluster):
+def test_a_transaction_that_reads_everything(cluster):
     """A transaction that would look at twenty million rows is refused or ends soon. Others can write meanwhile."""
     for first in range(0, 20_000, 1000):
         puts = b"".join(u8(1) + text(f"row/{first + n}") + text("") + v(0) for n in range(1000))
@@ -146,8 +140,7 @@ def a_transaction_that_reads_everything(cluster):
         cluster.put("other", "write", seconds=10)
 
 
-@attack
-def a_transaction_that_answers_half_a_gigabyte(cluster):
+def test_a_transaction_that_answers_half_a_gigabyte(cluster):
     """A transaction that reads the same large value a thousand times is refused before any node keeps all the answers."""
     cluster.put("large", "x" * 500_000)
     reads = (u8(3) + u8(0) + u8(0) + text("large") + v(0) + v(0)) * 1000
@@ -158,8 +151,7 @@ def a_transaction_that_answers_half_a_gigabyte(cluster):
     cluster.check_memory()
 
 
-@attack
-def long_questions_of_a_few(cluster):
+def test_long_questions_of_a_few(cluster):
     """If a few clients ask many long questions at once, the reads of others are still answered soon."""
     for first in range(0, 20_000, 1000):
         puts = b"".join(u8(1) + text(f"row/{first + n}") + text("") + v(0) for n in range(1000))
@@ -187,8 +179,7 @@ def be_refused(cluster, node, rounds):
             connection.sendall(data)
 
 
-@attack
-def refused_connections_fill_no_log(cluster):
+def test_refused_connections_fill_no_log(cluster):
     """The log counts what strangers do wrong, and does not mention it a thousand times."""
     node = cluster.nodes[0]
     before = node.log.stat().st_size
@@ -199,8 +190,8 @@ def refused_connections_fill_no_log(cluster):
         raise Broken(f"1,400 refused connections wrote {grown >> 10} KiB to the log")
 
 
-@attack(unread=True)
-def nobody_reads_the_log(cluster):
+@pytest.mark.own_cluster(unread=True)
+def test_nobody_reads_the_log(cluster):
     """A node goes on even if its standard error is a full pipe."""
     leader = cluster.leader()
     be_refused(cluster, leader, 100)

@@ -5,9 +5,10 @@ import pathlib
 import socket
 import struct
 
-from attacks import attack
-from node import until
-from wire import BULK, REQUEST, address
+import pytest
+
+from harness.waits import until
+from harness.wire import BULK, REQUEST, address
 
 SO_ATTACH_FILTER = 26
 
@@ -35,8 +36,8 @@ class DeadPeer:
                    for row in rows)
 
 
-@attack(members=1)
-def machines_that_are_gone(cluster):
+@pytest.mark.own_cluster(members=1)
+def test_machines_that_are_gone(cluster):
     """A node notices within a minute that the machine at the other end of a connection has disappeared."""
     node = cluster.nodes[0]
     dead = DeadPeer([cluster.connect(node, purpose) for purpose in (REQUEST, BULK) for _ in range(5)])

@@ -6,11 +6,17 @@ import resource
 import ssl
 import threading
 
-from attacks import attack
-from keys import Keys
-from node import Broken, until
-from silence import Crowd, closed, plain
-from wire import PURPOSES, Closed, Silence, hello, preamble, tls
+import pytest
+
+from harness.checks import Broken
+from harness.waits import until
+from harness.wire import PURPOSES, Closed, Silence, hello, preamble, tls
+
+from .keys import Keys
+from .silence import Crowd, closed, plain
+
+# These attacks allow no election, so no other test may take the processors away.
+pytestmark = pytest.mark.alone
 
 
 def client_hello():
@@ -31,8 +37,7 @@ def undisturbed(cluster):
     cluster.check_memory(300)
 
 
-@attack
-def five_hundred_clients_at_once(cluster):
+def test_five_hundred_clients_at_once(cluster):
     """If 500 clients connect at the same moment, all get in, and there is no election."""
     together = threading.Barrier(500)
 
@@ -49,8 +54,7 @@ def five_hundred_clients_at_once(cluster):
             connection.close()
 
 
-@attack
-def ten_thousand_idle_connections(cluster):
+def test_ten_thousand_idle_connections(cluster):
     """A node closes connections that never begin a handshake (CVE-2026-73500), and serves others meanwhile."""
     count = min(10_000, resource.getrlimit(resource.RLIMIT_NOFILE)[0] - 200)
     with undisturbed(cluster) as leader:
@@ -61,8 +65,7 @@ def ten_thousand_idle_connections(cluster):
             until("the node closed an idle connection", lambda: closed(each))
 
 
-@attack
-def handshakes_without_end(cluster):
+def test_handshakes_without_end(cluster):
     """Strangers who begin one handshake after another, for any purpose, delay no heartbeat."""
     first = client_hello()
 
@@ -95,8 +98,7 @@ def held_back(node, purpose, identity):
         return connection, b""
 
 
-@attack
-def long_chains_at_the_same_moment(cluster):
+def test_long_chains_at_the_same_moment(cluster):
     """Strangers who end their handshakes together, each with the longest chain of certificates, delay no heartbeat."""
     for purpose in PURPOSES:
         with undisturbed(cluster) as leader:
@@ -112,8 +114,7 @@ def long_chains_at_the_same_moment(cluster):
                 connection.close()
 
 
-@attack
-def damaged_handshakes(cluster):
+def test_damaged_handshakes(cluster):
     """A node outlives preambles and handshakes with wrong bytes, or without an end."""
     first, chance = client_hello(), cluster.random
     for _ in range(2000):

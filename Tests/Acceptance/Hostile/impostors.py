@@ -8,12 +8,12 @@ import socket
 import subprocess
 import threading
 
-from attacks import attack
-from fields import LAST
-from kinds import APPEND, APPENDED, HEARD, HEARTBEAT, RAFT_MESSAGE, raft
-from node import Broken
-from wire import (CONSENSUS, EVENT, FAILURE, MORE, SUCCESS, WELCOME, Closed, Connection, Silence, address, frame,
-                  text16, u8, u16, u64, v)
+from harness.checks import Broken
+from harness.wire import (CONSENSUS, EVENT, FAILURE, MORE, SUCCESS, WELCOME, Closed, Connection, Silence, address,
+                          frame, text16, u8, u16, u64, v)
+
+from .fields import LAST
+from .kinds import APPEND, APPENDED, HEARD, HEARTBEAT, RAFT_MESSAGE, raft
 
 
 class Impostor:
@@ -109,8 +109,7 @@ def in_place_of(cluster, taken, answer):
     return taken, Impostor(identity, answer, taken.endpoint)
 
 
-@attack
-def a_member_that_answers_nonsense(cluster):
+def test_a_member_that_answers_nonsense(cluster):
     """A stolen member may answer the requests of the others with anything. The others go on without it."""
     def answer(connection, asked):
         if connection.purpose != CONSENSUS:
@@ -145,8 +144,7 @@ def lies_about(asked):
             yield HEARD, answer | {"context": odd, "commit": LAST}
 
 
-@attack
-def a_member_that_lies_about_its_log(cluster):
+def test_a_member_that_lies_about_its_log(cluster):
     """A follower may refuse and acknowledge anything. The leader survives every index, hint and session."""
     def answer(connection, asked):
         if asked.kind != RAFT_MESSAGE:
@@ -190,8 +188,7 @@ def trouble(cluster, verb, impostor):
     return "printed an escape sequence" if b"\x1b" in done.stdout + done.stderr else None
 
 
-@attack
-def a_false_node_and_the_command_line(cluster):
+def test_a_false_node_and_the_command_line(cluster):
     """Whatever a false node answers, a command ends by itself, with a known status, and prints no escape sequence."""
     identity = cluster.stolen(cluster.nodes[0])
     with contextlib.ExitStack() as stack, concurrent.futures.ThreadPoolExecutor(16) as pool:

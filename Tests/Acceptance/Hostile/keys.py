@@ -7,8 +7,8 @@ import ssl
 import subprocess
 import tempfile
 
-from node import until
-from wire import tls
+from harness.waits import until
+from harness.wire import tls
 
 
 def openssl(*arguments, **options):

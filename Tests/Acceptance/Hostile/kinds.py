@@ -7,9 +7,10 @@ nodes 1 to 3.
 import hashlib
 from dataclasses import dataclass
 
-from fields import (Field, byte, document, fixed, long, many, optional, record, string, string16, tag, varint, whole,
-                    word)
-from wire import BULK, CALL, CONSENSUS, REQUEST, u8, u32, u64
+from harness.wire import BULK, CALL, CONSENSUS, REQUEST, envelope, u8, u32, u64
+
+from .fields import (Field, byte, document, fixed, long, many, optional, record, string, string16, tag, varint, whole,
+                     word)
 
 # An upload that the attacks have begun, and a chunk that no node has.
 UPLOAD = b"hostile's upload"
@@ -217,11 +218,6 @@ COMMANDS = [
     site_command(52, "seed clear", string("from", b"\x6b"), string("below", b"\x6c")),
     site_command(255, "unknown"),
 ]
-
-
-def envelope(command, session=0, number=0):
-    """A command; with a session, its number there, which is also the lowest one without an answer."""
-    return u8(1) + u64(session) + u64(number) * 2 + u64(0) + command
 
 
 def entry(command):

@@ -5,15 +5,18 @@ import os
 import socket
 import threading
 
-from attacks import attack
-from fields import LAST
-from impostors import in_place_of, nothing
-from kinds import (APPEND, APPENDED, CHUNK, HEARD, HEARTBEAT, PROPOSE, RAFT_MESSAGE, READ_ANSWER, SNAPSHOT, TIMEOUT_NOW,
-                   VOTE, entry, envelope, raft, raft_snapshot)
-from node import Broken, until
-from ports import free_ports
-from silence import greeted
-from wire import BULK, CALL, CONSENSUS, REQUEST, Closed, Refused, Silence, call, text, u8, u32, u64, v
+import pytest
+
+from harness.checks import Broken
+from harness.ports import free_ports
+from harness.waits import until
+from harness.wire import BULK, CALL, CONSENSUS, REQUEST, Closed, Refused, Silence, call, envelope, text, u8, u32, u64, v
+
+from .fields import LAST
+from .impostors import in_place_of, nothing
+from .kinds import (APPEND, APPENDED, CHUNK, HEARD, HEARTBEAT, PROPOSE, RAFT_MESSAGE, READ_ANSWER, SNAPSHOT,
+                    TIMEOUT_NOW, VOTE, entry, raft, raft_snapshot)
+from .silence import greeted
 
 
 @contextlib.contextmanager
@@ -60,22 +63,22 @@ def ask_as(cluster, liar, node, kind, body):
 
 # --- consensus -------------------------------------------------------------------------------------------------------
 
-@attack(restarts=True)
-def terms_without_end(cluster):
+@pytest.mark.restarts
+def test_terms_without_end(cluster):
     """No member can use up the last terms. Later elections still have some."""
     for term in (LAST, LAST - 1, 2**63):
         tell_all(cluster, (VOTE, {"term": term, "index": LAST, "logTerm": LAST}), (HEARTBEAT, {"term": term}))
 
 
-@attack(restarts=True)
-def commit_beyond_the_log(cluster):
+@pytest.mark.restarts
+def test_commit_beyond_the_log(cluster):
     """A heartbeat cannot commit entries that the node does not have."""
     term = cluster.status()["term"]
     tell_all(cluster, *((HEARTBEAT, {"term": term, "commit": commit}) for commit in (1000, 2**63, LAST)))
 
 
-@attack(restarts=True)
-def appends_behind_the_last_index(cluster):
+@pytest.mark.restarts
+def test_appends_behind_the_last_index(cluster):
     """A node refuses entries behind the last possible index."""
     term = cluster.status()["term"]
     for first in (0, 1, LAST):
@@ -84,8 +87,8 @@ def appends_behind_the_last_index(cluster):
                             for index in (LAST, LAST - 1, 2**63) for count in (0, 1, 3)))
 
 
-@attack(restarts=True)
-def entries_out_of_order(cluster):
+@pytest.mark.restarts
+def test_entries_out_of_order(cluster):
     """A node refuses entries whose indexes or terms cannot follow each other."""
     term = cluster.status()["term"]
     tell_all(cluster, (APPEND, {"term": term, "index": 0, "first": 7, "entries": [(0, term, b"")]}),
@@ -93,15 +96,14 @@ def entries_out_of_order(cluster):
              (APPEND, {"term": term, "index": 10**6, "logTerm": term, "entries": [(0, LAST, b""), (0, 1, b"")]}))
 
 
-@attack(restarts=True)
-def another_history_over_the_committed_one(cluster):
+@pytest.mark.restarts
+def test_another_history_over_the_committed_one(cluster):
     """A node refuses a leader's message that would replace committed entries."""
     term = cluster.status()["term"]
     tell_all(cluster, (APPEND, {"term": term, "index": 0, "logTerm": 0, "entries": [(0, term, b"x")] * 4}))
 
 
-@attack
-def refusals_with_a_hint_beyond_the_log(cluster):
+def test_refusals_with_a_hint_beyond_the_log(cluster):
     """A follower that refuses an append may name any index."""
     term = cluster.status()["term"]
     tell_all(cluster, *((APPENDED, {"term": term, "reject": 1, "index": index, "rejectHint": hint, "logTerm": hint_term,
@@ -110,8 +112,7 @@ def refusals_with_a_hint_beyond_the_log(cluster):
                         for session in range(20)))
 
 
-@attack
-def acknowledgements_of_what_was_never_sent(cluster):
+def test_acknowledgements_of_what_was_never_sent(cluster):
     """A follower cannot acknowledge more than the leader's log holds."""
     term = cluster.status()["term"]
     tell_all(cluster, *((APPENDED, {"term": term, "index": index, "session": session})
@@ -120,8 +121,8 @@ def acknowledgements_of_what_was_never_sent(cluster):
              (READ_ANSWER, {"term": term, "index": LAST, "context": 1}))
 
 
-@attack(restarts=True)
-def a_snapshot_of_nothing(cluster):
+@pytest.mark.restarts
+def test_a_snapshot_of_nothing(cluster):
     """A snapshot replaces nothing until all its bytes have arrived and match its manifest."""
     term = cluster.status()["term"]
     for index, voters, data in ((LAST, (1, 2, 3), b""), (10**6, (), b"x" * 100), (10**6, (9, 9, 9), os.urandom(500)),
@@ -129,8 +130,7 @@ def a_snapshot_of_nothing(cluster):
         tell_all(cluster, (SNAPSHOT, {"term": term, "snapshot": raft_snapshot(index, term, voters, data)}))
 
 
-@attack
-def elections_without_end(cluster):
+def test_elections_without_end(cluster):
     """Members can be told to start elections again and again. Afterwards they still find a leader."""
     with stolen_member(cluster) as (liar, others):
         for _ in range(5):
@@ -139,8 +139,8 @@ def elections_without_end(cluster):
                 tell(cluster, node, liar, (TIMEOUT_NOW, {"term": term}))
 
 
-@attack(restarts=True)
-def proposals_that_no_release_knows(cluster):
+@pytest.mark.restarts
+def test_proposals_that_no_release_knows(cluster):
     """A node checks what a member proposes before it reaches the log: commands, envelopes, entries, new members."""
     put = u8(1) + text("x") + text("y") + v(0)
     of_another_format = u8(9) + envelope(put)[1:]
@@ -153,8 +153,8 @@ def proposals_that_no_release_knows(cluster):
                 tell(cluster, node, liar, (PROPOSE, {"entries": [each]}))
 
 
-@attack(restarts=True)
-def features_that_no_release_has(cluster):
+@pytest.mark.restarts
+def test_features_that_no_release_has(cluster):
     """A member cannot raise the cluster's features, or another node's format, above what its build knows."""
     with stolen_member(cluster) as (liar, others):
         for version in (4000, 2**32 - 1):
@@ -165,8 +165,8 @@ def features_that_no_release_has(cluster):
                 cluster.check_life(node, f"feature version {version}")
 
 
-@attack(restarts=True)
-def what_somebody_remembers_of_a_member(cluster):
+@pytest.mark.restarts
+def test_what_somebody_remembers_of_a_member(cluster):
     """A member may claim that a node once held more than it has. This does not take the node's vote away for good."""
     term = cluster.status()["term"]
     with stolen_member(cluster) as (liar, others):
@@ -177,8 +177,7 @@ def what_somebody_remembers_of_a_member(cluster):
 
 # --- integrity -------------------------------------------------------------------------------------------------------
 
-@attack
-def one_voice_says_that_all_differ(cluster):
+def test_one_voice_says_that_all_differ(cluster):
     """Only a quorum can put a node into quarantine."""
     status = cluster.status()
     with stolen_member(cluster) as (liar, others):
@@ -190,8 +189,7 @@ def one_voice_says_that_all_differ(cluster):
         raise Broken(f"nodes {bad} are in quarantine on the word of one stranger")
 
 
-@attack
-def sound_nodes_are_told_to_rebuild(cluster):
+def test_sound_nodes_are_told_to_rebuild(cluster):
     """A node that is not in quarantine keeps its rows."""
     with stolen_member(cluster) as (liar, others):
         for node in others:
@@ -202,8 +200,7 @@ def sound_nodes_are_told_to_rebuild(cluster):
             raise Broken(f"{node} fetched its rows anew, though they were sound")
 
 
-@attack
-def logs_that_were_never_damaged(cluster):
+def test_logs_that_were_never_damaged(cluster):
     """Who says that a member's log was damaged stops no writes."""
     with stolen_member(cluster) as (liar, others):
         for _ in range(10):
@@ -212,8 +209,7 @@ def logs_that_were_never_damaged(cluster):
                     ask_as(cluster, liar, told, CALL, call("cluster.forgetProgress", node=node))
 
 
-@attack
-def a_version_that_nobody_has(cluster):
+def test_a_version_that_nobody_has(cluster):
     """A version is published only if a quorum has its bytes, whatever receipts a member shows."""
     upload = os.urandom(16)
     receipts = v(3) + b"".join(v(node.number) + cluster.identity(node).incarnation for node in cluster.nodes)
@@ -252,8 +248,8 @@ def without_node_3(cluster):
     cluster.check_service()
 
 
-@attack(starts=False)
-def somebody_else_is_node_3(cluster):
+@pytest.mark.own_cluster(starts=False)
+def test_somebody_else_is_node_3(cluster):
     """A member that starts late can take its place, even if a stranger has claimed to be this member."""
     without_node_3(cluster)
     late = cluster.nodes[2]
@@ -262,8 +258,8 @@ def somebody_else_is_node_3(cluster):
     cluster.run("cluster", "status", "--wait", "ready", "--timeout", 20)
 
 
-@attack(starts=False)
-def a_founding_member_that_never_starts(cluster):
+@pytest.mark.own_cluster(starts=False)
+def test_a_founding_member_that_never_starts(cluster):
     """A founding member that never started can be replaced, even if a stranger has claimed to be this member."""
     without_node_3(cluster)
     claim(cluster, stranger(cluster, 3, f"127.0.0.1:{free_ports()[0]}"), cluster.nodes[:2])
@@ -272,8 +268,7 @@ def a_founding_member_that_never_starts(cluster):
     cluster.nodes.pop(2)
 
 
-@attack
-def five_hundred_invented_nodes(cluster):
+def test_five_hundred_invented_nodes(cluster):
     """Nobody can make a node dial strangers without end."""
     dials = []
     listener = socket.create_server(("127.0.0.1", 0), backlog=1000)

@@ -4,10 +4,10 @@ import contextlib
 import hashlib
 import os
 
-from attacks import attack
-from fields import LAST
-from node import Broken
-from wire import BULK, CALL, Refused, call, text, u8, u32, u64, v
+from harness.checks import Broken
+from harness.wire import BULK, CALL, Refused, call, text, u8, u32, u64, v
+
+from .fields import LAST
 
 CONTENT = b"weights"
 ELSEWHERE = "/tmp/escaped-from-holdfast"
@@ -79,8 +79,7 @@ def publish(cluster, name, chunks):
     cluster.ask(CALL, version, [cluster.leader()])
 
 
-@attack
-def manifests_that_break_the_rules(cluster):
+def test_manifests_that_break_the_rules(cluster):
     """The leader refuses a version whose manifest is wrong, or names a chunk that the upload does not have."""
     uploads = {what: list(dict.fromkeys([top, parts, CONTENT])) for what, (parts, top) in VERSIONS.items()}
     uploads["a chunk of another upload"] = [root(HONEST), HONEST]

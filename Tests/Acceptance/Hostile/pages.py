@@ -4,10 +4,10 @@ import contextlib
 import http.client
 import ssl
 
-from attacks import attack
-from node import Broken
-from silence import plain
-from wire import TOKENS, tls
+from harness.checks import Broken
+from harness.wire import TOKENS, tls
+
+from .silence import plain
 
 GET = b"GET /metrics HTTP/1.1\r\n"
 WRONG = (b"G", b"G\x00\xff" * 100, GET + b"\r\n", (GET + b"\r\n") * 2000, GET + b"a: b\r\n" * 100_000,
@@ -24,8 +24,7 @@ def get(node, path, method="GET", **headers):
         return answer.status, answer.read().decode()
 
 
-@attack
-def wrong_requests_for_metrics(cluster):
+def test_wrong_requests_for_metrics(cluster):
     """Each node serves its own metrics over HTTPS, only for a token, and also after requests that are wrong or have no end."""
     for node in cluster.nodes:
         for request in WRONG:
@@ -47,8 +46,7 @@ def wrong_requests_for_metrics(cluster):
             raise Broken(f"{node} serves a page that it does not have")
 
 
-@attack
-def every_method_without_a_token(cluster):
+def test_every_method_without_a_token(cluster):
     """No method of HTTP gets past the check of the token (Ray CVE-2026-27482)."""
     for method in ("GET", "HEAD", "POST", "PUT", "DELETE", "PATCH", "OPTIONS"):
         status, text = get(cluster.leader(), "/metrics", method, Authorization="")

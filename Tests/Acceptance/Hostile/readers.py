@@ -3,11 +3,12 @@
 import hashlib
 import re
 
-from attacks import attack
-from kinds import envelope
-from node import until
-from silence import Crowd, unfinished
-from wire import BULK, CALL, REQUEST, Closed, Silence, call, frame, text, u8, u32, v
+import pytest
+
+from harness.waits import until
+from harness.wire import BULK, CALL, REQUEST, Closed, Silence, call, envelope, frame, text, u8, u32, v
+
+from .silence import Crowd, unfinished
 
 FOREVER = u32(60_000)
 LINEARIZABLE, STALE = u8(0), u8(1)
@@ -49,29 +50,26 @@ def unread(cluster, requests, connections):
             connection.close()
 
 
-@attack
-def ranges_that_nobody_reads(cluster):
+def test_ranges_that_nobody_reads(cluster):
     """Clients that ask for large ranges and read nothing use no more memory than their share."""
     fill(cluster)
     unread(cluster, [(40, FOREVER + STALE + query("big/"))] * 50, 24)
 
 
-@attack
-def current_ranges_that_nobody_reads(cluster):
+def test_current_ranges_that_nobody_reads(cluster):
     """The same, for ranges that a quorum confirms."""
     fill(cluster)
     unread(cluster, [(40, FOREVER + LINEARIZABLE + query("big/"))] * 50, 24)
 
 
-@attack
-def transactions_that_nobody_reads(cluster):
+def test_transactions_that_nobody_reads(cluster):
     """The same, for transactions that read."""
     fill(cluster)
     unread(cluster, [(32, FOREVER + envelope(u8(3) + v(0) + v(1) + u8(3) + query("big/") + v(0)))] * 50, 24)
 
 
-@attack(files=1024)
-def chunks_that_nobody_reads(cluster):
+@pytest.mark.own_cluster(files=1024)
+def test_chunks_that_nobody_reads(cluster):
     """The same, for chunks. They also leave files for others, however many requests come at once."""
     model = cluster.work / "weights"
     model.mkdir()
@@ -91,8 +89,8 @@ def chunks_that_nobody_reads(cluster):
                 connection.close()
 
 
-@attack(members=1, files=1024)
-def all_clients_together(cluster):
+@pytest.mark.own_cluster(members=1, files=1024)
+def test_all_clients_together(cluster):
     """Greedy clients of all kinds together take no more memory than the node's log says, and others are served."""
     node = cluster.nodes[0]
     fill(cluster)
@@ -113,20 +111,17 @@ def all_clients_together(cluster):
     cluster.check_memory(before + bound)
 
 
-@attack
-def statuses_that_nobody_reads(cluster):
+def test_statuses_that_nobody_reads(cluster):
     """Small requests whose answers nobody reads are limited together, not only for each connection."""
     unread(cluster, [(CALL, FOREVER + call("cluster.status"))] * 10_000, 8)
 
 
-@attack
-def metrics_that_nobody_reads(cluster):
+def test_metrics_that_nobody_reads(cluster):
     """The same, for the text of the metrics."""
     unread(cluster, [(CALL, FOREVER + call("node.metrics"))] * 1_000, 24)
 
 
-@attack
-def watches_that_nobody_reads(cluster):
+def test_watches_that_nobody_reads(cluster):
     """If a client does not read its watch, this delays no writes, and the node keeps no changes in memory for it."""
     fill(cluster)
     crowd = flood(cluster, [(44, FOREVER + query("big/") + v(1))] * 100, 8)

@@ -2,17 +2,19 @@
 
 import json
 
-from attacks import attack
-from boundaries import prepare, send_forms
-from kinds import MESSAGES
-from node import until
+import pytest
+
+from harness.waits import until
+
+from .boundaries import prepare, send_forms
+from .kinds import MESSAGES
 
 # A leader runs 32 jobs at most, and refuses the others without a look at them.
 AT_ONCE = 24
 
 
-@attack(members=1)
-def boundary_values_for_a_repository(cluster):
+@pytest.mark.own_cluster(members=1)
+def test_boundary_values_for_a_repository(cluster):
     """A leader with a repository outlives every boundary value, and its backup is whole afterwards."""
     prepare(cluster)
     url, key = f"file://{cluster.work}/repository", cluster.work / "backup.key"

@@ -1,17 +1,16 @@
 """Names that try to control a reader's terminal, or to forge lines of the log."""
 
-from attacks import attack
-from node import Broken
-from silence import greeted
-from wire import CONSENSUS, REQUEST
+from harness.checks import Broken
+from harness.wire import CONSENSUS, REQUEST
+
+from .silence import greeted
 
 ESCAPES = "\x1b]0;mine\x07\x1b[2J\x1b[8m"
 VERBS = ("model show screens", "model list", "model verify screens", "model uploads list", "tensor list screens",
          "key list screens/", "cluster members", "cluster status", "site status", "node metrics")
 
 
-@attack
-def names_that_clear_the_screen(cluster):
+def test_names_that_clear_the_screen(cluster):
     """No command prints the control characters in a stranger's path, key or address."""
     directory = cluster.work / "screens"
     directory.mkdir()
@@ -29,8 +28,7 @@ def output(cluster, verb):
     return done.stdout, done.stderr
 
 
-@attack
-def lines_of_his_own_in_the_log(cluster):
+def test_lines_of_his_own_in_the_log(cluster):
     """A stranger cannot forge a line of the log, or control the terminal of somebody who reads it."""
     forged = "x\n2026-01-01T00:00:00+0000 critical holdfast: forged\x1b[2J"
     member = cluster.stolen(cluster.nodes[0])

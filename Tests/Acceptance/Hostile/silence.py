@@ -7,10 +7,11 @@ import socket
 import ssl
 import threading
 
-from attacks import attack
-from node import until
-from wire import (BULK, CLIENT, REQUEST, Closed, Connection, Refused, Silence, address, frame, hello, secured, text, u8,
-                  u32, v)
+import pytest
+
+from harness.waits import until
+from harness.wire import (BULK, CLIENT, REQUEST, Closed, Connection, Refused, Silence, address, frame, hello, secured,
+                          text, u8, u32, v)
 
 REQUEST_BYTES_MAX = 8 << 20
 
@@ -95,15 +96,13 @@ def unfinished(node):
     return connection.socket
 
 
-@attack
-def connections_without_hello(cluster):
+def test_connections_without_hello(cluster):
     """Strangers who connect and say nothing keep nobody out."""
     with Crowd(cluster.nodes, 300, plain):
         cluster.serves_users(5)
 
 
-@attack
-def half_a_hello(cluster):
+def test_half_a_hello(cluster):
     """Hellos that come byte by byte, or are never finished, keep nobody out."""
     def begin(node):
         connection = secured(plain(node))
@@ -113,22 +112,20 @@ def half_a_hello(cluster):
         cluster.serves_users(5)
 
 
-@attack
-def frames_that_never_end(cluster):
+def test_frames_that_never_end(cluster):
     """Unfinished frames take no room from others, and use no more memory than their share."""
     with Crowd(cluster.nodes, 40, unfinished):
         cluster.serves_users(5, value=100_000)
 
 
-@attack
-def idle_bulk_connections(cluster):
+def test_idle_bulk_connections(cluster):
     """Idle bulk connections do not block a push."""
     with Crowd(cluster.nodes, 60, greeted(BULK)):
         cluster.push("idle")
 
 
-@attack(files=1024)
-def clients_take_every_connection(cluster):
+@pytest.mark.own_cluster(files=1024)
+def test_clients_take_every_connection(cluster):
     """After a restart, members can connect to each other, however many clients wait for a place."""
     # This connection is opened before the others come. A new one would have to find a place.
     witness = cluster.connect(cluster.nodes[2])

@@ -3,13 +3,18 @@
 import json
 import os
 
-from attacks import attack
-from boundaries import prepare, send_forms
-from impostors import ANSWERS, Impostor
-from keys import Keys
-from kinds import MESSAGES, NOWHERE, envelope
-from node import Broken, until
-from wire import BULK, CALL, CLIENT, CONSENSUS, REQUEST, Closed, Refused, Silence, call, text, u8, u32, v
+import pytest
+
+from harness.checks import Broken
+from harness.pairs import follow, site_status
+from harness.waits import until
+from harness.wire import (BULK, CALL, CLIENT, CONSENSUS, REQUEST, Closed, Refused, Silence, call, envelope, text, u8,
+                          u32, v)
+
+from .boundaries import prepare, send_forms
+from .impostors import ANSWERS, Impostor
+from .keys import Keys
+from .kinds import MESSAGES, NOWHERE
 
 EPOCHS = (2, 3, 65_534, 65_535, 2**63, 2**64 - 1)
 # These requests may rightly switch over, promote or pause a site.
@@ -18,16 +23,6 @@ BY_RIGHT = ("switchover", "promote", "rejoin", "pause", "pace", "limit")
 OF_THE_LINK = ("vouch", "missingVersions", "trouble", "hashes", "uploads", "pairs", "sitePoll", "siteChunks",
                "siteSeed", "siteRows")
 PERMISSION_DENIED = 6
-
-
-def site_status(cluster): return json.loads(cluster.run("site", "status", "--json").stdout)
-
-
-def follow(standby, primary):
-    """Makes one cluster the standby of another, as an operator does."""
-    token = primary.run("site", "enroll").stdout.decode().strip()
-    standby.run("site", "follow", "--primary", ",".join(node.endpoint for node in primary.nodes), "--token", token)
-    until("the link was connected", lambda: site_status(standby)["link"] == "connected")
 
 
 def node_of(site, stolen=True):
@@ -86,8 +81,8 @@ def pair_still_works(primary, standby):
     until("the standby followed", lambda: site_status(standby)["revision"] >= revision)
 
 
-@attack(members=1)
-def epochs_that_a_client_has_heard_of(cluster):
+@pytest.mark.own_cluster(members=1)
+def test_epochs_that_a_client_has_heard_of(cluster):
     """A client who claims a higher epoch cannot stop the writes of either site, whatever names he uses."""
     standby = cluster.another(members=1, writes=False)
     follow(standby, cluster)
@@ -97,8 +92,8 @@ def epochs_that_a_client_has_heard_of(cluster):
     pair_still_works(cluster, standby)
 
 
-@attack(members=1)
-def the_link_and_nothing_else_cve_2021_37219(cluster):
+@pytest.mark.own_cluster(members=1)
+def test_the_link_and_nothing_else_cve_2021_37219(cluster):
     """Only a key of the other site opens the link, until that site is replaced. The key opens nothing else."""
     standby = cluster.another(members=1, writes=False)
     follow(standby, cluster)
@@ -122,8 +117,8 @@ def the_link_and_nothing_else_cve_2021_37219(cluster):
     pair_still_works(cluster, third)
 
 
-@attack(members=1)
-def polls_of_a_thief(cluster):
+@pytest.mark.own_cluster(members=1)
+def test_polls_of_a_thief(cluster):
     """Somebody who polls with a stolen key of a site cannot stop writes, or take that site's place."""
     standby = cluster.another(members=1, writes=False)
     follow(standby, cluster)
@@ -137,8 +132,8 @@ def polls_of_a_thief(cluster):
     pair_still_works(cluster, standby)
 
 
-@attack(members=1)
-def a_false_primary(cluster):
+@pytest.mark.own_cluster(members=1)
+def test_a_false_primary(cluster):
     """A false primary never sees the token. One that has the key and answers nonsense changes nothing."""
     standby = cluster.another(members=1, writes=False)
     token = cluster.run("site", "enroll").stdout.decode().strip()
@@ -157,8 +152,8 @@ def a_false_primary(cluster):
         raise Broken(f"the cluster follows a false primary: {site_status(standby)}")
 
 
-@attack(members=1)
-def boundary_values_for_two_sites(cluster):
+@pytest.mark.own_cluster(members=1)
+def test_boundary_values_for_two_sites(cluster):
     """Both sites of a pair answer every boundary value in the messages of sites."""
     standby = cluster.another(members=1, writes=False)
     prepare(cluster)

@@ -2,9 +2,11 @@
 
 import threading
 
-from attacks import attack
-from silence import Crowd, greeted
-from wire import CONSENSUS, REQUEST, Closed, Connection, Silence, u8, u64
+import pytest
+
+from harness.wire import CONSENSUS, REQUEST, Closed, Connection, Silence, u8, u64
+
+from .silence import Crowd, greeted
 
 
 def remembered(term):
@@ -12,8 +14,8 @@ def remembered(term):
     return u8(1) + u64(term) * 3 + u64(1000) + u8(0)
 
 
-@attack(members=3)
-def a_memory_that_comes_before_the_true_one(cluster):
+@pytest.mark.own_cluster(members=3)
+def test_a_memory_that_comes_before_the_true_one(cluster):
     """A stranger may be the first to speak to nodes that start. He takes no vote away for good."""
     term, left = cluster.status()["term"], threading.Event()
     words = [(node, liar) for node in cluster.nodes for liar in cluster.others(node)]
@@ -40,8 +42,8 @@ def a_memory_that_comes_before_the_true_one(cluster):
         thread.join()
 
 
-@attack(files=1024)
-def false_members_take_every_connection(cluster):
+@pytest.mark.own_cluster(files=1024)
+def test_false_members_take_every_connection(cluster):
     """Members reach each other after a restart, however many strangers connect in their names."""
     names = {node: cluster.others(node) for node in cluster.nodes}
 

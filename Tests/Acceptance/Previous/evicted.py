@@ -1,10 +1,12 @@
 """A cluster whose models are only in its bucket goes through a rolling upgrade."""
 
-import unittest
+import pytest
 
-from homes import QUICK, stored, within
-from rolling import Client, previous
-from world import eventually, expect, same, test
+from harness.checks import expect, same
+from harness.homes import QUICK, stored, within
+from harness.waits import eventually
+
+from .rolling import Client, previous
 
 
 def await_features(site):
@@ -35,13 +37,12 @@ def exchange(site, name, pusher, reader):
     Client(reader, site).holds(site.state)
 
 
-@test
-def evicted_models_stay_readable_and_get_their_records(world):
+def test_evicted_models_stay_readable_and_get_their_records(world):
     """Either release leads meanwhile, and one node goes back. At the end, the bucket and its key are enough."""
     with previous(world) as old:
         site = old.site(3, settings=QUICK | {"cacheBytes": 1})
         if await_features(site) < 4:
-            raise unittest.SkipTest("release 0.1.0 has no bucket")
+            pytest.skip("release 0.1.0 has no bucket")
         liar, (first, second, _) = world.liar(), site.nodes
         old.environment |= liar.environment
         key = world.key_file(site.json("bucket", "set", liar.url("home"))["key"])
@@ -73,13 +74,12 @@ def evicted_models_stay_readable_and_get_their_records(world):
         empty.holds(site.state)
 
 
-@test
-def a_check_names_what_the_older_release_had_not_finished_deleting(world):
+def test_a_check_names_what_the_older_release_had_not_finished_deleting(world):
     """That release forgets a chunk before it deletes its object."""
     with previous(world) as old:
         site = old.site(1, settings=QUICK | {"cacheBytes": 1})
         if await_features(site) < 4:
-            raise unittest.SkipTest("release 0.1.0 has no bucket")
+            pytest.skip("release 0.1.0 has no bucket")
         liar, refused = world.liar(), []
         old.environment |= liar.environment
         site("bucket", "set", liar.url("home"))

@@ -3,9 +3,15 @@
 import contextlib
 import os
 
-from sites import follow
-from weights import Weights, await_standby
-from world import Caller, World, eventually, expect, files_in, same, test
+import pytest
+
+from harness.checks import expect, same
+from harness.commands import Caller
+from harness.folders import files_in
+from harness.pairs import await_standby, follow
+from harness.waits import eventually
+from harness.weights import Weights
+from harness.world import World
 
 PACKED = {"HOLDFAST_CHUNK_FORM": "packed"}
 
@@ -16,8 +22,7 @@ class Client(Caller):
     def __init__(self, release, site): self.release, self.site, self.path = release, site, release.path
 
     def begin(self, *arguments):
-        endpoints = ",".join(node.endpoint for node in self.site.nodes)
-        return self.release.begin(*arguments, HOLDFAST_TOKEN=self.site.token, HOLDFAST_ENDPOINT=endpoints)
+        return self.release.begin(*arguments, HOLDFAST_TOKEN=self.site.token, HOLDFAST_ENDPOINT=self.site.endpoints)
 
 
 class Upgrade:
@@ -111,7 +116,9 @@ class Upgrade:
 
 @contextlib.contextmanager
 def previous(world):
-    old = World(os.environ["HOLDFAST_PREVIOUS"], world.work / "old", keeps_data=True)
+    if not os.environ.get("HOLDFAST_PREVIOUS"):
+        pytest.skip("HOLDFAST_PREVIOUS names no older program; Tests/upgrade builds one")
+    old = World(os.environ["HOLDFAST_PREVIOUS"], world.work / "old")
     try:
         yield old
     finally:
@@ -129,16 +136,14 @@ def upgrading(world):
         upgrade.finish()
 
 
-@test
-def weights_cross_while_the_standby_is_upgraded_first(world):
+def test_weights_cross_while_the_standby_is_upgraded_first(world):
     """The new standby follows an old primary, and then a mixed one."""
     with upgrading(world) as upgrade:
         upgrade.upgrade_standby()
         upgrade.upgrade_primary()
 
 
-@test
-def weights_cross_while_the_primary_is_upgraded_first(world):
+def test_weights_cross_while_the_primary_is_upgraded_first(world):
     """The old standby follows a mixed primary, and then a new one."""
     with upgrading(world) as upgrade:
         upgrade.upgrade_primary()

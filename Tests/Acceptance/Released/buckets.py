@@ -2,9 +2,12 @@
 
 import threading
 
-import liar
-from samples import read_files, write_files
-from world import PORT, eventually
+from harness import liar
+from harness.folders import write_files
+from harness.waits import eventually
+
+from .fixed_world import PORT
+from .samples import read_files
 
 
 class Bucket:

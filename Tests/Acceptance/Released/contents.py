@@ -5,8 +5,9 @@ A record has the questions that the release was asked, with its answers. A later
 
 import base64
 
-import samples
-from world import expect
+from harness.checks import expect
+
+from . import samples
 
 # These fields are not stored: the program counts them when it has time, or has seen them since its start.
 IGNORED = {"ownBytes", "standing"}

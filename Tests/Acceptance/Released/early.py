@@ -6,9 +6,11 @@ import re
 import shutil
 import subprocess
 
-import archives
-from node import in_full
-from world import HERE, KEEP_EVERYTHING, eventually, expect
+from harness.checks import expect, in_full
+from harness.waits import eventually
+
+from . import archives
+from .fixed_world import HERE, KEEP_EVERYTHING
 
 FOLDER = HERE / "c1337bc"
 # They were retired, and a compaction has freed their bytes.
@@ -67,7 +69,7 @@ def local(world):
     recorded = archives.unpack(FOLDER, "local", world.work)
     before = digests(world.work / "store")
     refused = world.run("serve", "--data", "store", status=1)
-    expect(b"node upgrade" in refused.stderr and digests(world.work / "store") == before, refused.stderr)
+    expect(b"node upgrade" in refused.errors and digests(world.work / "store") == before, refused.errors)
     store = world.local("store").changed(**dict.fromkeys(KEEP_EVERYTHING, ""))
     with concurrent.futures.ThreadPoolExecutor() as pool:
         list(pool.map(lambda _: store("key", "get", "kept"), range(3)))
@@ -100,7 +102,7 @@ def snapshot(world):
     for damaged in [*flipped, whole[:12], whole[:len(whole) // 2], whole[:-1], whole + b"\0"]:
         (world.work / "damaged.hfs").write_bytes(damaged)
         refused = world.run("snapshot", "restore", "damaged.hfs", "--data", "damaged", status=1)
-        expect(b"damaged or cut off" in refused.stderr and not (world.work / "damaged").exists(), refused.stderr)
+        expect(b"damaged or cut off" in refused.errors and not (world.work / "damaged").exists(), refused.errors)
 
 
 def killed(world):
@@ -112,7 +114,7 @@ def killed(world):
     def upgrade(directory, *options):
         subprocess.run(["cp", "-a", world.work / "east-killed", directory], check=True)
         return subprocess.run(
-            ["strace", "-f", "-o", trace, "-etrace=/^rename", *options, world.tools.program, "node", "upgrade",
+            ["strace", "-f", "-o", trace, "-etrace=/^rename", *options, world.program, "node", "upgrade",
              "--data", directory], capture_output=True, check=False)
 
     whole = world.path("whole")
@@ -139,7 +141,7 @@ def cluster(world):
     recorded = archives.unpack(FOLDER, "cluster", world.work)
     nodes = first, second, third = [world.node(name, host) for name, host in recorded["nodes"].items()]
     refused = world.run("node", "upgrade", "--data", third.directory, status=64)
-    expect(b"--secret-file" in refused.stderr and not (third.directory / "node.key").exists(), refused.stderr)
+    expect(b"--secret-file" in refused.errors and not (third.directory / "node.key").exists(), refused.errors)
     for name in ("wrong", "secret"):
         world.run("node", "secret", name)
     world.run("node", "upgrade", "--data", third.directory, "--secret-file", "wrong")

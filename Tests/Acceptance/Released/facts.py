@@ -4,7 +4,8 @@ import collections
 import json
 import re
 
-from world import eventually, expect
+from harness.checks import expect
+from harness.waits import eventually
 
 KINDS = {bool: "boolean", int: "number", float: "number", str: "string", list: "list", dict: "object"}
 # The values of these labels are names that an alert may select. Other labels hold data.
@@ -23,11 +24,11 @@ def of_json(value, place=""):
 
 
 def of_command(ended):
-    yield f"status {ended.returncode}"
-    for line in ended.stdout.splitlines():
+    yield f"status {ended.status}"
+    for line in ended.output.splitlines():
         yield from of_json(json.loads(line))
-    if ended.returncode and ended.stderr.startswith(b"{"):
-        error = json.loads(ended.stderr.splitlines()[-1])
+    if ended.status and ended.errors.startswith(b"{"):
+        error = json.loads(ended.errors.splitlines()[-1])
         yield from of_json(error, "stderr")
         yield from (f"code {code}" for code in re.findall(r'"code": "(\w+)"', json.dumps(error)))
 
@@ -64,7 +65,7 @@ class Notes:
         ended = caller("--json", *command.split(), *more, status=status, stdin=stdin)
         self.add(command, (place if (place := fact.split(": ")[0]) in at_times_null else fact
                            for fact in of_command(ended)))
-        return json.loads(ended.stdout.splitlines()[-1]) if ended.stdout else None
+        return json.loads(ended.output.splitlines()[-1]) if ended.output else None
 
     def watch(self, heading, look):
         """For facts that come a moment late on a busy machine. It looks until it has seen those of the release."""

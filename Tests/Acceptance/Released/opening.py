@@ -1,10 +1,12 @@
 """Opens the stores of a release with today's program. Each function gets the unpacked store, and its record."""
 
-import contents
-import routes
-from buckets import Bucket, await_stored, evict, make_original
-from samples import Writer, hashes, model, read_files
-from world import KEEP_EVERYTHING, eventually, expect
+from harness.checks import expect
+from harness.waits import eventually
+
+from . import contents, routes
+from .buckets import Bucket, await_stored, evict, make_original
+from .fixed_world import KEEP_EVERYTHING
+from .samples import Writer, hashes, model, read_files
 
 
 def start(world, recorded):

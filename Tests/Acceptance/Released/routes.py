@@ -12,10 +12,12 @@ import time
 import urllib.parse
 from xml.etree import ElementTree
 
-import facts
-from fake_hub import FakeHub
-from samples import Writer, model, safetensors, weights
-from world import PATIENCE, expect
+from harness.checks import expect
+from harness.fake_hub import FakeHub
+
+from . import facts
+from .fixed_world import PATIENCE
+from .samples import Writer, model, safetensors, weights
 
 UPSTREAM = {"org/whole": {"config.json": b"{}", "model.safetensors": safetensors(1)}, "org/part": weights(2)}
 # These headers follow from the files alone. Users pin their values, and clients name their caches after them.

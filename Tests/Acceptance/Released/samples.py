@@ -7,6 +7,8 @@ import pickle
 import random
 import struct
 
+from harness.folders import write_files
+
 # The public half of a key that signs nothing.
 SIGNER = """-----BEGIN PUBLIC KEY-----
 MFkwEwYHKoZIzj0CAQYIKoZIzj0DAQcDQgAEmYEjO6a8NTvNbT6NgXAF1JpXEeFG
@@ -43,13 +45,6 @@ def hashes(files):
 def read_files(directory):
     return {str(path.relative_to(directory)): path.read_bytes() for path in directory.rglob("*")
             if path.is_file() and path.name != ".holdfast-pull"}
-
-
-def write_files(directory, files):
-    for name, data in files.items():
-        (directory / name).parent.mkdir(parents=True, exist_ok=True)
-        (directory / name).write_bytes(data)
-    return directory
 
 
 class Writer:

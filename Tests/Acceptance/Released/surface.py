@@ -4,11 +4,11 @@ import json
 import re
 import subprocess
 
-import facts
-import real_clients
-import routes
-import tours
-from world import HERE, PATIENCE, expect
+from harness.checks import expect
+from harness.clients import find
+
+from . import facts, routes, tours
+from .fixed_world import HERE, PATIENCE
 
 
 def facts_of_arguments(arguments):
@@ -37,15 +37,15 @@ def verbs(world, notes):
         for child in command.get("subcommands", ()):
             for name in (child["commandName"], *child.get("aliases", ())):
                 visit(child, f"{path} {name}")
-    visit(json.loads(world.run("--experimental-dump-help").stdout)["command"], "holdfast")
+    visit(json.loads(world.run("--experimental-dump-help").output)["command"], "holdfast")
     for short in ("-v", "--version"):
-        notes.add(f"holdfast {short}", [f"status {world.run(short, status=None).returncode}"])
+        notes.add(f"holdfast {short}", [f"status {world.run(short, status=None).status}"])
 
 
 def settings(world, notes):
     """The configuration file takes the names that it took, and the program reads the same variables."""
     def complaint(*command, **environment):
-        return world.run.changed(**environment)(*command, status=None).stderr
+        return world.run.changed(**environment)(*command, status=None).errors
 
     # No node starts, because this directory cannot be made.
     serve = ["serve", "--data", "stand-in/data"]
@@ -66,8 +66,8 @@ def settings(world, notes):
 def python(world, notes):
     """The Python package has the names and parameters that it had, and a program gets the same results."""
     client = world.found_with_features(world.node("node", "127.94.16.1"))
-    own = {"PYTHONPATH": str(world.tools.package), "HOLDFAST_PROGRAM": str(world.tools.program)}
-    ended = subprocess.run([real_clients.find("arrays/python"), "-B", HERE / "python_user.py"], capture_output=True,
+    own = {"PYTHONPATH": str(world.tools.package), "HOLDFAST_PROGRAM": str(world.program)}
+    ended = subprocess.run([find("arrays/python"), "-B", HERE / "python_user.py"], capture_output=True,
                            env=world.environment | client.environment | own, cwd=world.work, timeout=5 * PATIENCE)
     expect(ended.returncode == 0, ended.stderr.decode()[-1200:])
     for heading, found in json.loads(ended.stdout).items():

@@ -5,11 +5,12 @@ The records of the releases know a step by its command. So add steps, but change
 
 import json
 
-import facts
-import routes
-from buckets import Bucket, await_stored, evict
-from samples import SIGNER, Writer, model, write_files
-from world import eventually
+from harness.folders import write_files
+from harness.waits import eventually
+
+from . import facts, routes
+from .buckets import Bucket, await_stored, evict
+from .samples import SIGNER, Writer, model
 
 TRANSACTION = {"compare": [{"key": "a", "revision": 0, "is": "notEqual"}], "else": [], "then": [
     {"op": "put", "key": "c", "value": "AA==", "encoding": "base64"}, {"op": "delete", "prefix": "b"},
@@ -125,7 +126,7 @@ def cluster(world, notes):
     other = client.json("access", "token", "create", "other", "--role", "reader")["token"]
     notes.add("GET /metrics without the permission", page(first, "/metrics", other))
     world.stop(third)
-    eventually("node 3 was missed", lambda: 'id="node-silent"' in client("node", "metrics").stdout.decode())
+    eventually("node 3 was missed", lambda: 'id="node-silent"' in client("node", "metrics").output.decode())
     notes.watch_command(client, "cluster status", "with a silent node")
     notes.watch("GET /metrics", lambda: page(first, "/metrics", token))
     notes.note(client, "cluster remove 3")
@@ -152,7 +153,7 @@ def sites(world, notes):
     notes.watch_command(at_old, "site limit --keep-bytes 1000000000 --keep-hours 24")
     notes.watch_command(at_new, "site status")
     notes.watch("metrics", lambda: [fact for each in (at_old, at_new) for fact in facts.of_metrics(
-        each("node", "metrics").stdout.decode()) if "_site_" in fact])
+        each("node", "metrics").output.decode()) if "_site_" in fact])
     world.stop(new)
     writer.put("orphan", b"1")
     writer.push("orphan", model(2))
@@ -194,7 +195,7 @@ def backups(world, notes):
     notes.watch_command(client, "backup list")
     notes.watch_command(client, "backup schedule show")
     notes.watch("metrics", lambda: [
-        fact for fact in facts.of_metrics(client("node", "metrics").stdout.decode()) if "_backup_" in fact])
+        fact for fact in facts.of_metrics(client("node", "metrics").output.decode()) if "_backup_" in fact])
     steps(notes, client, "backup schedule pause", "backup schedule remove --repository main")
 
 
@@ -216,7 +217,7 @@ def bucket(world, notes):
     eventually("the version was erased", lambda: notes.note(client, "bucket check") and home.chunks() == kept)
     steps(notes, client, "bucket check --all", "plan")
     notes.watch_command(client, "bucket status")
-    notes.watch("metrics", lambda: [fact for fact in facts.of_metrics(client("node", "metrics").stdout.decode())
+    notes.watch("metrics", lambda: [fact for fact in facts.of_metrics(client("node", "metrics").output.decode())
                                     if fact.startswith(("holdfast_bucket_", "holdfast_cache_"))])
     client("snapshot", "save", "file.hfs")
     world.stop(node)
@@ -251,7 +252,7 @@ def serving(world, notes):
     notes.note(client, "model import hf://org/part --include *.txt --upstream", hub.url)
     notes.watch_command(client, "model list --partial")
     requests = [json.dumps(each) for each in PIPE]
-    *lines, tensor = client("pipe", stdin="\n".join([*requests, ""]).encode()).stdout.split(b"\n", len(PIPE) + 1)
+    *lines, tensor = client("pipe", stdin="\n".join([*requests, ""]).encode()).output.split(b"\n", len(PIPE) + 1)
     for request, line in zip(["start", *requests], lines, strict=True):
         notes.add(f"pipe: {request}", facts.of_json(json.loads(line)))
     notes.add("pipe: the bytes of a tensor", [tensor.hex()])

@@ -2,11 +2,12 @@
 
 import os
 
-import contents
-import routes
-from buckets import Bucket, await_stored, evict
-from samples import Writer, hashes, model, weights
-from world import eventually, expect
+from harness.checks import expect
+from harness.waits import eventually
+
+from . import contents, routes
+from .buckets import Bucket, await_stored, evict
+from .samples import Writer, hashes, model, weights
 
 
 def hosts(nodes):
@@ -55,7 +56,7 @@ def sites(world):
     """Two sites after a failover. The old primary is the standby, and keeps one write as an orphan."""
     old, new = world.node("standby", "127.94.3.1"), world.node("primary", "127.94.3.2")
     at_old, at_new = world.found(old), world.found(new)
-    at_new("site", "follow", "--primary", old.endpoint, "--token", at_old("site", "enroll").stdout.decode().strip())
+    at_new("site", "follow", "--primary", old.endpoint, "--token", at_old("site", "enroll").output.decode().strip())
     writer = Writer(at_old).fill()
     at_new("key", "list", "--min-revision", writer.put("before", b"the failover"))
     world.stop(new)

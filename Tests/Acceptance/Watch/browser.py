@@ -7,12 +7,12 @@ import os
 import select
 import shutil
 import signal
-import subprocess
 import time
-import unittest
 
-from node import processes, until
-from world import expect
+import pytest
+
+from harness.checks import expect
+from harness.waits import until
 
 PROGRAM = "chromium-headless-shell"
 # No name resolves, so the browser reaches nothing but loopback. Its sandbox does not start for root.
@@ -27,18 +27,17 @@ class Browser:
 
     def __init__(self, world):
         if not shutil.which(PROGRAM):
-            raise unittest.SkipTest(f"PATH has no {PROGRAM}; `Tests/run watch` installs it")
+            pytest.skip(f"PATH has no {PROGRAM}; `Tests/run watch` installs it")
         self.requests, self.faults, self.unread, self.number, self.session = [], [], b"", 0, {}
         home = world.path("browser")
         (theirs_in, self.orders), (self.answers, theirs_out) = os.pipe(), os.pipe()
         # Chromium wants the descriptors 3 and 4. These copies are out of their way.
         ends = [fcntl.fcntl(end, fcntl.F_DUPFD_CLOEXEC, 10) for end in (theirs_in, theirs_out)]
         with open(home.with_suffix(".log"), "wb") as log:
-            self.process = subprocess.Popen(
+            self.process = world.spawn(
                 ["bash", "-c", f'exec "$@" 3<&{ends[0]} 4>&{ends[1]}', "bash", PROGRAM, *OPTIONS,
-                 f"--user-data-dir={home}"], pass_fds=ends, stdin=subprocess.DEVNULL, stdout=log, stderr=log,
+                 f"--user-data-dir={home}"], pass_fds=ends, stdout=log, stderr=log,
                 env={"PATH": os.environ["PATH"], "HOME": str(home)}, process_group=0)
-        processes.append(self.process)
         for end in (theirs_in, theirs_out, *ends):
             os.close(end)
 

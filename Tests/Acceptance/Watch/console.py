@@ -3,10 +3,13 @@
 import os
 import pathlib
 
-from browser import Browser
-from doors import Gateway, Local, new_token, node_door
-from sites import follow
-from world import expect, same, test
+from harness.checks import expect, same
+from harness.commands import new_token
+from harness.doors import Gateway, node_door
+from harness.pairs import follow
+from harness.sites import Local
+
+from .browser import Browser
 
 DATA = "/-/console/"
 MARKUP = '<img src=x onerror="document.title=1">'
@@ -78,8 +81,7 @@ def check_views(tab, site):
     look(tab, "events")
 
 
-@test
-def the_console_shows_a_keyboard_user_what_the_token_may_see(world):
+def test_the_console_shows_a_keyboard_user_what_the_token_may_see(world):
     """Every view works without a mouse and on a phone, keeps text as text, and follows a cluster that falls apart."""
     site, standby = world.site(3), world.site()
     follow(standby, site)
@@ -144,8 +146,7 @@ def the_console_shows_a_keyboard_user_what_the_token_may_see(world):
             expect(url.startswith((door.url, other.url)) and site.token not in url, f"the browser asked for {url}")
 
 
-@test
-def the_console_works_for_a_local_store(world):
+def test_the_console_works_for_a_local_store(world):
     """A gateway with --local has no node, and every route still answers."""
     store = Local(world)
     store.publish("secret@1")

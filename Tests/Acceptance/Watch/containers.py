@@ -14,46 +14,49 @@ import shutil
 import struct
 import subprocess
 import tarfile
-import unittest
 
-import real_clients
-from pods import Container, Host, Network, Pod, call, new_volume
-from ports import free_ports
-from node import in_full
-from world import eventually, expect, files_in, same, test
+import pytest
 
-CLUSTER = pathlib.Path(__file__).resolve().parents[3] / "Cluster"
+from harness.checks import expect, in_full, same
+from harness.clients import find
+from harness.folders import files_in
+from harness.paths import REPOSITORY
+from harness.ports import free_ports
+from harness.waits import eventually
+
+from .pods import Container, Host, Network, Pod, call, new_volume
+
+CLUSTER = REPOSITORY / "Cluster"
 AUTHORITIES = "/etc/ssl/certs/ca-certificates.crt"
 
 
 def need(*programs):
     if missing := [each for each in programs if not shutil.which(each)]:
-        raise unittest.SkipTest(f"PATH lacks {' and '.join(missing)}")
+        pytest.skip(f"PATH lacks {' and '.join(missing)}")
     if subprocess.run(["unshare", "--net", "--mount", "true"], capture_output=True).returncode:
-        raise unittest.SkipTest("only root may make namespaces")
+        pytest.skip("only root may make namespaces")
 
 
 def rendered(folder):
     # Without a network, because some builds of kubectl ask the user's cluster for its version.
-    return call("unshare", "--net", real_clients.find("conda/kubectl"), "kustomize", CLUSTER / folder)
+    return call("unshare", "--net", find("conda/kubectl"), "kustomize", CLUSTER / folder)
 
 
 def documents(text):
     script = "import json, sys, yaml; print(json.dumps(list(yaml.safe_load_all(sys.stdin))))"
-    return json.loads(call(real_clients.find("kubernetes/python"), "-c", script, given=text))
+    return json.loads(call(find("kubernetes/python"), "-c", script, given=text))
 
 
 def of_kind(kind, all_documents): return [each for each in all_documents if each["kind"] == kind]
 
 
-@test
-def the_manifests_are_valid_and_fit_together(world):
+def test_the_manifests_are_valid_and_fit_together(world):
     """kubernetes-validate passes them, and they have what no schema can ask for."""
     need()
     texts = [rendered("kubernetes"), rendered("kubernetes/serving")]
     file = world.work / "all.yaml"
     file.write_text("---\n".join(texts))
-    output = call(real_clients.find("kubernetes/kubernetes-validate"), "--strict", file)
+    output = call(find("kubernetes/kubernetes-validate"), "--strict", file)
     nodes, serving = map(documents, texts)
     same(output.count("passed for resource"), len(nodes + serving), f"{output}: the number that passed is")
     (stateful,), (budget,) = of_kind("StatefulSet", nodes), of_kind("PodDisruptionBudget", nodes)
@@ -74,8 +77,7 @@ def the_manifests_are_valid_and_fit_together(world):
     same((names["clusterIP"], names["publishNotReadyAddresses"]), ("None", True), "the service of the names has")
 
 
-@test
-def settings_for_containers_refuse_what_cannot_work(world):
+def test_settings_for_containers_refuse_what_cannot_work(world):
     """A node says what is missing, and formats nothing."""
     own, second, third = (f"127.0.0.1:{port}" for port in free_ports(3))
     serve = ["serve", "--data", world.work / "node"]
@@ -361,8 +363,7 @@ def try_compose(world, image):
         Outsider([host], token).finds("1")
 
 
-@test
-def the_image_runs_as_the_manifests_say(world):
+def test_the_image_runs_as_the_manifests_say(world):
     """buildah builds and runs the image. With the manifests' own commands, it forms a cluster, and mends it."""
     need("buildah", "ip")
     with built_image(world) as image:

@@ -4,8 +4,10 @@ import json
 import shlex
 import signal
 
-from node import in_full, until
-from world import eventually, expect, long_test, same, test
+import pytest
+
+from harness.checks import expect, in_full, same
+from harness.waits import eventually, until
 
 
 def events(caller, *options, **environment):
@@ -36,15 +38,14 @@ def pause_backups(world, site):
     site("backup", "init", f"file://{world.path('repository')}", "--name", "main", "--paused", "--no-encryption")
 
 
-@test
-def events_and_alerts_outlast_leaders_and_the_quorum(world):
+def test_events_and_alerts_outlast_leaders_and_the_quorum(world):
     """Each change alerts once. A new leader neither repeats nor ends a condition, and a dead node's events stay."""
     alerts = Alerts(world)
     site = world.site(3, settings={"alertCommand": alerts.command})
     pause_backups(world, site)
     began = alerts.wait("began", "backup-stopped")
     same((began["cluster"], began["severity"], began["command"]),
-         ("hostile", "warning", "holdfast backup schedule resume"), "the alert has")
+         (site.name, "warning", "holdfast backup schedule resume"), "the alert has")
     for node in site.nodes:
         kinds = [each["kind"] for each in events(site, HOLDFAST_ENDPOINT=node.endpoint)]
         expect("condition-began" in kinds, f"{node} lacks the event")
@@ -80,8 +81,7 @@ def events_and_alerts_outlast_leaders_and_the_quorum(world):
         same(alerts.states("backup-stopped"), ["began", "ended"], "the alerts about the backups are")
 
 
-@test
-def a_condition_ends_although_its_first_witness_has_lost_the_event(world):
+def test_a_condition_ends_although_its_first_witness_has_lost_the_event(world):
     """The leader crashes before it has saved the beginning, and leads again."""
     alerts = Alerts(world)
     site = world.site(3, settings={"alertCommand": alerts.command})
@@ -99,8 +99,7 @@ def a_condition_ends_although_its_first_witness_has_lost_the_event(world):
     same(alerts.states("node-silent", absent.number), ["began", "ended"], "the alerts are")
 
 
-@test
-def one_node_keeps_its_events_and_tells_of_a_failed_alert(world):
+def test_one_node_keeps_its_events_and_tells_of_a_failed_alert(world):
     """The events outlast a stop and a damaged line. They need the right to see the status. A local store makes none."""
     site = world.site(serve=["--alert-command", "exit 3"])
     node = site.nodes[0]
@@ -135,8 +134,8 @@ def one_node_keeps_its_events_and_tells_of_a_failed_alert(world):
     expect(not (store / "events").exists(), "a local store has made a file of events")
 
 
-@long_test
-def one_follower_alerts_for_all_and_survives_a_hanging_command(world):
+@pytest.mark.long
+def test_one_follower_alerts_for_all_and_survives_a_hanging_command(world):
     """The other members have no command. The first call hangs, is ended, and holds back no later alert."""
     alerts, site = Alerts(world), world.site(3)
     leader = site.leader()

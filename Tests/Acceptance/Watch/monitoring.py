@@ -12,12 +12,13 @@ import urllib.error
 import urllib.parse
 import urllib.request
 
-from node import in_full, processes, until
-from ports import free_ports
-from real_clients import CACHE, Missing, call
-from world import eventually, expect, same, test
+from harness.checks import expect, in_full, same
+from harness.clients import CACHE, Missing, call
+from harness.paths import REPOSITORY
+from harness.ports import free_ports
+from harness.waits import eventually, until
 
-FILES = pathlib.Path(__file__).resolve().parents[3] / "Cluster/monitoring"
+FILES = REPOSITORY / "Cluster/monitoring"
 
 
 def prometheus_program(name):
@@ -66,11 +67,9 @@ class Prometheus:
             rules = re.sub(r"for: [12]m", "for: 2s", rules)
         (work / "alerts.yml").write_text(rules)
         with open(work / "log", "w") as log:
-            process = subprocess.Popen(
+            world.spawn(
                 [prometheus_program("prometheus"), f"--config.file={work}/prometheus.yml",
                  f"--storage.tsdb.path={work}/data", f"--web.listen-address={self.address}"], stdout=log, stderr=log)
-        processes.append(process)
-        world.commands.append(process)
 
     def query(self, expression):
         """No series while the server starts."""
@@ -89,8 +88,7 @@ class Prometheus:
         return {(each["metric"]["alertname"], each["metric"].get("site")) for each in firing}
 
 
-@test
-def each_alert_rule_fires_and_is_silent(world):
+def test_each_alert_rule_fires_and_is_silent(world):
     """promtool accepts the files, and each rule has a case in which it fires and one in which it does not."""
     promtool("check", "config", "--syntax-only", FILES / "prometheus.yml")
     promtool("test", "rules", FILES / "alerts-test.yml")
@@ -100,8 +98,7 @@ def each_alert_rule_fires_and_is_silent(world):
     same(set(re.findall(r"alertname: (\w+)\n.*\n +exp_alerts:\n", cases)), rules, "the firing rules are")
 
 
-@test
-def a_dead_primary_site_pages(world):
+def test_a_dead_primary_site_pages(world):
     """Prometheus and alertCommand both tell of it. The rules and the dashboard use only metrics that the nodes have."""
     prometheus_program("prometheus")
     alerts = world.path("alerts")

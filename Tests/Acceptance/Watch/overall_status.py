@@ -1,15 +1,15 @@
 """`holdfast status`, and the page of conditions."""
 
 import json
-import pathlib
 import re
 import signal
 
-from doors import new_token
-from sites import follow
-from world import eventually, expect, same, test
+from harness.checks import expect, same
+from harness.commands import new_token
+from harness.pairs import follow
+from harness.paths import DOCS
+from harness.waits import eventually
 
-ROOT = pathlib.Path(__file__).resolve().parents[3]
 LEVELS = ["ok", "warning", "critical"]
 
 
@@ -37,19 +37,17 @@ def screen(caller, *options, status, **environment):
     return "\n".join(lines)
 
 
-@test
-def the_page_has_every_condition_with_its_severity(world):
+def test_the_page_has_every_condition_with_its_severity(world):
     """Docs/Operations/Conditions.md has one section for each condition that a node's metrics list."""
     metrics = world.site()("node", "metrics").output.decode()
     kinds = dict(re.findall(r'^holdfast_condition\{id="([^"]+)",severity="(\w+)"', metrics, re.MULTILINE))
-    page = (ROOT / "Docs/Operations/Conditions.md").read_text()
+    page = (DOCS / "Operations/Conditions.md").read_text()
     sections = [(name, word.lower()) for name, word in re.findall(r"^### (\S+)\n\n(\w+)\.", page, re.MULTILINE)]
     expect(len(kinds) > 40, kinds)
     same(sorted(set(kinds.items()) ^ set(sections)), [], "only the page or only the program has")
 
 
-@test
-def the_status_follows_a_cluster_from_well_to_dead(world):
+def test_the_status_follows_a_cluster_from_well_to_dead(world):
     """The level, the exit status and the number of nodes that may fail follow the nodes, also in a watch."""
     site = world.site(3)
     for version in ("team/a@1", "team/a@2", "secret/b@1"):
@@ -98,8 +96,7 @@ def the_status_follows_a_cluster_from_well_to_dead(world):
     watched("the watch showed the return", lambda found: found["level"] == "ok")
 
 
-@test
-def the_status_tells_of_tokens_followers_backups_and_both_sites(world):
+def test_the_status_tells_of_tokens_followers_backups_and_both_sites(world):
     """Tokens that end soon are conditions. Each site tells of the other. A standby without a primary is critical."""
     primary, standby = world.site(), world.site()
     follow(standby, primary)

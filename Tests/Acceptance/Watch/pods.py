@@ -13,8 +13,8 @@ import socket
 import ssl
 import subprocess
 
-from node import processes, until
-from world import expect
+from harness.checks import expect
+from harness.waits import until
 
 CLONE_NEWNET = 0x40000000
 # Foreign programs must not get the library that the suite preloads.
@@ -36,9 +36,8 @@ class Namespace:
     """A network namespace. It ends with the test."""
 
     def __init__(self, world):
-        self.holder = subprocess.Popen(["unshare", "--net", "sh", "-c", "ip link set lo up && echo && exec cat"],
-                                       stdin=subprocess.PIPE, stdout=subprocess.PIPE, env=PLAIN)
-        world.commands.append(self.holder)
+        self.holder = world.spawn(["unshare", "--net", "sh", "-c", "ip link set lo up && echo && exec cat"],
+                                  stdin=subprocess.PIPE, stdout=subprocess.PIPE, env=PLAIN)
         expect(self.holder.stdout.readline(), "no network namespace can be made")
         self.path = f"/proc/{self.holder.pid}/ns/net"
         self.enter = ["nsenter", f"--net={self.path}"]
@@ -122,7 +121,6 @@ class Container:
                 [*host.enter, "unshare", "--mount", "--pid", "--uts", "--fork", "sh", "-ec", script],
                 stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=PLAIN)
         self.poll, self.wait = self.process.poll, self.process.wait
-        processes.append(self)
         world.commands.append(self)
 
     def first_process(self):

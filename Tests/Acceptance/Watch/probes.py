@@ -5,9 +5,10 @@ import os
 import re
 import signal
 
-from doors import Gateway, Local, node_door
-from node import until
-from world import expect, same, test
+from harness.checks import expect, same
+from harness.doors import Gateway, node_door
+from harness.sites import Local
+from harness.waits import until
 
 HISTOGRAMS = ("request_seconds", "commit_seconds", "log_fsync_seconds", "chunks_write_seconds")
 
@@ -64,8 +65,7 @@ def check_histograms(site):
     same(found.keys() - series(strict).keys(), {"holdfast_certificate_days_left"}, "the strict page lacks")
 
 
-@test
-def probes_follow_the_quorum_and_histograms_add_up(world):
+def test_probes_follow_the_quorum_and_histograms_add_up(world):
     """Anybody gets one word. A restarted node is ready only with its models, and without a quorum it stays healthy."""
     site = world.site(3)
     gateway = Gateway(site)
@@ -100,7 +100,6 @@ def probes_follow_the_quorum_and_histograms_add_up(world):
         becomes(door, "ready")
 
 
-@test
-def a_gateway_of_a_local_store_is_ready(world):
+def test_a_gateway_of_a_local_store_is_ready(world):
     """A store in a directory has no peers to wait for."""
     becomes(Gateway(Local(world)), "ready")

@@ -3,38 +3,39 @@
 import contextlib
 import json
 import os
-import pathlib
 import shutil
 import signal
-import socket
 import subprocess
 import sys
 import threading
 import time
-import unittest
 
-from events import events
-from node import in_full, until
-from ports import free_ports
-from wire import CALL, call
-from world import eventually, expect, long_test, same, test
+import pytest
 
-ROOT = pathlib.Path(__file__).resolve().parents[3]
+from harness.checks import expect, in_full, same
+from harness.libraries import INTERPOSER, compiled
+from harness.links import Link
+from harness.paths import REPOSITORY
+from harness.ports import free_ports
+from harness.waits import eventually, until
+from harness.wire import CALL, call
+
+from .events import events
+
 # A pause must not start an election, and only a hand-over may change the leader.
 SETTINGS = {"slowSampleMilliseconds": 50, "slowLearningMilliseconds": 1000, "electionMilliseconds": 3000}
 DELAY = 0.2
 
 
-@test
-def the_detector_keeps_its_limits_on_simulated_data(world):
+def test_the_detector_keeps_its_limits_on_simulated_data(world):
     """Slowdowns of three times or more are found in both stages, with at most one false alarm a week."""
     if not shutil.which("swiftc"):
-        raise unittest.SkipTest("swiftc is not installed")
+        pytest.skip("swiftc is not installed")
     seed = os.environ.get("HOLDFAST_TRIAL_SEED", "2")
     episodes, weeks = (600, 4) if in_full("480 of 600 simulated slowdowns, and 3 of 4 weeks") else (120, 1)
     program, plain = world.work / "trial", {name: value for name, value in os.environ.items() if name != "LD_PRELOAD"}
-    sources = [ROOT / "Sources/Holdfast/Health/Vitals/SlowDetector.swift",
-               ROOT / "Tests/Acceptance/Watch/SlowTrial.swift"]
+    sources = [REPOSITORY / "Sources/Holdfast/Health/Vitals/SlowDetector.swift",
+               REPOSITORY / "Tests/Acceptance/Watch/SlowTrial.swift"]
     subprocess.run(["swiftc", "-O", "-wmo", "-parse-as-library", *sources, "-o", program], check=True, env=plain)
     trial = json.loads(subprocess.check_output([program, seed, str(episodes), str(weeks)]))
     same([round(each, 6) for each in trial["dice"] + trial["sample"]],
@@ -95,43 +96,9 @@ def stutter(node):
         time.sleep(DELAY)
 
 
-class SlowDoor(contextlib.AbstractContextManager):
-    """A proxy on loopback that holds back what it reads for `delay` seconds."""
-
-    def __init__(self, port, target):
-        self.server, self.target, self.delay = socket.create_server(("127.0.0.1", port)), ("127.0.0.1", target), 0
-        threading.Thread(target=self.accept, daemon=True).start()
-
-    def __exit__(self, *_):
-        self.server.shutdown(socket.SHUT_RDWR)
-        self.server.close()
-
-    def accept(self):
-        with contextlib.suppress(OSError):
-            while True:
-                threading.Thread(target=self.connect, args=self.server.accept()[:1], daemon=True).start()
-
-    def connect(self, outer):
-        with outer, contextlib.suppress(OSError), socket.create_connection(self.target) as inner:
-            threading.Thread(target=self.pass_on, args=(inner, outer), daemon=True).start()
-            self.pass_on(outer, inner)
-
-    def pass_on(self, source, sink):
-        with contextlib.suppress(OSError):
-            sink.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            while data := source.recv(1 << 20):
-                time.sleep(self.delay)
-                sink.sendall(data)
-        with contextlib.suppress(OSError):
-            sink.shutdown(socket.SHUT_RDWR)
-
-
-@test
-def a_slow_disk_a_paused_process_and_a_slow_link_are_found(world):
+def test_a_slow_disk_a_paused_process_and_a_slow_link_are_found(world):
     """Each is named with its cause. A slow leader hands over unless that is paused. A restart keeps what is usual."""
-    library, rules = world.work / "interposer.so", world.work / "rules"
-    subprocess.run([shutil.which("cc") or "clang", "-shared", "-fPIC", "-o", library,
-                    ROOT / "Tests/FaultTests/Interposer/interposer.c", "-ldl"], check=True)
+    library, rules = compiled(INTERPOSER, world.work), world.work / "rules"
     interposed = {"LD_PRELOAD": str(library), "HOLDFAST_INTERPOSER": str(world.work)}
     site = world.site(3, settings=SETTINGS, environment=interposed)
     eventually("all nodes had learned", lambda: all(map(has_learned, site.nodes)))
@@ -164,23 +131,23 @@ def a_slow_disk_a_paused_process_and_a_slow_link_are_found(world):
     for node in site.nodes:
         node.kill()
     (port,), (hidden, *others) = free_ports(), site.nodes
-    with SlowDoor(int(hidden.endpoint.split(":")[1]), port) as door:
+    with contextlib.closing(Link()) as link:
+        link.to(f"127.0.0.1:{port}", int(hidden.endpoint.split(":")[1]))
         hidden.start(world.program, **site.options | {"arguments": ["--listen", f"127.0.0.1:{port}"]})
         for node in others:
             site.start(node)
         site("cluster", "transfer-leader", others[0].number)
-        door.delay = DELAY / 2
+        link.delay = DELAY / 2
         found_slow(site, hidden, "network")
 
 
-@long_test
-def a_busy_machine_raises_nothing(world):
+@pytest.mark.long
+def test_a_busy_machine_raises_nothing(world):
     """Writers keep the leader busy, and other processes want all processors. No node is slow."""
     site = world.site(3, settings=SETTINGS | {"slowSampleMilliseconds": 100})
     eventually("all nodes had learned", lambda: all(map(has_learned, site.nodes)))
-    burners = [subprocess.Popen([sys.executable, "-c", "while True: pass"]) for _ in range(2 * os.cpu_count())]
-    world.commands += burners
-    world.commands.append((load := site.begin("bench", "put", "--clients", 64, "--seconds", 600)).process)
+    burners = [world.spawn([sys.executable, "-c", "while True: pass"]) for _ in range(2 * os.cpu_count())]
+    load = site.begin("bench", "put", "--clients", 64, "--seconds", 600)
     begun = time.time() * 1000
 
     def has_taken_a_whole_window():
@@ -195,8 +162,7 @@ def a_busy_machine_raises_nothing(world):
     same([each["text"] for each in events(site) if "slow" in each["text"]], [], "the events are")
 
 
-@test
-def a_node_measures_itself_and_sees_its_disk_fill(world):
+def test_a_node_measures_itself_and_sees_its_disk_fill(world):
     """The vitals are those of the process, and a disk that is full within six hours is a condition."""
     world("serve", "--data", "none", "--slow-sample-milliseconds", 1, status="failure", says="must be from 10 to 60000")
     site = world.site(1, settings={"slowSampleMilliseconds": 10})

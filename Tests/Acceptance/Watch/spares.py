@@ -3,11 +3,12 @@
 import json
 import signal
 
-from doors import new_token
-from node import Node
-from ports import free_ports
-from sites import follow
-from world import eventually, expect, same, test
+from harness.checks import expect, same
+from harness.commands import new_token
+from harness.node import Node
+from harness.pairs import follow
+from harness.ports import free_ports
+from harness.waits import eventually
 
 QUICK = {"replaceAfterMilliseconds": "2s"}
 
@@ -42,8 +43,7 @@ def events(site, kind):
     return [each for each in map(json.loads, site("events", "--json").output.splitlines()) if each["kind"] == kind]
 
 
-@test
-def a_spare_replaces_one_lost_voter(world):
+def test_a_spare_replaces_one_lost_voter(world):
     """Two spares do not vote. One replaces a lost voter once the pause is over, and the other waits for an hour."""
     site = world.site(3, settings=QUICK)
     site.publish("team/m@v1")
@@ -88,8 +88,7 @@ def a_spare_replaces_one_lost_voter(world):
     lost.kill()
 
 
-@test
-def a_pause_is_kept_and_holds_suspensions_back(world):
+def test_a_pause_is_kept_and_holds_suspensions_back(world):
     """A pause makes no revision, needs the right to change members, outlasts a restart, and is in the audit trail."""
     site = world.site(serve=["--auto-suspend"])
     reader, operator = new_token(site, "ci"), new_token(site, "night-shift", "administrator")
@@ -117,8 +116,7 @@ def a_pause_is_kept_and_holds_suspensions_back(world):
     eventually("the events told it", lambda: events(site, "suspend"))
 
 
-@test
-def a_spare_is_refused_where_it_cannot_work(world):
+def test_a_spare_is_refused_where_it_cannot_work(world):
     """Without a cluster, beside --replace, and before the upgrade is over, a spare ends and says what to do."""
     spare = ["serve", "--data", world.path("spare"), "--spare", "--listen", "127.0.0.1:0"]
     world(*spare, status="failure", says="Add --join")
@@ -130,8 +128,7 @@ def a_spare_is_refused_where_it_cannot_work(world):
     site("automation", "resume", says="There is no spare.")
 
 
-@test
-def a_standby_replaces_a_voter_that_hangs(world):
+def test_a_standby_replaces_a_voter_that_hangs(world):
     """A standby has its own spares and its own pause. A process that hangs counts as gone."""
     primary, standby = world.site(), world.site(3, settings=QUICK)
     follow(standby, primary)
@@ -148,8 +145,7 @@ def a_standby_replaces_a_voter_that_hangs(world):
     eventually("the standby had the model", lambda: "team/m@v1" in standby.versions("--stale"))
 
 
-@test
-def a_lost_quorum_is_left_to_a_person(world):
+def test_a_lost_quorum_is_left_to_a_person(world):
     """Spares repair no lost quorum, but a person can recover the cluster from one."""
     site = world.site(3, settings=QUICK)
     site.publish("team/m@v1")

@@ -3,16 +3,16 @@
 import contextlib
 import hashlib
 import os
-import shutil
 import signal
-import subprocess
 
-from doors import node_door
-from probes import becomes
-from slow_nodes import ROOT, SETTINGS, ask, has_learned
-from throttle import Throttle
-from node import in_full
-from world import eventually, expect, same, test
+from harness.checks import expect, in_full, same
+from harness.doors import node_door
+from harness.libraries import INTERPOSER, compiled
+from harness.links import Link
+from harness.waits import eventually
+
+from .probes import becomes
+from .slow_nodes import SETTINGS, ask, has_learned
 
 MEBIBYTE = 1 << 20
 READS, SERVED = 'request_seconds_count{kind="read"}', "chunks_served_bytes"
@@ -44,8 +44,7 @@ def ready_site(world):
     return site
 
 
-@test
-def reads_spread_over_the_given_nodes_of_one_cluster(world):
+def test_reads_spread_over_the_given_nodes_of_one_cluster(world):
     """Short commands reach every node. One address means that node, and a node of another cluster gets no read."""
     site = ready_site(world)
     site.write("key", "here")
@@ -75,8 +74,7 @@ def reads_spread_over_the_given_nodes_of_one_cluster(world):
         get()
 
 
-@test
-def a_pull_uses_every_node_and_outlasts_a_stalled_or_damaged_one(world):
+def test_a_pull_uses_every_node_and_outlasts_a_stalled_or_damaged_one(world):
     """Each node serves a part. A node that stops sending is overtaken, and wrong bytes are reported to their sender."""
     site = ready_site(world)
     content = site.publish("team/m@v1", files=12, size=2 * MEBIBYTE)
@@ -90,14 +88,15 @@ def a_pull_uses_every_node_and_outlasts_a_stalled_or_damaged_one(world):
     same(growth(site, SERVED, lambda: pull(site.nodes[1].endpoint))[::2], [0, 0], "with one address, the others served")
 
     with contextlib.ExitStack() as stack:
-        relays = [stack.enter_context(contextlib.closing(Throttle(node.endpoint))) for node in site.nodes]
+        stalling, sound = (stack.enter_context(contextlib.closing(Link())) for _ in range(2))
+        relays = [stalling.to(site.nodes[0].endpoint), *(sound.to(node.endpoint) for node in site.nodes[1:])]
 
         def stalls():
-            relays[0].stalls_after = relays[0].sent + MEBIBYTE
+            stalling.stalls_after = stalling.answered + MEBIBYTE
             command = site("model", "pull", "team/m@v1", site.path("pulled"), "--log-level", "debug",
-                           "--endpoint", ",".join(relay.endpoint for relay in relays))
+                           "--endpoint", ",".join(relays))
             expect("in time" not in command.text, f"the pull has waited for the stalled node: {command.text}")
-            return relays[0].sent > relays[0].stalls_after
+            return stalling.answered > stalling.stalls_after
         eventually("a node stalled in a pull", stalls)
 
     for data in content.values():
@@ -108,12 +107,9 @@ def a_pull_uses_every_node_and_outlasts_a_stalled_or_damaged_one(world):
     eventually("the damaged node heard of it", lambda: pull() or site.metric(site.nodes[2], "chunks_quarantined"))
 
 
-@test
-def a_suspected_node_gets_no_reads_and_no_pulls(world):
+def test_a_suspected_node_gets_no_reads_and_no_pulls(world):
     """Its disk is slow, but it answers at once. Clients leave it out although it is their first address."""
-    library, rules = world.work / "interposer.so", world.work / "rules"
-    subprocess.run([shutil.which("cc") or "clang", "-shared", "-fPIC", "-o", library,
-                    ROOT / "Tests/FaultTests/Interposer/interposer.c", "-ldl"], check=True)
+    library, rules = compiled(INTERPOSER, world.work), world.work / "rules"
     interposed = {"LD_PRELOAD": str(library), "HOLDFAST_INTERPOSER": str(world.work)}
     site = world.site(3, settings=SETTINGS, environment=interposed)
     site.write("key")

@@ -1,19 +1,21 @@
-"""What one test has: a directory, a clock, commands and nodes. Everything ends with the test."""
+"""The world of a recorded store: fixed addresses, a clock of its own, and none of this machine's variables."""
 
 import collections
 import contextlib
-import itertools
 import json
-import os
 import pathlib
-import shutil
 import signal
 import socket
 import struct
-import subprocess
 import time
 
-from node import BACKTRACE, Broken, Node, processes, until
+from harness.checks import Broken, expect
+from harness.commands import Caller, Command
+from harness.libraries import INTERPOSER, STAND_IN, compiled
+from harness.node import Node, stop
+from harness.processes import BACKTRACE, present
+from harness.waits import eventually, until
+from harness.world import World
 
 HERE = pathlib.Path(__file__).resolve().parent
 YEAR = 366 * 86_400
@@ -32,43 +34,25 @@ Tools = collections.namedtuple("Tools", "program package stand_in interposer")
 
 def build_tools(program, package, directory):
     """Compiles the two libraries that are loaded into the program."""
-    def build(source):
-        library = directory / f"{source.stem}.so"
-        compiler = shutil.which("cc") or "clang"
-        subprocess.run([compiler, "-shared", "-fPIC", "-o", library, source, "-ldl"], check=True)
-        return library
-    tests = HERE.parents[1]
-    return Tools(program, package, build(tests / "harness/stand-in.c"), build(next(tests.rglob("interposer.c"))))
+    return Tools(program, package, compiled(STAND_IN, directory), compiled(INTERPOSER, directory))
 
 
-def expect(holds, otherwise):
-    if not holds:
-        raise Broken(str(otherwise)[:1500])
+class SlowCommand(Command):
+    seconds = 2 * PATIENCE
 
 
-def eventually(what, condition):
-    """Like `until`, for conditions that start a process."""
-    return until(what, lambda: condition() or time.sleep(0.1), PATIENCE)
-
-
-class Caller:
+class User(Caller):
     """Runs commands in a world. `environment` says where they go, and with which token."""
 
     def __init__(self, world, **environment):
         self.world, self.environment = world, environment
 
     def changed(self, **environment):
-        return Caller(self.world, **self.environment | environment)
+        return User(self.world, **self.environment | environment)
 
-    def __call__(self, *arguments, status=0, stdin=b""):
-        """Returns the ended process. A `status` of None accepts any."""
-        words = list(map(str, arguments))
-        environment = self.world.environment | {name: str(value) for name, value in self.environment.items()}
-        ended = subprocess.run([self.world.tools.program, *words], input=stdin, capture_output=True, check=False,
-                               env=environment, cwd=self.world.work, timeout=2 * PATIENCE)
-        said = " ".join((ended.stderr or ended.stdout).decode(errors="replace").split())
-        expect(status in (None, ended.returncode), f"'{' '.join(words)}' ended with status {ended.returncode}: {said}")
-        return ended
+    def begin(self, *arguments, stdin=b""):
+        world = self.world
+        return SlowCommand(world, [world.program, *arguments], present(world.environment | self.environment), stdin)
 
     @contextlib.contextmanager
     def running(self, *arguments):
@@ -76,9 +60,8 @@ class Caller:
         world, output = self.world, self.world.path("output")
         errors = output.with_suffix(".log")
         with open(output, "wb") as first, open(errors, "wb") as second:
-            process = subprocess.Popen([world.tools.program, *arguments], stdin=subprocess.DEVNULL, stdout=first,
-                                       stderr=second, env=world.environment | self.environment, cwd=world.work)
-        processes.append(process)
+            process = world.spawn([world.program, *arguments], stdout=first, stderr=second,
+                                  env=world.environment | self.environment, cwd=world.work)
 
         def runs():
             expect(process.poll() is None, f"'{' '.join(arguments)}' has ended: {errors.read_text()[-500:]}")
@@ -93,24 +76,23 @@ class Caller:
 
     def lines(self, *arguments, **options):
         """The documents that a command prints with --json."""
-        return [json.loads(line) for line in self("--json", *arguments, **options).stdout.splitlines()]
+        return [json.loads(line) for line in self("--json", *arguments, **options).output.splitlines()]
 
     def json(self, *arguments, **options):
         return self.lines(*arguments, **options)[-1]
 
 
-class World:
+class FixedWorld(World):
     def __init__(self, tools, work):
-        self.tools, self.work, self.nodes, self.numbers = tools, work, [], itertools.count(1)
-        self.closing = contextlib.ExitStack()
-        work.mkdir(parents=True)
+        super().__init__(tools.program, work)
+        self.tools = tools
         (work / "stand-in").write_text("This file stands in for the program.\n")
-        inherited = {name: value for name, value in os.environ.items()
+        inherited = {name: value for name, value in self.environment.items()
                      if not name.startswith(FOREIGN) and not name.lower().endswith("_proxy")}
         self.environment = inherited | BACKTRACE | KEEP_EVERYTHING | {
-            "XDG_CONFIG_HOME": str(work / "config"), "TMPDIR": str(work), "HOLDFAST_TIMEOUT": str(PATIENCE),
-            "LD_PRELOAD": str(tools.stand_in), "HOLDFAST_STAND_IN": str(work / "stand-in")}
-        self.run, self.begin_seconds, self.ahead_seconds = Caller(self), time.time(), 0
+            "HOLDFAST_TIMEOUT": str(PATIENCE), "LD_PRELOAD": str(tools.stand_in),
+            "HOLDFAST_STAND_IN": str(work / "stand-in")}
+        self.run, self.begin_seconds, self.ahead_seconds = User(self), time.time(), 0
 
     def set_clock(self, seconds):
         """Programs that start from now on believe that it is so many seconds after 1970."""
@@ -119,11 +101,8 @@ class World:
         self.environment |= {"LD_PRELOAD": f"{self.tools.stand_in}:{self.tools.interposer}",
                              "HOLDFAST_INTERPOSER": str(self.work)}
 
-    def path(self, name):
-        return self.work / f"{name}-{next(self.numbers)}"
-
     def local(self, directory):
-        return Caller(self, HOLDFAST_LOCAL=directory)
+        return User(self, HOLDFAST_LOCAL=directory)
 
     @contextlib.contextmanager
     def held_open(self, directory):
@@ -134,7 +113,7 @@ class World:
     def client(self, *nodes, token=None):
         """By default it has the token of the first administrator."""
         token = token or (nodes[0].directory / "admin.token").read_text().strip()
-        return Caller(self, HOLDFAST_ENDPOINT=",".join(node.endpoint for node in nodes), HOLDFAST_TOKEN=token)
+        return User(self, HOLDFAST_ENDPOINT=",".join(node.endpoint for node in nodes), HOLDFAST_TOKEN=token)
 
     def claim(self, host):
         """Tests that need the same address take turns, also those of other runs."""
@@ -151,17 +130,13 @@ class World:
     def node(self, name, host):
         """A node that does not run yet."""
         self.claim(host)
-        node = Node(name, PORT, self.work / name)
-        node.endpoint = f"{host}:{PORT}"
-        self.nodes.append(node)
+        node = Node(name, PORT, self.work / name, host)
+        self.servers.append(node)
         return node
 
     def launch(self, node, *arguments, **environment):
-        environment = self.environment | {name: str(value) for name, value in environment.items()}
-        with open(node.log, "wb") as log:
-            node.process = subprocess.Popen([self.tools.program, "serve", *arguments], stdin=subprocess.DEVNULL,
-                                            stdout=log, stderr=log, env=environment, cwd=self.work)
-        processes.append(node.process)
+        node.log.unlink(missing_ok=True)
+        node.launch([self.program, "serve", *arguments], self.environment | environment, self.work)
 
     def await_ready(self, node):
         def is_ready():
@@ -195,16 +170,4 @@ class World:
         return client
 
     def stop(self, *nodes):
-        for node in nodes:
-            node.process.terminate()
-        for node in nodes:
-            expect(node.process.wait(PATIENCE) == 0, f"{node} did not stop in good order")
-            node.process = None
-
-    def close(self):
-        """Returns the last words of nodes that ended by themselves."""
-        ended = [f"{node} ended by {node.last_words()}" for node in self.nodes if node.ended]
-        for node in self.nodes:
-            node.kill()
-        self.closing.close()
-        return ended
+        stop(nodes, PATIENCE)

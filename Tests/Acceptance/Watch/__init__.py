@@ -1,0 +1,1 @@
+"""Status, slow nodes, spares, probes, alerts, the console and deployment from outside."""

@@ -1,0 +1,1 @@
+"""Tests of the built program from outside. Each folder is a suite."""

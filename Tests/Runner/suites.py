@@ -1,0 +1,31 @@
+"""Runs a suite of Tests/Acceptance, and reads from pytest's report what has failed and what was left out."""
+
+import re
+from xml.etree import ElementTree
+
+from parts import LOGS, OPTIMISED, Part
+
+
+def parts(suite, *options):
+    report = LOGS / f"{suite}.xml"
+    report.unlink(missing_ok=True)
+    # The report has the whole message of each failure. -rP leaves out the summary of pytest, which cuts them.
+    command = [f"Tests/{suite}/run", *options, "-rP", f"--junitxml={report}"]
+    return [Part(command, " ".join(command[:-2]), {"HOLDFAST_BIN": str(OPTIMISED)},
+                 judge=lambda output: judge(output, report))]
+
+
+def judge(output, report):
+    """The failures and the omissions, each with the name of its test."""
+    if not report.exists():
+        return [*re.findall(r"\] .*((?:FAILED|ERROR) \S+)", output), "pytest has left no report"], []
+    failures, skipped = [], []
+    for test in ElementTree.parse(report).iter("testcase"):
+        name, file = test.get("name"), test.get("classname", "").rpartition(".")[2] + ".py"
+        for found in (*test.iter("failure"), *test.iter("error")):
+            places = re.findall(rf"/({re.escape(file)}:\d+)", found.text or "") or [file]
+            failures.append(f"{name}: {places[-1]}: {' '.join(found.get('message', '').split())[:600]}")
+        skipped += [f"{name}: {found.get('message')}" for found in test.iter("skipped")]
+        # `in_full` prints such lines.
+        skipped += re.findall(r"^SKIPPED (.*)", "\n".join(each.text or "" for each in test.iter("system-out")), re.M)
+    return failures, list(dict.fromkeys(skipped))
