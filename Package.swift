@@ -37,56 +37,67 @@ let package = Package(
         .systemLibrary(name: "CRocksDB", pkgConfig: "rocksdb", providers: [.apt(["librocksdb-dev"])]),
         .target(name: "CRocksDBShim", linkerSettings: [.linkedLibrary("rocksdb")]),
 
+        // Hex, dates, sizes, the rules for names, and backoff. Every target may import it.
+        .target(name: "Primitives"),
+
         // Pure cores.
         .target(name: "RaftCore"),
-        .target(name: "ReplicaCore", dependencies: ["RaftCore"]),
+        .target(name: "ReplicaCore", dependencies: ["RaftCore", "Primitives"]),
 
         // Shells.
         .target(name: "Certificates", dependencies: ["ReplicaCore", "CHoldfast"]),
-        .target(name: "Storage", dependencies: ["RaftCore", "ReplicaCore", "CHoldfast", "CRocksDB", "CRocksDBShim"]),
+        .target(
+            name: "Storage",
+            dependencies: ["Primitives", "RaftCore", "ReplicaCore", "CHoldfast", "CRocksDB", "CRocksDBShim"]),
         .target(
             name: "Transport",
             dependencies: [
-                "CHoldfast", logging, http,
+                "Primitives", "CHoldfast", logging, http,
                 .product(name: "NIOTLS", package: "swift-nio"), .product(name: "NIOSSL", package: "swift-nio-ssl"),
             ] + nio),
-        // Opens connections to web servers, for buckets and for an upstream hub.
+        // The HTTP client, for buckets and for an upstream hub.
         .target(
             name: "Dialling",
-            dependencies: ["CHoldfast", http, .product(name: "NIOSSL", package: "swift-nio-ssl")] + nio),
+            dependencies: ["Primitives", "CHoldfast", http, .product(name: "NIOSSL", package: "swift-nio-ssl")] + nio),
         .target(
             name: "ObjectStores",
             dependencies: [
-                "Dialling", "ReplicaCore", "Storage", "CHoldfast", "CAge", http,
+                "Primitives", "Dialling", "ReplicaCore", "Storage", "CHoldfast", "CAge", http,
                 .product(name: "NIOSSL", package: "swift-nio-ssl"),
             ] + nio),
 
         // Parts of the library that need neither TLS between nodes nor a node. `Holdfast` exports what they make public.
-        .target(name: "HoldfastBase", dependencies: ["ReplicaCore", "Storage", "CHoldfast"] + nio),
-        .target(name: "ModelFiles", dependencies: ["HoldfastBase", "ReplicaCore", "Storage", "CHoldfast"] + nio),
+        .target(name: "HoldfastBase", dependencies: ["Primitives", "ReplicaCore", "Storage", "CHoldfast"] + nio),
+        .target(
+            name: "ModelFiles",
+            dependencies: ["Primitives", "HoldfastBase", "ReplicaCore", "Storage", "CHoldfast"] + nio),
         .target(
             name: "ChunkReplication",
-            dependencies: ["ModelFiles", "HoldfastBase", "RaftCore", "ReplicaCore", "Storage", "CHoldfast", logging]
+            dependencies: [
+                "Primitives", "ModelFiles", "HoldfastBase", "RaftCore", "ReplicaCore", "Storage", "CHoldfast", logging,
+            ]
                 + nio),
         .target(
             name: "BackupFormat",
-            dependencies: ["HoldfastBase", "ReplicaCore", "Storage", "ObjectStores", "CHoldfast"] + nio),
+            dependencies: ["Primitives", "HoldfastBase", "ReplicaCore", "Storage", "ObjectStores", "CHoldfast"] + nio),
 
         .target(
             name: "Holdfast",
             dependencies: [
-                "HoldfastBase", "ModelFiles", "ChunkReplication", "BackupFormat", "RaftCore", "ReplicaCore",
+                "Primitives", "HoldfastBase", "ModelFiles", "ChunkReplication", "BackupFormat", "RaftCore",
+                "ReplicaCore",
                 "Certificates", "Storage", "Transport", "ObjectStores", "CHoldfast", http, logging, metrics, lifecycle,
             ] + nio),
         .target(name: "HoldfastService", dependencies: ["Holdfast", lifecycle]),
         // C: hashes from libcrypto, and the LZ4 frames of Xet.
         .target(name: "CGateways", linkerSettings: [.linkedLibrary("crypto"), .linkedLibrary("lz4")]),
         // The Hub, S3 and OCI, on the public library alone.
-        .target(name: "Gateways", dependencies: ["Holdfast", "Dialling", "CGateways", http, logging] + nio),
+        .target(
+            name: "Gateways", dependencies: ["Holdfast", "Dialling", "Primitives", "CGateways", http, logging] + nio),
         .executableTarget(
             name: "HoldfastCLI",
             dependencies: [
-                "Holdfast", "Gateways", "CHoldfast", logging,
+                "Primitives", "Holdfast", "Gateways", "CHoldfast", logging,
                 .product(name: "ArgumentParser", package: "swift-argument-parser"),
             ], plugins: ["CommitPlugin"]),
         .plugin(name: "CommitPlugin", capability: .buildTool(), path: "Sources/CommitPlugin"),
@@ -121,29 +132,32 @@ let package = Package(
             name: "SimulationProgram", dependencies: ["Simulation"], path: "Tests/Support/SimulationProgram"),
 
         .testTarget(name: "LinearizabilityTests", dependencies: ["Linearizability", "TestSupport"]),
+        .testTarget(name: "PrimitivesTests", dependencies: ["Primitives"]),
         .testTarget(name: "RaftCoreTests", dependencies: ["RaftCore"]),
         .testTarget(
-            name: "ReplicaCoreTests", dependencies: ["ReplicaCore", "OrderedTasks", "TestRows", "TestSupport"]),
+            name: "ReplicaCoreTests",
+            dependencies: ["Primitives", "ReplicaCore", "OrderedTasks", "TestRows", "TestSupport"]),
         .testTarget(name: "SimulationTests", dependencies: ["Simulation"]),
-        .testTarget(name: "CertificatesTests", dependencies: ["Certificates"]),
+        .testTarget(name: "CertificatesTests", dependencies: ["Primitives", "Certificates"]),
         .testTarget(name: "StorageLogTests", dependencies: ["Storage", "TestSupport"], exclude: ["Golden"]),
         .testTarget(name: "StorageTests", dependencies: ["Storage", "TestRows", "TestSupport"]),
         .testTarget(
             name: "TransportTests",
             dependencies: [
-                "Transport", "Certificates", "TestSupport", .product(name: "NIOEmbedded", package: "swift-nio"),
+                "Primitives", "Transport", "Certificates", "TestSupport",
+                .product(name: "NIOEmbedded", package: "swift-nio"),
             ]),
-        .testTarget(name: "ObjectStoresTests", dependencies: ["ObjectStores", "TestSupport"]),
+        .testTarget(name: "ObjectStoresTests", dependencies: ["Primitives", "ObjectStores", "TestSupport"]),
         .testTarget(name: "BackupTests", dependencies: ["Holdfast", "TestSupport"], exclude: ["Golden"]),
-        .testTarget(name: "ModelTests", dependencies: ["ModelFiles", "TestSupport"]),
+        .testTarget(name: "ModelTests", dependencies: ["Primitives", "ModelFiles", "TestSupport"]),
         .testTarget(
             name: "HoldfastTests",
             dependencies: [
-                "Holdfast", "HoldfastService", "TestRows", "TestSupport",
+                "Primitives", "Holdfast", "HoldfastService", "TestRows", "TestSupport",
                 .product(name: "NIOEmbedded", package: "swift-nio"),
             ]),
-        .testTarget(name: "GatewaysTests", dependencies: ["Gateways", "TestSupport"]),
-        .testTarget(name: "CLITests", dependencies: ["HoldfastCLI", "Processes", "TestSupport"]),
+        .testTarget(name: "GatewaysTests", dependencies: ["Primitives", "Gateways", "TestSupport"]),
+        .testTarget(name: "CLITests", dependencies: ["Primitives", "HoldfastCLI", "Processes", "TestSupport"]),
 
         // Real processes of the built program; the tests depend on the program so that it is built with them.
         .target(name: "Processes", dependencies: ["TestSupport"], path: "Tests/Support/Processes"),
@@ -173,7 +187,7 @@ let package = Package(
 // The fuzzer: our targets with coverage counters, and a program of libFuzzer's that feeds their decoders. See Tests/fuzz.
 if Context.environment["HOLDFAST_FUZZ"] == "1" {
     let counted = [
-        "RaftCore", "ReplicaCore", "Storage", "Transport", "ObjectStores", "HoldfastBase", "ModelFiles",
+        "Primitives", "RaftCore", "ReplicaCore", "Storage", "Transport", "ObjectStores", "HoldfastBase", "ModelFiles",
         "ChunkReplication", "BackupFormat", "Holdfast",
     ]
     for target in package.targets where counted.contains(target.name) {

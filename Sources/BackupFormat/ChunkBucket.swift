@@ -1,3 +1,4 @@
+internal import Primitives
 package import HoldfastBase
 package import NIOCore
 package import ObjectStores
@@ -44,7 +45,7 @@ package struct ChunkBucket: Sendable {
     // MARK: Chunks
 
     package func name(of object: BucketObject) -> String {
-        prefix(of: object.chunk) + ".\(Self.hex(object.generation)).\(Self.hex(object.random))"
+        prefix(of: object.chunk) + ".\(Hex.encode(word: object.generation)).\(Hex.encode(word: object.random))"
     }
 
     /// Puts a chunk, and returns its row once it has read the same bytes back. This is one attempt.
@@ -189,7 +190,8 @@ package struct ChunkBucket: Sendable {
     // MARK: Claims
 
     package func name(of claim: BucketClaim) -> String {
-        vault.sealed(name: "owners/" + [claim.era, claim.random, claim.progress].map { Self.hex($0) + "." }.joined())
+        vault.sealed(
+            name: "owners/" + [claim.era, claim.random, claim.progress].map { Hex.encode(word: $0) + "." }.joined())
     }
 
     /// The claims in the bucket. Throws `unauthenticated` if they were made with another key.
@@ -233,6 +235,4 @@ package struct ChunkBucket: Sendable {
             return try await !vault.list("chunks/").isEmpty
         }
     }
-
-    private static func hex(_ number: UInt64) -> String { String(Identifier(0, number).hex.suffix(16)) }
 }

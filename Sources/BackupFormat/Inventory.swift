@@ -1,3 +1,4 @@
+internal import Primitives
 internal import ReplicaCore
 
 /// One listing of `objects/` or `feed/`. An object takes 32 bytes here, and would take 400 as a `StoredCopy`.
@@ -25,16 +26,11 @@ package struct Inventory: Sendable {
         }
 
         var copy: StoredCopy {
-            let name = "objects/\(Self.hex(content.high))\(Self.hex(content.low))-\(Self.hex(run))"
+            let name = "objects/\(content.hex)-\(Hex.encode(word: run))"
             var stored = StoredCopy(name: name, attempt: attempt, bytes: UInt64(facts >> 2))
             stored.isArchived = facts & 2 != 0
             stored.isSound = facts & 1 != 0
             return stored
-        }
-
-        private static func hex(_ word: UInt64) -> String {
-            let digits = String(word, radix: 16)
-            return String(repeating: "0", count: 16 - digits.utf8.count) + digits
         }
     }
 

@@ -1,3 +1,4 @@
+internal import Primitives
 internal import HoldfastBase
 internal import NIOCore
 internal import ObjectStores
@@ -93,7 +94,7 @@ final class RenewedCredentials: S3CredentialSource {
         guard let expiration = document.expiration else {
             return Lease(credentials: credentials, renewal: now + timelessMilliseconds, end: .max)
         }
-        guard let end = S3Time(expiration)?.milliseconds else {
+        guard let end = UTCTime(rfc3339: expiration)?.milliseconds else {
             throw wrong("'Expiration' must be a time like 2026-12-17T09:41:30Z")
         }
         guard end > now else {

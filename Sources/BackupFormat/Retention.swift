@@ -1,3 +1,4 @@
+internal import Primitives
 package import ReplicaCore
 
 /// What a schedule keeps of one owner's backups, and what may go.
@@ -114,12 +115,10 @@ package struct Retention: Sendable {
         return backups.reversed().filter { seen.insert(period($0.time / 86_400_000)).inserted }.prefix(count).map(\.id)
     }
 
-    /// A number for the month of a day since 1970, in UTC. It counts from March, so that the leap day comes last.
+    /// A number for the month of a day since 1970, in UTC.
     private static func month(of day: UInt64) -> UInt64 {
-        let (era, ofEra) = (day + 719_468).quotientAndRemainder(dividingBy: 146_097)
-        let year = (ofEra - ofEra / 1_460 + ofEra / 36_524 - ofEra / 146_096) / 365
-        let ofYear = ofEra - (365 * year + year / 4 - year / 100)
-        return (era * 400 + year) * 12 + (5 * ofYear + 2) / 153
+        let date = UTCTime(milliseconds: day * 86_400_000).date
+        return UInt64(date.year * 12 + date.month)
     }
 }
 

@@ -1,3 +1,4 @@
+internal import Primitives
 internal import CHoldfast
 package import HoldfastBase
 package import NIOCore

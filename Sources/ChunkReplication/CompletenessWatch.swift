@@ -1,3 +1,4 @@
+internal import Primitives
 internal import HoldfastBase
 internal import Logging
 internal import NIOCore

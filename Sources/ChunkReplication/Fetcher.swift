@@ -1,3 +1,4 @@
+internal import Primitives
 package import HoldfastBase
 package import NIOCore
 package import RaftCore
@@ -358,7 +359,7 @@ package final class Fetcher: Sendable {
     private func rest(_ node: NodeID) {
         state.withLock { state in
             var rest = state.resting[node] ?? Rest(until: .now())
-            rest.until = .now() + rest.pause.next()
+            rest.until = .now() + TimeAmount(rest.pause.next())
             state.resting[node] = rest
         }
     }

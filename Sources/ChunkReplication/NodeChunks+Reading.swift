@@ -1,3 +1,4 @@
+internal import Primitives
 package import HoldfastBase
 internal import Logging
 package import NIOCore

@@ -1,3 +1,4 @@
+internal import Primitives
 package import HoldfastBase
 internal import NIOCore
 package import ReplicaCore

@@ -34,21 +34,3 @@ package struct HTTPOrigin: Sendable, Hashable, CustomStringConvertible {
 
     package var description: String { (usesTLS ? "https://" : "http://") + authority }
 }
-
-extension [UInt8] {
-    /// The bytes of a part of an address; nil if a % has no two hex digits behind it.
-    package init?(percentEncoded text: Substring) {
-        self = []
-        var rest = Array(text.utf8)[...]
-        while let byte = rest.popFirst() {
-            guard byte == 0x25 else {
-                append(byte)
-                continue
-            }
-            let digits = rest.prefix(2).compactMap { Character(Unicode.Scalar($0)).hexDigitValue }
-            guard digits.count == 2 else { return nil }
-            append(UInt8(digits[0] << 4 | digits[1]))
-            rest = rest.dropFirst(2)
-        }
-    }
-}

@@ -1,3 +1,4 @@
+internal import Primitives
 internal import CHoldfast
 internal import NIOCore
 
@@ -28,7 +29,7 @@ package struct HTTPProxy: Sendable {
         guard !rest.contains("://") else { throw advice }
         var user: [UInt8]?
         if let end = rest.lastIndex(of: "@") {
-            guard let decoded = [UInt8](percentEncoded: rest[..<end]), decoded.allSatisfy({ $0 >= 0x20 }) else {
+            guard let decoded = Percent.decode(rest[..<end].utf8), decoded.allSatisfy({ $0 >= 0x20 }) else {
                 throw advice
             }
             (user, rest) = (decoded.contains(0x3a) ? decoded : decoded + [0x3a], rest[end...].dropFirst())

@@ -1,12 +1,12 @@
 internal import Glibc
-package import NIOCore
+internal import NIOCore
 internal import NIOHTTP1
 internal import NIOPosix
 internal import NIOSSL
 
 /// How this process reaches a web server: whom it trusts, and which proxy it asks.
 package struct Route: Sendable {
-    private let origin: HTTPOrigin
+    let origin: HTTPOrigin
     private let trust: Authorities?
     package let proxy: HTTPProxy?
 
@@ -20,7 +20,7 @@ package struct Route: Sendable {
     package var lacksAuthorities: Bool { trust?.isEmpty == true }
 
     /// Opens a connection that speaks HTTP/1.1. `finish` runs on its event loop, and adds the handler of the answers.
-    package func connect<Handler: Sendable>(
+    func connect<Handler: Sendable>(
         within time: Duration, finish: @escaping @Sendable (any Channel) throws -> Handler
     ) async throws(HTTPFailure) -> Handler {
         let loop = MultiThreadedEventLoopGroup.singleton.next()

@@ -1,3 +1,4 @@
+internal import Primitives
 internal import Holdfast
 internal import Synchronization
 
@@ -35,7 +36,7 @@ final class Catalog: Sendable {
 
     /// The version with this name or alias; nil stands for `latest`.
     func version(of name: String, _ word: String?, as caller: Store) async throws -> ModelVersion? {
-        guard Self.isName(name), word.map(Self.isWord) != false else { return nil }
+        guard Names.isModel(name), word.map(Names.isWord) != false else { return nil }
         do {
             let found = try await read(as: caller) {
                 try await $0.resolve(ModelReference(name: name, version: word), consistency: $1)
@@ -48,7 +49,7 @@ final class Catalog: Sendable {
 
     /// The versions of one model or of all, sorted by name and then by version.
     func versions(of name: String? = nil, as caller: Store) async throws -> [ModelVersion] {
-        guard name.map(Self.isName) != false else { return [] }
+        guard name.map(Names.isModel) != false else { return [] }
         do {
             return try await read(as: caller) { try await $0.models(named: name, consistency: $1) }
                 .filter { !$0.isPartial }
@@ -79,7 +80,7 @@ final class Catalog: Sendable {
 
     /// Searches all versions for a commit ID, or for its first seven digits or more. Of equal versions it takes the last.
     func version(of name: String, withCommit digits: String, as caller: Store) async throws -> ModelVersion? {
-        guard (7...40).contains(digits.utf8.count), Self.isHex(digits) else { return nil }
+        guard (7...40).contains(digits.utf8.count), Hex.isDigits(digits) else { return nil }
         let matches = try await versions(of: name, as: caller).filter { $0.has(commit: digits) }
         guard let found = matches.last, matches.allSatisfy({ $0.root == found.root }) else { return nil }
         if Self.isCommit(digits) { remember(found, as: digits) }
@@ -170,25 +171,8 @@ final class Catalog: Sendable {
 
     // MARK: Names
 
-    /// Whether a model can have this name.
-    static func isName(_ name: String) -> Bool {
-        let parts = name.utf8.split(separator: .slash, omittingEmptySubsequences: false)
-        return name.utf8.count <= 96 && parts.count <= 2 && parts.allSatisfy { hasWordBytes($0) }
-    }
-
-    /// Whether a version or an alias can have this name.
-    static func isWord(_ word: String) -> Bool { word.utf8.count <= 64 && hasWordBytes(word.utf8) }
-
     /// Whether this has the form of a commit ID: 40 small hex digits.
-    static func isCommit(_ text: String) -> Bool { text.utf8.count == 40 && isHex(text) }
-
-    private static func isHex(_ text: String) -> Bool {
-        text.utf8.allSatisfy { $0.isDigit || "abcdef".utf8.contains($0) }
-    }
-
-    private static func hasWordBytes(_ bytes: some Collection<UInt8>) -> Bool {
-        bytes.first?.isLetterOrDigit == true && bytes.allSatisfy { $0.isLetterOrDigit || "._-".utf8.contains($0) }
-    }
+    static func isCommit(_ text: String) -> Bool { Hex.isDigits(text, count: 40) }
 }
 
 extension ModelVersion {

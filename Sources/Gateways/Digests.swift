@@ -1,3 +1,4 @@
+internal import Primitives
 internal import CGateways
 internal import NIOCore
 
@@ -28,7 +29,7 @@ struct RunningHash: Sendable {
     var hex: String {
         var (state, digest) = (state, [UInt8](repeating: 0, count: kind == .sha256 ? 32 : 20))
         if kind == .sha256 { cgw_sha256_finish(&state, &digest) } else { cgw_sha1_finish(&state, &digest) }
-        return digest.hex
+        return Hex.encode(digest)
     }
 }
 
@@ -39,9 +40,4 @@ extension ByteBuffer {
         hash.add(self)
         return hash.hex
     }
-}
-
-extension [UInt8] {
-    /// Two small hex digits for each byte.
-    var hex: String { map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined() }
 }

@@ -1,3 +1,4 @@
+internal import Primitives
 internal import FoundationEssentials
 internal import Holdfast
 internal import Logging

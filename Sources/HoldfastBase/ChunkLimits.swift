@@ -93,31 +93,4 @@ package enum ChunkLimits {
     /// How long an upload must be idle before it may be closed for a new one, in milliseconds. A push adds to its
     /// upload every 16 MiB. So an active push would have to send less than 30 KB a second to be taken for idle.
     package static let crowdedIdleMilliseconds: UInt64 = 600_000
-    /// The first and the longest pause before something is tried again, in milliseconds.
-    package static let pauseMilliseconds: ClosedRange<UInt64> = 20...5_000
-}
-
-/// A pause that doubles with every failure and is drawn at random from its upper half, so that nodes do not move in step.
-package struct RetryPause {
-    private var milliseconds = ChunkLimits.pauseMilliseconds.lowerBound
-
-    package init() {}
-
-    package mutating func reset() { milliseconds = ChunkLimits.pauseMilliseconds.lowerBound }
-
-    /// The next pause.
-    package mutating func next() -> TimeAmount {
-        let drawn = UInt64.random(in: (milliseconds / 2)...milliseconds)
-        milliseconds = min(milliseconds * 2, ChunkLimits.pauseMilliseconds.upperBound)
-        return .milliseconds(Int64(drawn))
-    }
-
-    /// Pauses, at most until `deadline`; returns early when the task is cancelled.
-    package mutating func wait(until deadline: NIODeadline = .distantFuture) async {
-        let now = NIODeadline.now()
-        let pause = next()
-        let left = deadline > now ? min(pause, deadline - now) : .zero
-        // Cancellation ends the pause; every caller looks at it next.
-        try? await Task.sleep(nanoseconds: UInt64(max(0, left.nanoseconds)))
-    }
 }

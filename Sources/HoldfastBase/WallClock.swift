@@ -1,3 +1,4 @@
+internal import Primitives
 internal import Glibc
 package import ReplicaCore
 
@@ -7,13 +8,7 @@ package enum WallClock {
     package static var milliseconds: UInt64 { nanoseconds(of: CLOCK_REALTIME) / 1_000_000 }
 
     /// Such a time for a message, in UTC: `2026-01-31 08:15:00Z`.
-    package static func text(_ milliseconds: UInt64) -> String {
-        var (seconds, parts) = (time_t(milliseconds / 1_000), tm())
-        var text = [UInt8](repeating: 0, count: 32)
-        gmtime_r(&seconds, &parts)
-        let count = strftime(&text, 32, "%Y-%m-%d %H:%M:%SZ", &parts)
-        return String(decoding: text.prefix(count), as: UTF8.self)
-    }
+    package static func text(_ milliseconds: UInt64) -> String { UTCTime(milliseconds: milliseconds).text }
 
     fileprivate static func nanoseconds(of clock: clockid_t) -> UInt64 {
         var time = timespec()

@@ -1,3 +1,4 @@
+internal import Primitives
 internal import CHoldfast
 package import Glibc
 package import HoldfastBase
@@ -137,7 +138,7 @@ package final class DirectoryHandle: Sendable {
             guard let name = String(validating: bytes, as: UTF8.self) else {
                 let shown = bytes.map { byte -> String in
                     (0x20..<0x7F).contains(byte)
-                        ? String(Unicode.Scalar(byte)) : (byte < 16 ? "\\x0" : "\\x") + String(byte, radix: 16)
+                        ? String(Unicode.Scalar(byte)) : "\\x" + Hex.encode([byte])
                 }
                 throw HoldfastError(
                     .invalidArgument, "The file name '\(path)/\(shown.joined())' is not UTF-8. Rename that file.")

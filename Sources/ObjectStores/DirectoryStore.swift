@@ -1,3 +1,4 @@
+internal import Primitives
 internal import Glibc
 package import NIOCore
 package import NIOPosix

@@ -1,10 +1,5 @@
 internal import CHoldfast
 
-extension String {
-    /// The text with zeros in front, so that it has at least this many characters.
-    func padded(to digits: Int) -> String { String(repeating: "0", count: Swift.max(digits - utf8.count, 0)) + self }
-}
-
 extension [UInt8] {
     /// Base 64 (RFC 4648) with padding.
     var base64: String {

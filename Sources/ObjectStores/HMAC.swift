@@ -1,11 +1,17 @@
-internal import CHoldfast
 package import ReplicaCore
+internal import Storage
 
 /// Keyed hashes (RFC 2104).
 package enum HMAC {
     /// HMAC-SHA-256 of a message. The key may have any length.
     package static func sha256(key: [UInt8], _ message: [UInt8]) -> Digest {
         Digest(bytes(key: key, message)) ?? .zero
+    }
+
+    /// The signature of AWS Signature Version 4. The scope is `DAY/REGION/s3/aws4_request`.
+    package static func signatureV4(of text: String, scope: String, secretKey: String) -> [UInt8] {
+        let parts = scope.utf8.split(separator: UInt8(ascii: "/"), omittingEmptySubsequences: false)
+        return (parts + [text.utf8[...]]).reduce(Array("AWS4\(secretKey)".utf8)) { bytes(key: $0, Array($1)) }
     }
 
     /// HMAC-SHA-256 as its 32 bytes.
@@ -28,16 +34,8 @@ package enum HMAC {
     }
 }
 
-extension UnsafeRawBufferPointer {
-    var sha256: [UInt8] {
-        var digest = [UInt8](repeating: 0, count: 32)
-        chf_sha256(baseAddress, count, &digest)
-        return digest
-    }
-}
-
 extension [UInt8] {
-    var sha256: [UInt8] { withUnsafeBytes { $0.sha256 } }
+    var sha256: [UInt8] { SHA256.digest(of: self).bytes }
 
     /// Bytes from the kernel's generator, which are good for keys.
     static func random(count: Int) -> [UInt8] {

@@ -1,3 +1,4 @@
+internal import Primitives
 internal import ReplicaCore
 
 /// The rules for names of objects. They are the same in every store, and no valid name leaves its store.
@@ -15,19 +16,13 @@ enum ObjectName {
                     if (length == dots && length <= 2) || length > 255 { return false }
                     (length, dots) = (0, 0)
                 } else {
-                    guard isPlain(byte) else { return false }
+                    guard byte.isNameByte else { return false }
                     length += 1
                     if byte == 0x2e { dots += 1 }
                 }
             }
             return true
         }
-    }
-
-    /// Whether the byte is a letter, a digit, `.`, `_` or `-`.
-    static func isPlain(_ byte: UInt8) -> Bool {
-        (byte >= 0x61 && byte <= 0x7a) || (byte >= 0x30 && byte <= 0x39) || (byte >= 0x41 && byte <= 0x5a)
-            || byte == 0x2e || byte == 0x5f || byte == 0x2d
     }
 
     /// Throws `invalidArgument` unless the name is valid.

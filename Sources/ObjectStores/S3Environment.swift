@@ -1,3 +1,4 @@
+internal import Primitives
 internal import Glibc
 package import ReplicaCore
 
@@ -24,7 +25,7 @@ package struct S3Environment: Sendable {
         let given = url.drop { $0 != "?" }.dropFirst().split(separator: "&").map { $0.prefix { $0 != "=" } }
         func add(_ parameter: Substring, _ variable: (name: String, value: String)?) throws(Refusal) {
             guard !given.contains(parameter), let variable else { return }
-            url += (url.contains("?") ? "&" : "?") + "\(parameter)=" + Percent.encode(variable.value, keeping: "/:[]")
+            url += (url.contains("?") ? "&" : "?") + "\(parameter)=" + variable.value.percentEncoded(keeping: "/:[]")
             do throws(Refusal) {
                 address = try S3Address(parsing: url.dropFirst("s3://".count))
             } catch {

@@ -1,3 +1,5 @@
+internal import Primitives
+
 /// One page of a listing of a bucket: of its objects, or of all their versions if the address has `as-of`.
 struct S3Listing {
     /// An object, or one of its versions.
@@ -54,7 +56,7 @@ struct S3Listing {
                 entry.object.isArchived = Self.archiveClasses.contains(element["StorageClass"]?.text ?? "")
                 if let until {
                     guard let version = element["VersionId"]?.text,
-                        let time = element["LastModified"].flatMap({ S3Time($0.text) })
+                        let time = element["LastModified"].flatMap({ UTCTime(rfc3339: $0.text) })
                     else { return nil }
                     guard time.milliseconds <= until else { continue }
                     (entry.version, entry.milliseconds) = (version, time.milliseconds)

@@ -1,3 +1,4 @@
+internal import Primitives
 internal import Dialling
 internal import Glibc
 internal import NIOCore
@@ -44,7 +45,7 @@ final class S3Session: Sendable {
     private let threads: NIOThreadPool
     private let patience: S3Patience
     /// Small requests have their own connections, so that they never wait behind transfers.
-    private let clients: (small: HTTPClient, transfers: HTTPClient)
+    private let clients = (small: HTTPClient(), transfers: HTTPClient())
     let news = Mutex(News())
     private let knownRoute = Mutex<Route?>(nil)
     /// Whether the server has ever given a final answer.
@@ -57,7 +58,6 @@ final class S3Session: Sendable {
         self.threads = threads
         self.patience = patience
         source = credentials
-        clients = (HTTPClient(patience: patience), HTTPClient(patience: patience))
     }
 
     /// The first answer that `isFinal` accepts, given its status and its error code. Other answers are errors.
@@ -70,6 +70,7 @@ final class S3Session: Sendable {
         let begun = ContinuousClock.now
         var (mayHaveChanged, hasRenewed) = (false, false)
         var (attempts, strikes, firstStrike) = (0, 0, begun)
+        var pauses = RetryPause(patience.firstPause...patience.firstPause * 128)
         let client = request.isTransfer ? clients.transfers : clients.small
         news.withLock { $0.unansweredSince = $0.unansweredSince ?? begun }
         while true {
@@ -120,7 +121,7 @@ final class S3Session: Sendable {
             }
             let waitsLong = trouble.isBusy && hasServed.load(ordering: .relaxed)
             let deadline = begun + (waitsLong ? patience.busy : patience.retries)
-            let pause = patience.firstPause * (1 << min(attempts - 1, 7)) * Double.random(in: 0.5...1)
+            let pause = pauses.next()
             guard trouble.isTransient, !(mayHaveChanged && request.method == .PUT),
                 waitsLong || attempts < attemptsMax,
                 attempts == 1 || strikes > 0 || .now + pause < deadline, (try? await Task.sleep(for: pause)) != nil
@@ -160,12 +161,13 @@ final class S3Session: Sendable {
         let head = HTTPRequestHead(
             version: .http1_1, method: request.method, uri: query.isEmpty ? path : path + "?" + query,
             headers: HTTPHeaders(headers.map { ($0.key, $0.value) }))
-        return HTTPRequest(head: head, body: request.body, answerBytesMax: request.answerBytesMax)
+        return HTTPRequest(
+            head: head, body: request.body, patience: patience.http, answerBytesMax: request.answerBytesMax)
     }
 
     private func adoptTime(of answer: HTTPAnswer) {
-        guard let seconds = answer.head.headers.first(name: "date").flatMap(S3Signer.seconds(ofDate:)) else { return }
-        skewSeconds.store(seconds - time(nil), ordering: .relaxed)
+        guard let date = answer.head.headers.first(name: "date").flatMap(UTCTime.init(httpDate:)) else { return }
+        skewSeconds.store(date.seconds - time(nil), ordering: .relaxed)
     }
 
     /// Finds the route once, on a thread that may block.

@@ -1,3 +1,6 @@
+internal import Dialling
+internal import Storage
+internal import Primitives
 internal import CAge
 package import NIOCore
 internal import NIOHTTP1
@@ -53,7 +56,7 @@ package final class S3Store: ObjectStore {
     }
 
     /// The time in the server's newest answer, in seconds since 1970.
-    package var serverSeconds: Int? { session.news.withLock { $0.date }.flatMap(S3Signer.seconds(ofDate:)) }
+    package var serverSeconds: Int? { session.news.withLock { $0.date }.flatMap(UTCTime.init(httpDate:))?.seconds }
 
     /// Whether the newest attempt that failed got a status that often passes, such as 503 or 500.
     package var wasBusy: Bool { session.news.withLock { $0.isBusy } }
@@ -143,7 +146,7 @@ package final class S3Store: ObjectStore {
 
     package func put(_ name: String, _ bytes: ByteBuffer, replacing: Bool) async throws(Refusal) {
         try ObjectName.check(name)
-        let hash = try await threads.perform { bytes.withUnsafeReadableBytes { $0.sha256 } }
+        let hash = try await threads.perform { bytes.withUnsafeReadableBytes { SHA256.digest(of: $0).bytes } }
         var request = S3Session.Request(
             method: .PUT, name: name, headers: ["x-amz-checksum-sha256": hash.base64], body: bytes, bodyHash: hash)
         // A bucket with an object lock takes no upload without it.

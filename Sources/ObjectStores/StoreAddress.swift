@@ -1,3 +1,4 @@
+internal import Primitives
 internal import Dialling
 package import ReplicaCore
 
@@ -16,7 +17,7 @@ package enum StoreAddress: Sendable, Hashable, CustomStringConvertible {
             guard !text.utf8.contains(where: { "?#".utf8.contains($0) }) else {
                 throw .address("A file:// address takes no parameters. Write ? in a path as %3F, and # as %23.")
             }
-            let path = try Percent.decode(text.dropFirst("file://".count))
+            let path = try String(addressPart: text.dropFirst("file://".count))
             guard path.utf8.first == 0x2f else {
                 throw .address("A file:// address needs an absolute path. Write it like file:///mnt/backups.")
             }
@@ -60,7 +61,7 @@ package enum StoreAddress: Sendable, Hashable, CustomStringConvertible {
     /// The canonical URL. Parsing it gives the same address.
     package var description: String {
         switch self {
-        case .directory(let path): "file://" + Percent.encode(path, keeping: "/:@+=,")
+        case .directory(let path): "file://" + path.percentEncoded(keeping: "/:@+=,")
         case .s3(let address): address.description
         }
     }
@@ -88,7 +89,7 @@ package struct S3Address: Sendable, Hashable, CustomStringConvertible {
     /// Whether the bucket stands in the path of a request, or in its host name.
     private let isPathStyle: Bool
     /// Shows a bucket with versions as it was at this time. Nothing can be changed there.
-    let asOf: S3Time?
+    let asOf: Moment?
 
     /// Whether both name one bucket at one server.
     package func sharesBucket(with other: S3Address) -> Bool { bucket == other.bucket && endpoint == other.endpoint }
@@ -120,7 +121,7 @@ package struct S3Address: Sendable, Hashable, CustomStringConvertible {
                     "The address has an unknown parameter. Use only endpoint, region, ca, style and as-of. "
                         + Refusal.credentialsAdvice)
             }
-            guard values.updateValue(try Percent.decode(parameter.dropFirst(name.count + 1)), forKey: name) == nil
+            guard values.updateValue(try String(addressPart: parameter.dropFirst(name.count + 1)), forKey: name) == nil
             else { throw .address("The address has the parameter \(name) twice. Remove one.") }
         }
         region = values["region"] ?? Self.defaultRegion
@@ -144,7 +145,7 @@ package struct S3Address: Sendable, Hashable, CustomStringConvertible {
         {
             throw .address("With style=virtual, the endpoint needs a host name. Write one in place of the IP address.")
         }
-        asOf = values["as-of"].flatMap(S3Time.init)
+        asOf = values["as-of"].flatMap(Moment.init)
         guard asOf != nil || values["as-of"] == nil else {
             throw .address("The time is not valid. Write it like as-of=2026-12-17T09:41:30Z, or with +01:00 for the Z.")
         }
@@ -153,8 +154,8 @@ package struct S3Address: Sendable, Hashable, CustomStringConvertible {
     package var description: String {
         let parameters = [
             endpoint.map { "endpoint=\($0)" }, region == Self.defaultRegion ? nil : "region=\(region)",
-            authorityPath.map { "ca=" + Percent.encode($0, keeping: "/") },
-            style.map { "style=\($0)" }, asOf.map { "as-of=" + Percent.encode($0.text, keeping: ":+") },
+            authorityPath.map { "ca=" + $0.percentEncoded(keeping: "/") },
+            style.map { "style=\($0)" }, asOf.map { "as-of=" + $0.text.percentEncoded(keeping: ":+") },
         ].compactMap { $0 }
         return "s3://\(bucket)" + (prefix.isEmpty ? "" : "/\(prefix)")
             + (parameters.isEmpty ? "" : "?" + parameters.joined(separator: "&"))
@@ -187,6 +188,19 @@ package struct S3Address: Sendable, Hashable, CustomStringConvertible {
     }
 }
 
+extension S3Address {
+    /// A time as the address writes it.
+    struct Moment: Sendable, Hashable {
+        let text: String
+        let milliseconds: Int
+
+        init?(_ text: String) {
+            guard let time = UTCTime(rfc3339: text) else { return nil }
+            (self.text, milliseconds) = (text, time.milliseconds)
+        }
+    }
+}
+
 extension HTTPOrigin {
     init(parsing text: String) throws(Refusal) {
         guard !text.contains("@") else { throw .credentialsInAddress }
@@ -197,25 +211,16 @@ extension HTTPOrigin {
     }
 }
 
-/// Percent-encoding (RFC 3986).
-enum Percent {
-    /// Encodes all but the unreserved characters and those in `keeping`.
-    static func encode(_ text: String, keeping: String = "") -> String {
-        text.utf8.map { byte in
-            ObjectName.isPlain(byte) || byte == 0x7e || keeping.utf8.contains(byte)
-                ? String(UnicodeScalar(byte)) : "%" + String(byte, radix: 16, uppercase: true).padded(to: 2)
-        }.joined()
-    }
-
+extension String {
     /// Decodes a part of an address, and refuses control characters.
-    static func decode(_ text: Substring) throws(Refusal) -> String {
-        guard let bytes = [UInt8](percentEncoded: text) else {
+    fileprivate init(addressPart text: Substring) throws(Refusal) {
+        guard let bytes = Percent.decode(text.utf8) else {
             throw .address("The address has a % without two hex digits. Write % itself as %25.")
         }
         guard let decoded = String(validating: bytes, as: UTF8.self),
             !decoded.unicodeScalars.contains(where: { $0.properties.generalCategory == .control })
         else { throw .address("The address has a control character in it. Type the address again.") }
-        return decoded
+        self = decoded
     }
 }
 

@@ -1,3 +1,5 @@
+internal import Dialling
+
 /// The limits of all stores.
 enum StoreLimits {
     static let nameBytesMax = 512
@@ -8,8 +10,6 @@ enum StoreLimits {
     /// A directory store remembers for this many folders that they are durable.
     static let durableFoldersMax = 8192
 
-    /// For transfers, and as many again for small requests.
-    static let connectionsMax = 16
     /// A longer upload is a transfer.
     static let smallBytesMax = 64 << 10
     /// An object is unreadable once so many attempts in a row have failed just after the server had answered another.
@@ -18,11 +18,8 @@ enum StoreLimits {
     static let strikesTimeMax = Duration.seconds(5)
     /// The size of a page of a listing, or of the answer to a deletion.
     static let pageBytesMax = 8 << 20
-    static let errorBytesMax = 64 << 10
     static let deletionsPerRequest = 1000
-    /// An upload shows progress with each slice of this size.
-    static let sliceBytes = 128 << 10
-    /// A download shows progress with this many bytes, so a server cannot hold a request by sending single bytes.
+    /// See `HTTPPatience`.
     static let progressBytesMin = 4 << 10
     static let attemptsMax = 7
     /// Fewer attempts are made while no connection can be opened.
@@ -48,4 +45,12 @@ struct S3Patience: Sendable {
     var idle = Duration.seconds(15)
 
     static let short = S3Patience(retries: .seconds(1), busy: .seconds(3))
+
+    /// The times of one attempt.
+    var http: HTTPPatience {
+        var http = HTTPPatience(
+            connecting: min(silence, retries), silence: silence, progressBytesMin: StoreLimits.progressBytesMin)
+        (http.invitation, http.idle) = (invitation, idle)
+        return http
+    }
 }

@@ -1,3 +1,4 @@
+internal import Primitives
 internal import NIOCore
 internal import ReplicaCore
 internal import Storage
@@ -12,33 +13,17 @@ enum TarFormat {
         var bytes: Int
     }
 
-    static let blockBytes = 512
-    static let nameBytesMax = 100
+    static let blockBytes = TarBlock.bytes
+    static let nameBytesMax = TarBlock.nameBytesMax
     /// Two blocks of zeros end the file.
     static let end = [UInt8](repeating: 0, count: 2 * blockBytes)
-    /// The time of every file is 2000-01-01, because some versions of `tar` warn about 1970.
-    private static let seconds = 946_684_800
 
     /// The number of zeros that follow content of this size.
     static func padding(after bytes: Int) -> Int { -bytes & (blockBytes - 1) }
 
     /// The header of a plain file. The name has at most `nameBytesMax` bytes, and the size is below 8 GiB.
     static func header(name: String, bytes: Int) -> [UInt8] {
-        var block = [UInt8](repeating: 0, count: blockBytes)
-        var sum = 8 * 0x20
-        func write(_ text: String, at offset: Int) {
-            block.replaceSubrange(offset..<offset + text.utf8.count, with: text.utf8)
-            for byte in text.utf8 { sum += Int(byte) }
-        }
-        func octal(_ number: Int, _ digits: Int) -> String { String(number, radix: 8).padded(to: digits) }
-        write(name, at: 0)
-        write("0000600\00000000\00000000\0", at: 100)
-        write(octal(bytes, 11), at: 124)
-        write(octal(seconds, 11), at: 136)
-        write("0", at: 156)
-        write("ustar\000", at: 257)
-        write(octal(sum, 6) + "\0 ", at: 148)
-        return block
+        TarBlock.header(name: Array(name.utf8), kind: "0", mode: 0o600, contentBytes: UInt64(bytes))
     }
 
     /// Finds all objects in a file of `size` bytes. Throws `corrupted` unless Holdfast would write the same file.

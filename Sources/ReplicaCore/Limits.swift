@@ -1,3 +1,5 @@
+internal import Primitives
+
 /// Bounds of what one command, row or index may hold, with the sums that led to them.
 package enum Limits {
     /// A key: 4 KiB. Escaping may double it in a row key, which RocksDB takes without trouble.
@@ -62,9 +64,9 @@ package enum Limits {
     /// Uploads open at once.
     package static let openUploadsMax = 1_024
     /// A model's name.
-    package static let nameBytesMax = 96
+    package static let nameBytesMax = Names.modelBytesMax
     /// A model's version.
-    package static let versionBytesMax = 64
+    package static let versionBytesMax = Names.wordBytesMax
     /// Versions in one `Deletion`. With their notes and the aliases, its revision fits `shipmentBytesMax`.
     package static let deletionVersionsMax = 32
     /// How long a deleted version can be undeleted.

@@ -7,6 +7,7 @@
 // 1. At most one dial or one connection at a time.
 // 2. `linkUp` and `linkDown` alternate, beginning with `linkUp`; after `close` nothing is reported.
 
+package import Primitives
 internal import Logging
 package import NIOCore
 
@@ -49,7 +50,7 @@ package final class Link: @unchecked Sendable {
     private let settings: TransportSettings
     private let greeting: Greeting
     private var endpoint: Endpoint
-    private var backoff: Backoff
+    private var backoff: RetryPause
     private var state = State.idle
     private var wasUp = false
     private var upSince = NIODeadline.uptimeNanoseconds(0)
@@ -59,7 +60,7 @@ package final class Link: @unchecked Sendable {
     /// A link to `endpoint`; `greeting` is asked at each dial, on the loop, since what a node knows of itself grows.
     package init(
         to endpoint: Endpoint, purpose: Purpose, on eventLoop: any EventLoop, settings: TransportSettings,
-        backoff: Backoff, greeting: @escaping Greeting
+        backoff: RetryPause, greeting: @escaping Greeting
     ) {
         self.endpoint = endpoint
         self.purpose = purpose
@@ -144,7 +145,7 @@ package final class Link: @unchecked Sendable {
         settings.logger.debug(
             "This node could not connect to another node.",
             metadata: ["endpoint": "\(endpoint)", "purpose": "\(purpose)", "error": "\(error)"])
-        wait(.milliseconds(backoff.next()))
+        wait(TimeAmount(backoff.next()))
         handler?.linkFailed(self, error)
     }
 
@@ -185,7 +186,7 @@ package final class Link: @unchecked Sendable {
         // A connection that ended soon (its owner did not like the peer, say) counts as a failed dial instead.
         let wasLong = hasBeenUpLong
         if wasLong { backoff.reset() }
-        wait(wasLong ? .zero : .milliseconds(backoff.next()))
+        wait(wasLong ? .zero : TimeAmount(backoff.next()))
         handler?.linkDown(self, reason)
     }
 

@@ -133,7 +133,7 @@ package enum TransportLimits {
 
     /// First pause of a link after a failed dial, in milliseconds: one heartbeat.
     package static let backoffMillisecondsMin: Int64 = 50
-    /// Longest pause of a link after a failed dial, in milliseconds.
+    /// A link that has been up for so many milliseconds dials again at once, and starts from its first pause.
     package static let backoffMillisecondsMax: Int64 = 2_000
 
     /// Largest payload of a frame for a purpose, in bytes.

@@ -1,3 +1,4 @@
+import Primitives
 import Foundation
 import Testing
 
@@ -52,7 +53,7 @@ import Testing
 
 @Suite struct TensorReportTests {
     @Test func hexHasTwoDigitsForEachByte() {
-        #expect(Hex.text([0x00, 0xAF, 0x10]) == "00af10")
+        #expect(Hex.encode([0x00, 0xAF, 0x10]) == "00af10")
     }
 
     @Test func aShapeIsReadable() {

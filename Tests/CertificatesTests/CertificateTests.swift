@@ -1,3 +1,4 @@
+import Primitives
 import Certificates
 import ReplicaCore
 import Testing

@@ -1,3 +1,4 @@
+import Primitives
 import FoundationEssentials
 import Holdfast
 import NIOCore
@@ -39,7 +40,7 @@ private func counterexample(_ samples: [String], _ check: (String) throws -> Boo
         let path = try Target(uri).path
         let again = try Target("/" + path.map { $0.percentEncoded() }.joined(separator: "/")).path
         let isUpwards = path.joined(separator: "/").split(separator: "/").contains("..")
-        return again == path && !isUpwards && HubAddress(download: path).map { Catalog.isName($0.name) } != false
+        return again == path && !isUpwards && HubAddress(download: path).map { Names.isModel($0.name) } != false
     }
     #expect(found == nil)
 }

@@ -1,3 +1,4 @@
+import Primitives
 import ReplicaCore
 import Testing
 
@@ -59,7 +60,7 @@ struct AddressTests {
     @Test func `signatures agree with the examples of AWS`() throws {
         let credentials = S3Credentials(
             accessKey: "AKIAIOSFODNN7EXAMPLE", secretKey: "wJalrXUtnFEMI/K7MDENG/bPxRfiCYEXAMPLEKEY")
-        let seconds = try #require(S3Signer.seconds(ofDate: "Fri, 24 May 2013 00:00:00 GMT"))
+        let seconds = try #require(UTCTime(httpDate: "Fri, 24 May 2013 00:00:00 GMT")).seconds
         func signature(_ path: String, _ query: [String: String], _ headers: [String: String]) -> Substring? {
             S3Signer(credentials: credentials, region: "us-east-1").sign(
                 method: "GET", path: path, query: S3Signer.query(query),

@@ -1,3 +1,4 @@
+import Primitives
 import NIOCore
 import ReplicaCore
 import TestSupport

@@ -1,3 +1,4 @@
+import Primitives
 import TestRows
 import TestSupport
 import Testing

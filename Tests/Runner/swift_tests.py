@@ -19,7 +19,7 @@ CLUSTERS = "HoldfastTests.ClusterTests/"
 
 # The tests of each stage, by the beginning of their IDs. The first match counts. All other tests run in "library".
 HOMES = {
-    "cores": ("SimulationTests.", "ReplicaCoreTests.", "RaftCoreTests.", "LinearizabilityTests."),
+    "cores": ("SimulationTests.", "ReplicaCoreTests.", "RaftCoreTests.", "LinearizabilityTests.", "PrimitivesTests."),
     "storage": ("StorageTests.", "StorageLogTests.", "CertificatesTests."),
     "formats": ("BackupTests.", "ModelTests.", "GatewaysTests."),
     "disasters": tuple(f"{CLUSTERS}{suite}/" for suite in (

@@ -1,3 +1,4 @@
+import Primitives
 import NIOCore
 import Testing
 
@@ -27,7 +28,7 @@ import Testing
     private static func link(_ loops: Loops, _ endpoint: Endpoint, pause: Int64 = 2) -> Link {
         Link(
             to: endpoint, purpose: .consensus, on: loops.client, settings: loops.settings,
-            backoff: Backoff(minimum: pause, maximum: pause * 4, seed: 3)
+            backoff: RetryPause(.milliseconds(pause) ... .milliseconds(pause * 4))
         ) { _ in .success(Loops.hello(.consensus)) }
     }
 
@@ -128,22 +129,5 @@ import Testing
             try await loops.client.submit { link.close() }.get()
             await listener.close()
         }
-    }
-
-    @Test(
-        "pauses double up to the limit, are drawn from the upper half, and start again",
-        arguments: 0..<20 as Range<UInt64>)
-    func backoff(_ seed: UInt64) {
-        var backoff = Backoff(minimum: 50, maximum: 2_000, seed: seed)
-        for expected in [50, 100, 200, 400, 800, 1_600, 2_000, 2_000] as [Int64] {
-            let pause = backoff.next()
-            #expect(pause >= expected / 2 && pause <= expected, "seed \(seed)")
-        }
-        backoff.reset()
-        #expect(backoff.next() <= 50)
-        var again = Backoff(minimum: 50, maximum: 2_000, seed: seed)
-        var other = Backoff(minimum: 50, maximum: 2_000, seed: seed &+ 1)
-        let pauses = (0..<8).map { _ in again.next() }
-        #expect(pauses != (0..<8).map { _ in other.next() }, "two seeds, two rhythms")
     }
 }

@@ -1,3 +1,4 @@
+internal import Primitives
 public import HoldfastBase
 internal import ObjectStores
 internal import ReplicaCore
@@ -87,7 +88,7 @@ public struct BackupOptions: Codable, Sendable {
         for pattern in exclude {
             guard
                 pattern == "*"
-                    || ModelName.isValid(pattern.hasSuffix("*") ? pattern.dropLast() + "x" : pattern)
+                    || Names.isModel(pattern.hasSuffix("*") ? pattern.dropLast() + "x" : pattern)
             else {
                 throw HoldfastError(
                     .invalidArgument,

@@ -1,3 +1,4 @@
+internal import Primitives
 package import HoldfastBase
 package import NIOCore
 

@@ -1,3 +1,5 @@
+internal import Primitives
+
 /// A path of the Hub, cut into the name of a model and what follows it.
 ///
 /// A name has one part or two, and a part may look like a route. So the rest must be a whole route, and a name of two
@@ -30,7 +32,7 @@ struct HubAddress: Sendable, Equatable {
         guard HubAddress(api: path) == nil else { return nil }
         self.init(path, partsOfName: [2, 1]) { $0.count >= 3 && $0[0] == "resolve" }
         let isOfImage = path[0] == "v2" && ["manifests", "blobs", "tags"].contains(rest[1])
-        guard Catalog.isName(name), !isOfImage, !(path[0] == "models" && rest[1].contains("@")) else { return nil }
+        guard Names.isModel(name), !isOfImage, !(path[0] == "models" && rest[1].contains("@")) else { return nil }
     }
 
     private init?(_ parts: [String], partsOfName: [Int], isRoute: ([String]) -> Bool) {

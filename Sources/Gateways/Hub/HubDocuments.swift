@@ -1,3 +1,4 @@
+internal import Primitives
 internal import Holdfast
 internal import NIOCore
 internal import NIOHTTP1
@@ -19,7 +20,7 @@ struct HubModel: Encodable {
     var tags: [String] = []
 
     init(_ name: String, commit: String, milliseconds: UInt64) {
-        (id, modelId, sha, lastModified) = (name, name, commit, isoTime(milliseconds: milliseconds))
+        (id, modelId, sha, lastModified) = (name, name, commit, UTCTime(milliseconds: milliseconds).rfc3339)
         author = name.firstIndex(of: "/").map { String(name[..<$0]) }
     }
 
@@ -85,7 +86,7 @@ struct HubCommit: Encodable {
     var authors: [String] = []
 
     init(_ commit: String, message: String, milliseconds: UInt64) {
-        (id, date) = (commit, isoTime(milliseconds: milliseconds))
+        (id, date) = (commit, UTCTime(milliseconds: milliseconds).rfc3339)
         title = String(message.prefix { !$0.isNewline })
         self.message = String(message.dropFirst(title.count).drop(while: \.isNewline))
     }

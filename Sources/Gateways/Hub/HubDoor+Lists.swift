@@ -1,3 +1,4 @@
+internal import Primitives
 internal import Holdfast
 internal import NIOCore
 internal import NIOHTTP1

@@ -1,3 +1,4 @@
+internal import Primitives
 internal import Holdfast
 internal import Logging
 internal import NIOCore
@@ -90,7 +91,7 @@ struct HubDoor: Sendable {
 
     /// What a revision means. Throws `RepoNotFound` or `RevisionNotFound` only if the cluster has said so.
     func snapshot(of name: String, at revision: String, _ visit: Visit, as caller: Store) async throws -> HubSnapshot {
-        guard Catalog.isName(name) else { throw Refusal.noModel(name) }
+        guard Names.isModel(name) else { throw Refusal.noModel(name) }
         return try await visit.inTime {
             var found = try await catalog.version(of: name, knownAs: revision, as: caller)
             // A repository that the caller has just made stores nothing, and is not the upstream's.

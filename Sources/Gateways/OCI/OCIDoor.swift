@@ -1,3 +1,4 @@
+internal import Primitives
 internal import Holdfast
 internal import NIOCore
 internal import NIOHTTP1
@@ -91,7 +92,7 @@ struct OCIDoor: Sendable {
     private func versions(of name: String, as caller: Store) async throws -> [ModelVersion] {
         var all: [ModelVersion]?
         for name in name.hasPrefix("library/") ? [name, String(name.drop { $0 != "/" }.dropFirst())] : [name]
-        where Catalog.isName(name) {
+        where Names.isModel(name) {
             let exact = try await catalog.versions(of: name, as: caller)
             if !exact.isEmpty { return exact }
             if all == nil { all = try await catalog.versions(as: caller) }
@@ -123,8 +124,7 @@ struct OCIDoor: Sendable {
     }
 
     private static func digest(_ text: String) throws -> String {
-        let digits = text.utf8.dropFirst(7)
-        guard text.hasPrefix("sha256:"), digits.count == 64, digits.allSatisfy("0123456789abcdef".utf8.contains) else {
+        guard text.hasPrefix("sha256:"), Hex.isDigits(String(text.dropFirst(7)), count: 64) else {
             throw Refusal(.badRequest, code: "DIGEST_INVALID", "A digest is 'sha256:' and 64 small hex digits.")
         }
         return text

@@ -1,3 +1,4 @@
+internal import Primitives
 internal import NIOCore
 
 /// The header of a file or a folder in a tar archive (POSIX.1-2001). It depends only on the path and the size.
@@ -8,11 +9,7 @@ struct TarHeader {
     let path: ArraySlice<UInt8>
     let contentBytes: UInt64
 
-    private static let blockBytes: UInt64 = 512
-    private static let nameBytesMax = 100
-    private static let sizeMax: UInt64 = 1 << 33 - 1
-    /// The time of everything is 2000-01-01, because some versions of `tar` warn about 1970.
-    private static let seconds: UInt64 = 946_684_800
+    private static let blockBytes = UInt64(TarBlock.bytes)
 
     /// A size with the zeros that fill its last block.
     static func padded(_ bytes: UInt64) -> UInt64 { (bytes + blockBytes - 1) / blockBytes * blockBytes }
@@ -39,16 +36,17 @@ struct TarHeader {
         let isFolder = path.last == .slash
         let name = fitsName ? Array(path) : Array("LongName".utf8)
         buffer.writeBytes(
-            Self.block(name: name, kind: isFolder ? "5" : "0", bytes: contentBytes > Self.sizeMax ? 0 : contentBytes))
+            Self.block(
+                name: name, kind: isFolder ? "5" : "0", bytes: contentBytes > TarBlock.sizeMax ? 0 : contentBytes))
     }
 
     private typealias Record = (key: String, value: ArraySlice<UInt8>)
 
-    private var fitsName: Bool { path.count <= Self.nameBytesMax && path.allSatisfy { $0 < 0x80 } }
+    private var fitsName: Bool { path.count <= TarBlock.nameBytesMax && path.allSatisfy { $0 < 0x80 } }
 
     private var records: [Record] {
         var records: [Record] = fitsName ? [] : [("path", path)]
-        if contentBytes > Self.sizeMax { records.append(("size", ArraySlice("\(contentBytes)".utf8))) }
+        if contentBytes > TarBlock.sizeMax { records.append(("size", ArraySlice("\(contentBytes)".utf8))) }
         return records
     }
 
@@ -59,22 +57,6 @@ struct TarHeader {
     }
 
     private static func block(name: [UInt8], kind: String, bytes: UInt64) -> [UInt8] {
-        var block = name + [UInt8](repeating: 0, count: Int(blockBytes) - name.count)
-        var sum = name.reduce(8 * 0x20) { $0 + UInt64($1) }
-        func write(_ text: String, at offset: Int) {
-            block.replaceSubrange(offset..<(offset + text.utf8.count), with: text.utf8)
-            for byte in text.utf8 { sum += UInt64(byte) }
-        }
-        func octal(_ number: UInt64, digits: Int) -> String {
-            let text = String(number, radix: 8)
-            return String(repeating: "0", count: digits - text.utf8.count) + text + "\0"
-        }
-        let root = octal(0, digits: 7)
-        write(octal(kind == "5" ? 0o755 : 0o644, digits: 7) + root + root, at: 100)
-        write(octal(bytes, digits: 11) + octal(seconds, digits: 11), at: 124)
-        write(kind, at: 156)
-        write("ustar\000", at: 257)
-        write(octal(sum, digits: 6) + " ", at: 148)
-        return block
+        TarBlock.header(name: name, kind: kind, mode: kind == "5" ? 0o755 : 0o644, contentBytes: bytes)
     }
 }

@@ -1,3 +1,4 @@
+internal import Primitives
 internal import Holdfast
 internal import NIOCore
 internal import NIOHTTP1
@@ -89,8 +90,9 @@ struct S3Claim: Sendable {
     private func checkedStamp(now: Int) throws -> String {
         let stamp = isLink ? query["X-Amz-Date"] : headers.first(name: "x-amz-date")
         let date = isLink || stamp != nil ? nil : headers.first(name: "date")
-        guard let signed = stamp.flatMap(S3Clock.seconds(ofStamp:)) ?? date.flatMap(S3Clock.seconds(ofDate:)) else {
-            throw malformed("X-Amz-Date must be a time such as \(S3Clock.stamp(now)).")
+        let time = stamp.flatMap(UTCTime.init(stamp:)) ?? date.flatMap(UTCTime.init(httpDate:))
+        guard let signed = time?.seconds else {
+            throw malformed("X-Amz-Date must be a time such as \(UTCTime(seconds: now).stamp).")
         }
         if isLink {
             guard let life = query["X-Amz-Expires"].flatMap({ Int($0) }), (0...Limits.linkSecondsMax).contains(life)
@@ -98,16 +100,17 @@ struct S3Claim: Sendable {
             guard now <= signed + life else {
                 throw Refusal(
                     .forbidden, code: "AccessDenied",
-                    "Request has expired. The link ended at \(S3Clock.date(signed + life)). Sign a new one.")
+                    "Request has expired. The link ended at \(UTCTime(seconds: signed + life).httpDate). Sign a new one."
+                )
             }
         }
         guard signed - now <= Limits.clockSkewSeconds, isLink || now - signed <= Limits.clockSkewSeconds else {
             throw Refusal(
                 .forbidden, code: "RequestTimeTooSkewed",
-                "The request was signed at \(S3Clock.date(signed)), and the server's clock says \(S3Clock.date(now)). "
+                "The request was signed at \(UTCTime(seconds: signed).httpDate), and the server's clock says \(UTCTime(seconds: now).httpDate). "
                     + "They may differ by \(Limits.clockSkewSeconds / 60) minutes. Set the clock that is wrong.")
         }
-        return S3Clock.stamp(signed)
+        return UTCTime(seconds: signed).stamp
     }
 
     private func malformed(_ message: String) -> Refusal {

@@ -1,3 +1,5 @@
+internal import Primitives
+internal import Glibc
 internal import Holdfast
 internal import NIOHTTP1
 
@@ -78,7 +80,7 @@ struct S3Door: Sendable {
             }
             return try await visit.reader()
         }
-        let signature = try claim.signature(of: visit.method, path: visit.path, now: S3Clock.now)
+        let signature = try claim.signature(of: visit.method, path: visit.path, now: time(nil))
         guard S3Keys.isAccessKey(claim.accessKey) else {
             throw Refusal(.forbidden, code: "InvalidAccessKeyId", "The access key is not one of Holdfast. \(advice)")
         }
@@ -114,7 +116,7 @@ struct S3Door: Sendable {
         let model = try await catalog.open(version, as: caller)
         guard let file = model.files.file(at: key.path) else { throw missing }
         let modified = Int(version.publishedMilliseconds / 1_000)
-        var headers: HTTPHeaders = ["ETag": "\"\(file.sha256)\"", "Last-Modified": S3Clock.date(modified)]
+        var headers: HTTPHeaders = ["ETag": "\"\(file.sha256)\"", "Last-Modified": UTCTime(seconds: modified).httpDate]
         // A wrong If-Match comes first, and `WebResponse.file` refuses it.
         if visit.headers.first(name: "if-match").map({ $0 == "*" || $0.contains(file.sha256) }) != false,
             try Self.isUnchanged(visit.headers, since: modified, canGoBack: key.word != version.version)
@@ -143,7 +145,7 @@ struct S3Door: Sendable {
     /// - Parameter canGoBack: an alias can move to an older version, so only the same time shows that it has not moved.
     private static func isUnchanged(_ headers: HTTPHeaders, since modified: Int, canGoBack: Bool) throws -> Bool {
         func time(_ name: String, unless stronger: String) -> Int? {
-            headers.contains(name: stronger) ? nil : headers.first(name: name).flatMap(S3Clock.seconds(ofDate:))
+            headers.contains(name: stronger) ? nil : headers.first(name: name).flatMap(UTCTime.init(httpDate:))?.seconds
         }
         if let limit = time("if-unmodified-since", unless: "if-match"), modified > limit {
             throw Refusal(.preconditionFailed, "The object has changed since the time in If-Unmodified-Since.")

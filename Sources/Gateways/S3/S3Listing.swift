@@ -1,3 +1,4 @@
+internal import Primitives
 internal import FoundationEssentials
 internal import Holdfast
 internal import NIOHTTP1
@@ -88,7 +89,7 @@ struct S3Listing: Sendable {
             guard let file = entry.file else { continue }
             document.group("Contents") {
                 $0.add("Key", shown(entry.text), isKey: true)
-                $0.add("LastModified", isoTime(milliseconds: entry.milliseconds))
+                $0.add("LastModified", UTCTime(milliseconds: entry.milliseconds).rfc3339)
                 $0.add("ETag", "\"\(file.sha256)\"")
                 $0.add("Size", "\(file.bytes)")
                 $0.add("StorageClass", "STANDARD")

@@ -1,3 +1,4 @@
+internal import Primitives
 internal import Holdfast
 
 /// A token that writes to one model.
@@ -16,10 +17,11 @@ struct Author: Sendable {
     /// The caller of a request. It has shown a good token, and may not have any right to the model.
     init(of visit: Visit, to name: String) async throws {
         store = try await visit.inTime { try await visit.writer() }
-        guard Catalog.isName(name), let token = try visit.token() else {
+        guard Names.isModel(name), let token = try visit.token() else {
             throw Refusal(
                 .badRequest,
-                "That is not a model name. Write NAME or ORG/NAME with up to 96 letters, digits, '.', '_' and '-'.")
+                "That is not a model name. Write NAME or ORG/NAME with up to \(Names.modelBytesMax) letters, digits, '.', '_' and '-'."
+            )
         }
         id = ID(token: token.id, name: name)
     }

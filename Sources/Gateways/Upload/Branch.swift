@@ -1,3 +1,4 @@
+internal import Primitives
 internal import Holdfast
 
 /// A branch of a model: an alias. Without such an alias, `main` is `latest`.
@@ -21,7 +22,7 @@ struct Branch: Sendable {
     /// Throws if no alias can have this name.
     init(_ revision: String, of author: Author, in catalog: Catalog) throws {
         name = revision.hasPrefix("refs/heads/") ? String(revision.dropFirst("refs/heads/".count)) : revision
-        guard Catalog.isWord(name), name != "latest", UInt64(name) == nil, !Catalog.isCommit(name) else {
+        guard Names.isWord(name), name != "latest", UInt64(name) == nil, !Catalog.isCommit(name) else {
             throw Refusal(
                 .badRequest,
                 "That cannot be the name of a branch. Use up to 64 letters, digits, '.', '_' and '-', but no number, "

@@ -1,3 +1,4 @@
+internal import Primitives
 internal import FoundationEssentials
 internal import Holdfast
 internal import NIOCore
@@ -62,7 +63,7 @@ struct Commit: Sendable {
             }
         }
         guard hasHeader else { throw Self.malformed("it is empty") }
-        if let parent, !(5...40).contains(parent.utf8.count) || !parent.isSmallHex {
+        if let parent, !(5...40).contains(parent.utf8.count) || !Hex.isDigits(parent) {
             throw Self.malformed("its parent is no commit ID")
         }
     }
@@ -157,7 +158,5 @@ struct Commit: Sendable {
 
 extension String {
     /// Whether it is 64 small hex digits.
-    var isHash: Bool { utf8.count == 64 && isSmallHex }
-
-    fileprivate var isSmallHex: Bool { utf8.allSatisfy { (48...57).contains($0) || (97...102).contains($0) } }
+    var isHash: Bool { Hex.isDigits(self, count: 64) }
 }

@@ -1,3 +1,4 @@
+internal import Primitives
 internal import Holdfast
 internal import Logging
 internal import NIOHTTP1
@@ -118,7 +119,7 @@ extension HubUploads {
         }
         let author = try await Author(of: visit, to: name)
         let asked = try await visit.json(Question.self)
-        guard Catalog.isWord(asked.tag), !Catalog.isCommit(asked.tag), ![Branch.main, "latest"].contains(asked.tag)
+        guard Names.isWord(asked.tag), !Catalog.isCommit(asked.tag), ![Branch.main, "latest"].contains(asked.tag)
         else {
             throw Refusal(
                 .badRequest,

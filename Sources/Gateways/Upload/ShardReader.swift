@@ -1,3 +1,4 @@
+internal import Primitives
 internal import NIOCore
 
 /// Reads from a Xet shard of which chunks each file consists.
@@ -79,7 +80,7 @@ struct ShardReader: Intake {
     /// Xet prints a hash as four little-endian numbers.
     private static func hash(in record: ByteBuffer) -> String {
         let bytes = Array(record.readableBytesView)
-        return (0..<32).map { bytes[$0 ^ 7] }.hex
+        return Hex.encode((0..<32).map { bytes[$0 ^ 7] })
     }
 
     private static func malformed(_ reason: String) -> Refusal { Refusal(.badRequest, "This is no shard: \(reason).") }

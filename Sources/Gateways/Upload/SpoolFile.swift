@@ -1,3 +1,4 @@
+internal import Primitives
 internal import Glibc
 internal import FoundationEssentials
 internal import NIOCore
@@ -17,7 +18,7 @@ final class SpoolFile: Sendable {
             try FileManager.default.createDirectory(
                 atPath: directory, withIntermediateDirectories: true, attributes: [.posixPermissions: 0o700])
         } catch {
-            throw Refusal(.insufficientStorage, "The gateway cannot make its directory: \(error)")
+            throw Refusal(.insufficientStorage, "The gateway cannot make its directory: \(systemReason(for: error)).")
         }
         let path = "\(directory)/upload-\(String.randomKey())"
         let opened = open(path, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
@@ -85,5 +86,5 @@ final class SpoolFile: Sendable {
 
 extension String {
     /// 128 bits that nobody can guess, in hex.
-    static func randomKey() -> String { (0..<16).map { _ in UInt8.random(in: 0...255) }.hex }
+    static func randomKey() -> String { Hex.encode((0..<16).map { _ in UInt8.random(in: 0...255) }) }
 }

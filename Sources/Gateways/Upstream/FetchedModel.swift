@@ -1,3 +1,4 @@
+internal import Primitives
 internal import Holdfast
 internal import NIOCore
 
@@ -210,7 +211,7 @@ struct FetchedModel: Sendable {
     }
 
     private func options(_ version: String, _ message: String, _ listing: Listing) -> PushOptions {
-        let date = isoTime(milliseconds: listing.milliseconds)
+        let date = UTCTime(milliseconds: listing.milliseconds).rfc3339
         return PushOptions(
             version: version, message: message,
             labels: ModelVersion.labels(fetching: name, commit: listing.commit, date: date))

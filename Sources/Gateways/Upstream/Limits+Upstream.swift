@@ -5,7 +5,7 @@ extension Limits {
     static let importSilence = Duration.seconds(30)
     /// Fewer bytes than this do not end a silence, so single bytes cannot hold a fetch for ever.
     static let upstreamProgressBytesMin = 1 << 10
-    /// So many bytes of an answer are read ahead, and so many are read from a spool at a time.
+    /// So many bytes are read from a spool at a time.
     static let upstreamPieceBytes = 1 << 20
     static let redirectsMax = 8
     /// How often the download of one file goes on after it broke off.

@@ -1,3 +1,4 @@
+internal import Primitives
 internal import Holdfast
 internal import NIOCore
 
@@ -86,8 +87,7 @@ struct Listing: Sendable {
             throw Fault(what: "lists no possible size for \(shown(entry.path))")
         }
         let gitID = entry.oid.flatMap { Catalog.isCommit($0) ? $0 : nil }
-        let digits = entry.lfs?.oid.utf8
-        guard digits.map({ $0.count == 64 && $0.allSatisfy("0123456789abcdef".utf8.contains) }) ?? (gitID != nil) else {
+        guard entry.lfs.map({ Hex.isDigits($0.oid, count: 64) }) ?? (gitID != nil) else {
             throw Fault(what: "lists no hash for \(shown(entry.path))")
         }
         return HubSnapshot.File(path: entry.path, bytes: bytes, sha256: entry.lfs?.oid, gitID: gitID)

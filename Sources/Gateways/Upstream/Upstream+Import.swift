@@ -1,3 +1,4 @@
+internal import Primitives
 public import Holdfast
 internal import NIOCore
 internal import Synchronization
@@ -78,7 +79,7 @@ extension Upstream {
     private func importing<Value>(
         _ name: String, at revision: String, _ work: (Upstream) async throws -> Value
     ) async throws(HoldfastError) -> Value {
-        guard Catalog.isName(name), Self.isRevision(revision) else {
+        guard Names.isModel(name), Self.isRevision(revision) else {
             throw HoldfastError(
                 .invalidArgument,
                 "'\(name)@\(revision)' names no model of a Hub. Write hf://ORG/NAME or hf://ORG/NAME@REVISION.")

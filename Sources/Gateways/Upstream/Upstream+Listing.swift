@@ -1,5 +1,6 @@
+internal import Primitives
 internal import Dialling
-internal import FoundationEssentials
+internal import Glibc
 internal import Holdfast
 internal import NIOCore
 internal import NIOHTTP1
@@ -51,8 +52,8 @@ extension Upstream {
         }
         // The Hub shows stars for the hashes that an account may not see.
         if entries.contains(where: { $0.lfs?.oid.hasPrefix("*") == true }) { throw gated(name) }
-        let date = commit.lastModified.flatMap { try? Date($0.prefix(19) + "Z", strategy: .iso8601) } ?? Date()
-        let milliseconds = UInt64(min(max(date.timeIntervalSince1970 * 1_000, 0), Double(Listing.millisecondsMax)))
+        let modified = commit.lastModified.flatMap { UTCTime(rfc3339: $0.prefix(19) + "Z") }?.milliseconds
+        let milliseconds = min(UInt64(clamping: modified ?? time(nil) * 1_000), UInt64(Listing.millisecondsMax))
         do {
             return try await offThePool { [entries] in
                 try Listing(commit: commit.sha, milliseconds: milliseconds, entries: entries)

@@ -19,6 +19,7 @@ public struct Upstream: Sendable, CustomStringConvertible {
     let base: UpstreamAddress
     /// How long it may be silent.
     var patience = Limits.upstreamSilence
+    private let client = HTTPClient()
     private let token: String?
     private let trust: Authorities
     private let environment: [String: String]
@@ -70,12 +71,11 @@ public struct Upstream: Sendable, CustomStringConvertible {
         for _ in 0...Limits.redirectsMax {
             var headers: HTTPHeaders = [
                 "Host": address.origin.authority, "User-Agent": "holdfast", "Accept-Encoding": "identity",
-                "Connection": "close",
             ]
             if let token, address.origin == base.origin { headers.add(name: "Authorization", value: "Bearer \(token)") }
             if offset > 0 { headers.add(name: "Range", value: "bytes=\(offset)-") }
             let answer = try await UpstreamAnswer(
-                to: address, headers: headers, by: try route(to: address.origin), patience: patience)
+                to: address, headers: headers, by: try route(to: address.origin), of: client, patience: patience)
             guard [301, 302, 303, 307, 308].contains(answer.head.status.code) else { return answer }
             guard let next = answer.head.headers.first(name: "Location").flatMap(address.following),
                 next.origin.usesTLS || next.isLoopback && base.isLoopback

@@ -1,6 +1,6 @@
+internal import Primitives
 internal import CHoldfast
 internal import CoreMetrics
-internal import Glibc
 internal import Logging
 internal import NIOCore
 internal import ObjectStores
@@ -94,8 +94,8 @@ final class S3Secrets: Sendable {
             let token = S3Keys.tokenID(of: signed.accessKey).flatMap({ parts.state.access[$0] })
         else { return nil }
         let fits = try await all().contains { secret in
-            let first = Array("AWS4\(Self.secretKey(of: token, from: secret))".utf8)
-            let made = (scope + [signed.stringToSign[...]]).reduce(first) { HMAC.sha256(key: $0, Array($1.utf8)).bytes }
+            let made = HMAC.signatureV4(
+                of: signed.stringToSign, scope: signed.scope, secretKey: Self.secretKey(of: token, from: secret))
             return chf_same_secret(made, given.bytes, Digest.byteCount) == 1
         }
         return fits ? token : nil
@@ -109,10 +109,8 @@ final class S3Secrets: Sendable {
 
     /// Whether a signature of this day, `YYYYMMDD`, can still be in use.
     private static func isRecent(_ day: Substring) -> Bool {
-        guard day.utf8.count == 8, let number = Int32(day) else { return false }
-        var date = tm()
-        (date.tm_year, date.tm_mon, date.tm_mday) = (number / 10_000 - 1900, number / 100 % 100 - 1, number % 100)
-        return Int(WallClock.milliseconds / 1_000) - timegm(&date) < signatureSecondsMax
+        guard let midnight = UTCTime(stamp: day + "T000000Z") else { return false }
+        return Int(WallClock.milliseconds / 1_000) - midnight.seconds < signatureSecondsMax
     }
 
     // MARK: Sharing

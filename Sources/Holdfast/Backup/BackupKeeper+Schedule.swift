@@ -1,3 +1,4 @@
+internal import Primitives
 internal import NIOCore
 internal import ReplicaCore
 internal import Synchronization
@@ -33,13 +34,14 @@ extension BackupKeeper {
     private func repeating(every seconds: UInt64, atMost: UInt64, _ body: () async throws(HoldfastError) -> Void) async
     {
         let longest = max(min(atMost > 0 ? atMost : .max, BackupLimits.retryMillisecondsMax / 1_000), seconds)
-        var pause = seconds
+        var pause = RetryPause(.seconds(min(2 * seconds, longest)) ... .seconds(longest))
         while !Task.isCancelled {
             let begun = ContinuousClock.now
             // The standing has the reason.
             let hasFailed = (try? await body()) == nil
-            pause = hasFailed ? min(pause * 2, longest) : seconds
-            guard await node.sleeps(.seconds(pause) - (hasFailed ? .zero : begun.duration(to: .now))) else { return }
+            if !hasFailed { pause.reset() }
+            let rest = hasFailed ? max(pause.next(), .seconds(seconds)) : .seconds(seconds) - begun.duration(to: .now)
+            guard await node.sleeps(rest) else { return }
         }
     }
 

@@ -1,3 +1,4 @@
+internal import Primitives
 internal import NIOCore
 
 /// What became of the attempts at one request so far: whether and when to try again, and what to say where none succeeds.
@@ -29,6 +30,7 @@ struct Attempts {
     /// When a node first said that its bucket cannot be read.
     private var bucketFailed: NIODeadline?
     private var pauses = 0
+    private var long = RetryPause(.milliseconds(80) ... .milliseconds(500))
     /// How many attempts there were.
     private(set) var count = 0
 
@@ -40,9 +42,7 @@ struct Attempts {
     private static let bucketPatience = TimeAmount.seconds(2)
     /// While leadership changes, nodes may name each other in turn.
     private static let hintsMax = 2
-    private static let shortest: Int64 = 10
-    private static let short: Int64 = 40
-    private static let longest: Int64 = 500
+    private static let short: ClosedRange<Int64> = 10...40
 
     /// - Parameter isWrite: whether a missing answer is `outcomeUnknown` rather than a missed deadline.
     init(isWrite: Bool = false) { self.isWrite = isWrite }
@@ -117,9 +117,7 @@ struct Attempts {
     mutating func nextPause() -> TimeAmount {
         pauses += 1
         hints = 0
-        let doublings = min(max(0, pauses - Self.shortPauses), 4)
-        let bound = min(Self.short << Int64(doublings), Self.longest)
-        return .milliseconds(Int64.random(in: min(Self.shortest << Int64(doublings), bound / 2)...bound))
+        return pauses <= Self.shortPauses ? .milliseconds(.random(in: Self.short)) : TimeAmount(long.next())
     }
 
     /// What the caller is told whose deadline has passed.

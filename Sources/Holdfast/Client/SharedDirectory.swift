@@ -1,3 +1,4 @@
+internal import Primitives
 internal import Logging
 internal import NIOCore
 internal import ReplicaCore
@@ -48,8 +49,8 @@ final class SharedDirectory: RequestTarget {
 
     /// How often a host looks whether a server waits for the directory.
     private static let lookMilliseconds: UInt64 = 100
-    /// The longest pause between two attempts to get a role.
-    private static let pauseMillisecondsMax: UInt64 = 400
+    /// The pauses between two attempts to get a role.
+    private static let pauses = Duration.milliseconds(10) ... .milliseconds(400)
 
     /// Hears when this process is the host and cannot go on.
     let fault = Member.Fault(inbox: nil)
@@ -145,7 +146,7 @@ final class SharedDirectory: RequestTarget {
     /// Waits until this process has a role, and counts one more call.
     private func enter(deadline: NIODeadline) async throws(HoldfastError) -> any RequestTarget {
         var holder = "Another process"
-        var milliseconds: UInt64 = 10
+        var pause = RetryPause(Self.pauses)
         while true {
             let (target, changes) = try state.withLock {
                 (state) throws(HoldfastError) -> ((any RequestTarget)?, Bool) in
@@ -174,8 +175,7 @@ final class SharedDirectory: RequestTarget {
                     .unavailable, "\(holder) has \(name) open and does not answer. Wait for that process, or stop it.")
             }
             // The pauses grow, or many waiting processes would take the processor from the one that opens the store.
-            await Self.pause(milliseconds: .random(in: milliseconds / 2...milliseconds))
-            milliseconds = min(2 * milliseconds, Self.pauseMillisecondsMax)
+            await pause.wait()
         }
     }
 

@@ -1,3 +1,4 @@
+internal import Primitives
 internal import Logging
 internal import ModelFiles
 internal import NIOCore
@@ -12,7 +13,7 @@ internal import ReplicaCore
 struct AliasTracker {
     /// Long enough to get past one frozen node.
     private static let timeoutMilliseconds = 4_000
-    private static let pauseMillisecondsMax = 4_000
+    private static let pauses = Duration.milliseconds(50) ... .seconds(4)
 
     let model: String
     let alias: String
@@ -23,7 +24,7 @@ struct AliasTracker {
     /// Runs until it is cancelled, or returns why the store is closed.
     func run() async -> HoldfastError? {
         var given = given
-        var pause = 50
+        var pause = RetryPause(Self.pauses)
         while !Task.isCancelled {
             let store = await switcher.store.withTimeout(milliseconds: Self.timeoutMilliseconds)
             let history = store.router.history
@@ -33,13 +34,13 @@ struct AliasTracker {
                 readAt = .now()
                 await switcher.pursue(goal)
                 try await goal.mayBeStale ? watchBriefly(store, from: goal) : watch(store, from: goal)
-                pause = 50
+                pause.reset()
             } catch {
                 if Task.isCancelled { break }
                 if given.router.isClosed { return error }
                 if store.router.history !== history { continue }
                 if let readAt {
-                    if .now() - readAt > store.timeout { pause = 50 }
+                    if .now() - readAt > store.timeout { pause.reset() }
                     store.router.logger.info("The watch of \(model) has ended.", metadata: ["reason": "\(error)"])
                 } else if let renewed = await renewedStore() {
                     given = renewed
@@ -48,8 +49,7 @@ struct AliasTracker {
                 } else {
                     await switcher.wait(because: error)
                 }
-                _ = await Router.sleeps(.milliseconds(Int64.random(in: Int64(pause / 2)...Int64(pause))))
-                pause = min(2 * pause, Self.pauseMillisecondsMax)
+                await pause.wait()
             }
         }
         return nil

@@ -1,3 +1,4 @@
+internal import Primitives
 internal import Logging
 internal import ModelFiles
 internal import NIOCore
@@ -36,7 +37,8 @@ actor Switcher {
     /// A version that has failed.
     private struct Setback {
         var error: HoldfastError
-        var pause: Duration
+        /// By their highest bound, because fetches and `onSwitch` back off separately.
+        var pauses: [Duration: RetryPause]
         var until: ContinuousClock.Instant
     }
 
@@ -398,10 +400,9 @@ actor Switcher {
     private func fail(_ identity: String, _ version: String, _ error: HoldfastError, pauseMax: Duration) {
         guard !noteRemoval(error) else { return }
         let last = setbacks[identity]
-        let pause = last.map { min($0.pause * 2, pauseMax) } ?? .seconds(1)
-        // Followers that a busy node has refused together must not come back together.
-        let drawn = pause * Double.random(in: 1...1.5)
-        setbacks[identity] = Setback(error: error, pause: pause, until: .now + drawn)
+        var pauses = last?.pauses ?? [:]
+        let drawn = pauses[pauseMax, default: RetryPause(.seconds(2)...pauseMax)].next()
+        setbacks[identity] = Setback(error: error, pauses: pauses, until: .now + drawn)
         ring(after: drawn)
         guard last?.error.code != error.code, !options.endsWhenReady else { return }
         report(FollowerEvent(kind: .failed, name: model, version: version, message: error.message, code: error.code))

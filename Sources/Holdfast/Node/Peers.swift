@@ -1,3 +1,4 @@
+internal import Primitives
 internal import Logging
 internal import NIOCore
 internal import RaftCore
@@ -292,7 +293,8 @@ final class Peers: @unchecked Sendable {
         let proof = Mutex<NodeKeys.Proof>.Box(.nothing)
         let link = Link(
             to: endpoint, purpose: .consensus, on: loop, settings: settings,
-            backoff: Backoff(maximum: Self.dialPauseMillisecondsMax, seed: UInt64.random(in: 0...(.max))),
+            backoff: RetryPause(
+                .milliseconds(TransportLimits.backoffMillisecondsMin) ... .milliseconds(Self.dialPauseMillisecondsMax)),
             greeting: { chain in
                 // The hello has no secret, and a node that has lost its disk must hear it: see `Claim`.
                 proof.mutex.withLock { $0 = introduction.rules.proof(in: chain) }

@@ -1,3 +1,4 @@
+internal import Primitives
 internal import ChunkReplication
 internal import NIOCore
 internal import ReplicaCore
@@ -11,22 +12,22 @@ struct ChunkRepair: Sendable {
     let site: SiteLeader<NodeServices>
     let backups: BackupService
 
-    /// After a failure, the pause grows up to so many seconds. A new loss ends it.
-    private static let pauseMax = 60
+    /// After a failure, the pause grows within these bounds. A new loss ends it.
+    private static let pauses = Duration.seconds(2) ... .seconds(60)
 
     /// Works while this node leads, until the task is cancelled.
     func run() async {
-        var (pause, waited, known) = (1, 0, [StoredVersion]())
+        var (pause, left, known) = (RetryPause(Self.pauses), Duration.zero, [StoredVersion]())
         while await node.sleeps(.seconds(1)) {
-            waited += 1
+            left -= .seconds(1)
             let lost = node.chunks.lostVersions
-            guard waited >= pause || !Set(lost).isSubset(of: known) else { continue }
-            (waited, known) = (0, lost)
+            guard left <= .zero || !Set(lost).isSubset(of: known) else { continue }
+            (left, known) = (.zero, lost)
             do throws(Refusal) {
                 try await repairOnce()
-                pause = 1
+                pause.reset()
             } catch {
-                pause = min(pause * 2, Self.pauseMax)
+                left = pause.next()
                 node.log(
                     .warning, "Parts of models are missing here, and no other copy delivers them.",
                     ["error": error.message])

@@ -1,3 +1,4 @@
+internal import Primitives
 internal import Transport
 internal import ChunkReplication
 internal import Logging

@@ -1,3 +1,4 @@
+internal import Primitives
 internal import NIOCore
 internal import ReplicaCore
 
@@ -29,7 +30,7 @@ struct FollowerReport: Codable, Sendable, Equatable {
     static func nextAlias(of alias: String) -> String? {
         let next = alias + "-next"
         let moves = alias != AliasTable.latest && ModelName.wholeNumber(alias) == nil
-        return moves && ModelName.isValidVersion(next) ? next : nil
+        return moves && Names.isWord(next) ? next : nil
     }
 
     /// The same with short texts and without control characters. Its JSON then has less than 2.5 kB.

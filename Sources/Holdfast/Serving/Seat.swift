@@ -1,3 +1,4 @@
+internal import Primitives
 internal import NIOCore
 internal import Synchronization
 
@@ -48,10 +49,8 @@ final class Seat: Sendable {
                 self.state.withLock { ($0.node, $0.isVacated, $0.isSearching) = (node, false, false) }
             }
         }
-        var pause = TimeAmount.milliseconds(1)
-        while state.withLock({ $0.isSearching }), .now() < end, await Router.sleeps(pause) {
-            pause = min(pause * 2, .milliseconds(50))
-        }
+        var pause = RetryPause(.milliseconds(1) ... .milliseconds(50))
+        while state.withLock({ $0.isSearching }), .now() < end, !Task.isCancelled { await pause.wait() }
         return node
     }
 

@@ -1,3 +1,4 @@
+internal import Primitives
 internal import Logging
 internal import NIOCore
 internal import RaftCore
@@ -97,7 +98,9 @@ extension Replica {
             guard !isStopped else { return }
             logger.warning("A state snapshot could not be fetched.", metadata: ["error": "\(error.message)"])
             let isBad = error.code == .corrupted || error.code == .notFound || error.code == .incompatible
-            loop.assumeIsolated().scheduleTask(in: incoming.pause.next()) { self.take(.fetchFailed(isBad: isBad)) }
+            loop.assumeIsolated().scheduleTask(in: TimeAmount(incoming.pause.next())) {
+                self.take(.fetchFailed(isBad: isBad))
+            }
         }
     }
 

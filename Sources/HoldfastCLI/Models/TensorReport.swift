@@ -1,3 +1,4 @@
+internal import Primitives
 internal import CHoldfast
 internal import Holdfast
 
@@ -62,15 +63,6 @@ struct TensorReport: Encodable {
     private static func hash(_ bytes: UnsafeRawBufferPointer) -> String {
         var digest = [UInt8](repeating: 0, count: 32)
         chf_sha256(bytes.baseAddress, bytes.count, &digest)
-        return Hex.text(digest)
-    }
-}
-
-/// Bytes as hex digits.
-enum Hex {
-    /// Two lowercase digits for each byte.
-    static func text(_ bytes: [UInt8]) -> String {
-        let digits = Array("0123456789abcdef")
-        return String(bytes.flatMap { [digits[Int($0 >> 4)], digits[Int($0 & 15)]] })
+        return Hex.encode(digest)
     }
 }

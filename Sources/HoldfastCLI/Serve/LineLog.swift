@@ -1,3 +1,4 @@
+internal import Primitives
 internal import Glibc
 internal import Logging
 
@@ -33,12 +34,7 @@ struct LogLine: Sendable {
     }
 
     private static func stamp(_ time: timespec) -> String {
-        var (seconds, parts) = (time.tv_sec, tm())
-        gmtime_r(&seconds, &parts)
-        var letters = [CChar](repeating: 0, count: 32)
-        let count = strftime(&letters, letters.count, "%FT%T", &parts)
-        let whole = String(decoding: letters.prefix(count).map { UInt8(truncatingIfNeeded: $0) }, as: UTF8.self)
-        return "\(whole).\(String(1_000 + time.tv_nsec / 1_000_000).dropFirst())Z"
+        UTCTime(milliseconds: time.tv_sec * 1_000 + time.tv_nsec / 1_000_000).rfc3339
     }
 
     private static func quoted(_ value: String) -> String {

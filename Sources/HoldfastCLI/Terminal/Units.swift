@@ -1,20 +1,10 @@
+internal import Primitives
 internal import Foundation
 
 /// Numbers as people read them. Sizes are decimal: 1 MB is 1,000,000 bytes.
 enum Units {
-    /// A size: `512 B`, `4.2 MB`, `700 GB`.
-    static func bytes(_ count: UInt64) -> String {
-        guard count >= 1000 else { return "\(count) B" }
-        var value = Double(count)
-        var unit = ""
-        for next in ["kB", "MB", "GB", "TB", "PB", "EB"] {
-            value /= 1000
-            unit = next
-            // 999.95 would print as 1000.0: it belongs to the next unit.
-            if value < 999.95 { break }
-        }
-        return "\(decimal(value, value < 10 ? 2 : 1)) \(unit)"
-    }
+    /// A size: `512 B`, `4.20 MB`, `700.0 GB`.
+    static func bytes(_ count: UInt64) -> String { ByteSize.text(count) }
 
     /// The size of some files: `4.2 MB in 3 files`.
     static func files(_ count: Int, bytes: UInt64) -> String {
@@ -55,10 +45,7 @@ enum Units {
     static func decimal(_ value: Double, _ digits: Int) -> String { String(format: "%.\(digits)f", value) }
 
     /// A time of the cluster's clock, in UTC: `2026-01-31 08:15:00Z`.
-    static func time(milliseconds: UInt64) -> String {
-        let date = Date(timeIntervalSince1970: Double(milliseconds / 1000))
-        return date.formatted(.iso8601.dateTimeSeparator(.space))
-    }
+    static func time(milliseconds: UInt64) -> String { UTCTime(milliseconds: milliseconds).text }
 
     private static func padded(_ number: Int) -> String { number < 10 ? "0\(number)" : "\(number)" }
 }

@@ -1,3 +1,5 @@
+internal import Primitives
+
 /// Makes text from others safe to print. Characters that a terminal would obey, or that hide text, are written out,
 /// such as `\x1b` for an escape.
 ///
@@ -24,7 +26,7 @@ enum Visible {
                 shown += text(String(decoding: rest.prefix(length), as: UTF8.self))
                 rest = rest.dropFirst(length)
             } else {
-                shown += "\\x" + Hex.text([rest.removeFirst()])
+                shown += "\\x" + Hex.encode([rest.removeFirst()])
             }
         }
         return shown
@@ -59,7 +61,7 @@ enum Visible {
         case "\t": "\\t"
         default:
             scalar.value < 0x100
-                ? "\\x" + Hex.text([UInt8(scalar.value)]) : "\\u{" + String(scalar.value, radix: 16) + "}"
+                ? "\\x" + Hex.encode([UInt8(scalar.value)]) : "\\u{" + String(scalar.value, radix: 16) + "}"
         }
     }
 }

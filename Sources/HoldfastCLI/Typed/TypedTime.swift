@@ -1,12 +1,12 @@
+internal import Primitives
 internal import Foundation
 
 /// Reads a moment as people and common programs write it. Without a zone it is in UTC.
 ///
 /// The year has four digits, and a month that does not follow the year has a name. So no order is ever guessed.
 enum TypedTime {
-    private static let months = ["jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec"]
-    /// From Thursday, which the first day of 1970 was.
-    private static let weekdays = ["thu", "fri", "sat", "sun", "mon", "tue", "wed"]
+    private static let months = UTCTime.monthNames.map { $0.lowercased() }
+    private static let weekdays = UTCTime.weekdayNames.map { $0.lowercased() }
 
     /// The milliseconds since 1970 of a time, of `@SECONDS`, or of a span before `now`.
     static func milliseconds(of text: String, now: Date) throws(Failure) -> UInt64 {
@@ -57,14 +57,8 @@ enum TypedTime {
     private static func moment(_ part: (String) -> Substring?) -> Int? {
         func number(_ name: String) -> Int { part(name).flatMap { Int($0) } ?? 0 }
         let month = months.firstIndex(of: String(part("month") ?? "")).map { $0 + 1 } ?? number("month")
-        var date = tm()
-        (date.tm_year, date.tm_mon, date.tm_mday) = (
-            Int32(number("year") - 1900), Int32(month - 1), Int32(number("day"))
-        )
-        let midnight = timegm(&date)
-        // `timegm` turns the 31st of February into a day in March.
-        guard date.tm_mon == month - 1, date.tm_mday == number("day") else { return nil }
-        if let weekday = part("weekday"), weekdays[(midnight / 86_400 % 7 + 7) % 7] != weekday { return nil }
+        guard let midnight = UTCTime(year: number("year"), month: month, day: number("day")) else { return nil }
+        if let weekday = part("weekday"), midnight.weekday.lowercased() != weekday { return nil }
         var hour = number("hour")
         if let half = part("half") {
             guard (1...12).contains(hour) else { return nil }
@@ -76,7 +70,7 @@ enum TypedTime {
             return nil
         }
         let thousandths = Int((String(part("fraction") ?? "") + "000").prefix(3)) ?? 0
-        return (midnight + clock - offset) * 1_000 + thousandths
+        return (midnight.seconds + clock - offset) * 1_000 + thousandths
     }
 
     private static func seconds(ofOffset text: Substring) -> Int? {

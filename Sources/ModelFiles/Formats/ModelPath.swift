@@ -1,3 +1,4 @@
+internal import Primitives
 package import HoldfastBase
 
 /// The rules of paths inside a model, the same when a directory is read and when a manifest is decoded.
@@ -67,42 +68,15 @@ package enum ModelPath {
     }
 }
 
-/// The rules of model names and versions.
+/// Turns a name that breaks the rules of `Names` into an error.
 package enum NameRules {
-    /// Throws `invalidArgument` unless `name` is `[A-Za-z0-9][A-Za-z0-9._-]*`, with at most one `org/` before it, in 96 bytes.
+    /// Throws `invalidArgument` unless a model can have this name.
     package static func check(_ name: String) throws(HoldfastError) {
-        let parts = name.utf8.split(separator: UInt8(ascii: "/"), omittingEmptySubsequences: false)
-        guard name.utf8.count <= 96, parts.count <= 2, parts.allSatisfy({ isWord($0) }) else {
-            throw HoldfastError(
-                .invalidArgument,
-                "'\(name)' is not a model name. Write NAME or ORG/NAME with up to 96 letters, digits, '.', '_' "
-                    + "and '-', and begin with a letter or digit.")
-        }
+        if let fault = Names.fault(ofModel: name) { throw HoldfastError(.invalidArgument, fault) }
     }
 
-    /// Throws `invalidArgument` unless `version` is `[A-Za-z0-9][A-Za-z0-9._-]*` in 64 bytes.
+    /// Throws `invalidArgument` unless a version can have this name.
     package static func check(version: String) throws(HoldfastError) {
-        guard version.utf8.count <= 64, isWord(version.utf8) else {
-            throw HoldfastError(
-                .invalidArgument,
-                "'\(version)' is not a version. Use up to 64 letters, digits, '.', '_' and '-', "
-                    + "and begin with a letter or digit.")
-        }
-    }
-
-    private static func isWord(_ bytes: some Collection<UInt8>) -> Bool {
-        guard let first = bytes.first, isLetterOrDigit(first) else { return false }
-        return bytes.allSatisfy {
-            isLetterOrDigit($0) || $0 == UInt8(ascii: ".") || $0 == UInt8(ascii: "_") || $0 == UInt8(ascii: "-")
-        }
-    }
-
-    private static func isLetterOrDigit(_ byte: UInt8) -> Bool {
-        switch byte {
-        case UInt8(ascii: "0")...UInt8(ascii: "9"), UInt8(ascii: "A")...UInt8(ascii: "Z"),
-            UInt8(ascii: "a")...UInt8(ascii: "z"):
-            true
-        default: false
-        }
+        if let fault = Names.fault(ofVersion: version) { throw HoldfastError(.invalidArgument, fault) }
     }
 }

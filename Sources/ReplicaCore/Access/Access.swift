@@ -1,3 +1,5 @@
+internal import Primitives
+
 /// What a sender must be, or be allowed to do. Every request and every command has one, and `AccessTable` decides it.
 ///
 /// Members meet all of these. An owner meets what an administrator's token meets.
@@ -33,7 +35,7 @@ package enum Access: Sendable, Hashable {
         if space == .user { return .keys(.get, keys) }
         guard case .prefix(let prefix) = keys else { return .members }
         let name = String(decoding: prefix.dropFirst(ModelLog.allKeys.count).dropLast(), as: UTF8.self)
-        return ModelName.isValid(name) && prefix == ModelLog.keys(of: name) ? .model(.pull, name) : .members
+        return Names.isModel(name) && prefix == ModelLog.keys(of: name) ? .model(.pull, name) : .members
     }
 }
 

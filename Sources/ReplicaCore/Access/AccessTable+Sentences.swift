@@ -1,3 +1,5 @@
+internal import Primitives
+
 // The words of a decision. They name only the sender's own token and rules, and the model that it asked about.
 extension AccessTable {
     /// Whether a token may do a verb, and by which rule or why not. The reason is one sentence.
@@ -61,7 +63,7 @@ extension AccessTable {
         case .keys(let verb, .key): return lacks(verb, " for this key")
         case .keys(let verb, _): return lacks(verb, " for this range of keys")
         case .models(let verb, let names):
-            return lacks(verb, ModelName.isValid(names.description) ? " for \(names)" : " for these models")
+            return lacks(verb, Names.isModel(names.description) ? " for \(names)" : " for these models")
         case .all(let parts), .either(let parts):
             return sentence(parts.first { !rights.allows($0) } ?? .members, subject, rights)
         }

@@ -1,3 +1,5 @@
+internal import Primitives
+
 // Quotas, and the bytes that uploads state and send.
 extension Applier {
     mutating func set(_ quota: QuotaRecord, _ group: inout ApplyGroup) throws(RowError) -> Outcome {
@@ -97,7 +99,7 @@ extension Applier {
                 : "Unfinished pushes hold the rest. See yours with: holdfast model uploads list"
             return Refusal(
                 .resourceExhausted,
-                "The quota of \(Self.words(limit)) for '\(quota.models)' has no room for \(Self.words(bytes)) more. "
+                "The quota of \(ByteSize.roundedDown(limit)) for '\(quota.models)' has no room for \(ByteSize.roundedDown(bytes)) more. "
                     + advice)
         }
         return nil
@@ -110,14 +112,5 @@ extension Applier {
             let bytes = Int128(try model.record.countedBytes(rows: group.overlay))
             quotaBytes[models]? += model.record.isDeleted ? -bytes : bytes
         }
-    }
-
-    /// A size such as `4.2 MB`.
-    private static func words(_ bytes: UInt64) -> String {
-        guard bytes >= 1_000 else { return "\(bytes) B" }
-        let units = ["kB", "MB", "GB", "TB", "PB", "EB"]
-        var (tenths, unit) = (bytes / 100, 0)
-        while tenths >= 10_000 { (tenths, unit) = (tenths / 1_000, unit + 1) }
-        return "\(tenths / 10)\(tenths % 10 == 0 ? "" : ".\(tenths % 10)") \(units[unit])"
     }
 }

@@ -1,3 +1,5 @@
+internal import Primitives
+
 /// How many bytes some models may have together: the value of the system key `quota/PATTERN`.
 ///
 /// A quota counts what the models name, and not what is stored for them. Otherwise it would tell which chunks others
@@ -17,7 +19,7 @@ package struct QuotaRecord: Sendable, Hashable {
     /// Why there can be no such quota, if so.
     var refusal: Refusal? {
         let stem = String(decoding: models.stem, as: UTF8.self)
-        if ModelName.isValid(models.isPrefix ? stem + "x" : stem) { return nil }
+        if Names.isModel(models.isPrefix ? stem + "x" : stem) { return nil }
         return Refusal(.invalidArgument, "A quota needs a model's name or a prefix. Write it like 'team-a/*'.")
     }
 

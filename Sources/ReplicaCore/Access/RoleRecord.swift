@@ -1,3 +1,5 @@
+internal import Primitives
+
 /// Allows verbs: those about keys on `keys`, those about models on `models`, and those about the cluster as they are.
 package struct GrantRecord: Sendable, Hashable {
     package var verbs: [Verb]
@@ -83,7 +85,7 @@ extension Refusal {
 
     /// Why no token or role can have this name, if so. The name is not repeated: it may be a secret in the wrong place.
     static func ofName(_ name: String, of noun: String) -> Refusal? {
-        guard !ModelName.isValidVersion(name) else { return nil }
+        guard !Names.isWord(name) else { return nil }
         return Refusal(
             .invalidArgument,
             "That is not the name of a \(noun). Use up to \(Limits.versionBytesMax) letters, digits, '.', '_' and '-', "

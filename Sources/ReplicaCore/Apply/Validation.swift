@@ -1,3 +1,5 @@
+internal import Primitives
+
 /// What makes a command wrong in every state. A leader refuses such a command before it proposes
 /// it, and apply refuses it again.
 extension Command {
@@ -220,21 +222,9 @@ private enum Check {
         return lease == 0 ? nil : Refusal(.invalidArgument, "Lease \(lease) is unknown: leases do not exist yet.")
     }
 
-    static func name(_ name: String) -> Refusal? {
-        ModelName.isValid(name)
-            ? nil
-            : Refusal(
-                .invalidArgument,
-                "'\(name)' is not a model name. Write NAME or ORG/NAME with up to \(Limits.nameBytesMax) letters, "
-                    + "digits, '.', '_' and '-', and begin with a letter or digit.")
-    }
+    static func name(_ name: String) -> Refusal? { Names.fault(ofModel: name).map { Refusal(.invalidArgument, $0) } }
 
     static func version(_ version: String) -> Refusal? {
-        ModelName.isValidVersion(version)
-            ? nil
-            : Refusal(
-                .invalidArgument,
-                "'\(version)' is not a version. Use up to \(Limits.versionBytesMax) letters, digits, '.', '_' "
-                    + "and '-', and begin with a letter or digit.")
+        Names.fault(ofVersion: version).map { Refusal(.invalidArgument, $0) }
     }
 }

@@ -1,3 +1,5 @@
+internal import Primitives
+
 /// The object by which a running cluster says what it may need of the bucket. Its leader rewrites it regularly.
 package struct BucketHold: Sendable, Hashable {
     static let folder = "holds/"
@@ -18,7 +20,7 @@ package struct BucketHold: Sendable, Hashable {
     /// A running holder has rewritten it within this time.
     var silenceMilliseconds: UInt64 { 3 * min(intervalMilliseconds, 60_000) + 2_000 }
 
-    package static func label(_ id: UInt64) -> String { String(Identifier(0, id).hex.suffix(16)) }
+    package static func label(_ id: UInt64) -> String { Hex.encode(word: id) }
     static func name(_ id: UInt64) -> String { folder + label(id) }
 }
 

@@ -1,3 +1,5 @@
+internal import Primitives
+
 /// Sixteen random bytes that name something for ever, shown as 32 hex digits.
 package struct Identifier: Hashable, Comparable, Sendable, CustomStringConvertible {
     /// The bytes as two big-endian words, so that comparing words compares bytes.

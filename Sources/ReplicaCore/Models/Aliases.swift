@@ -1,3 +1,5 @@
+internal import Primitives
+
 /// All aliases of one model: the value of the system key `alias/NAME`.
 ///
 /// Invariants:
@@ -75,7 +77,7 @@ package struct AliasChange: Sendable, Hashable {
             return Refusal(
                 .invalidArgument, "'latest' always names the highest version. Use an alias of your own, such as prod.")
         }
-        if ModelName.isValidVersion(alias), ModelName.wholeNumber(alias) == nil { return nil }
+        if Names.isWord(alias), ModelName.wholeNumber(alias) == nil { return nil }
         return Refusal(
             .invalidArgument,
             "That name is not allowed for an alias. Use a word such as prod, not a number: up to "
@@ -131,7 +133,7 @@ extension ByteReader {
     /// A text that a version or an alias can have as its name.
     mutating func versionName() throws(DecodeError) -> String {
         let name = try text()
-        guard ModelName.isValidVersion(name) else { throw .invalid(what: "name of a version") }
+        guard Names.isWord(name) else { throw .invalid(what: "name of a version") }
         return name
     }
 }

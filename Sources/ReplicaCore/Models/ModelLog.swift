@@ -1,3 +1,5 @@
+internal import Primitives
+
 /// One thing that happened to a model.
 package struct ModelLogEntry: Sendable, Hashable {
     package enum Kind: UInt8, Sendable, Hashable {
@@ -75,7 +77,7 @@ package enum ModelLog {
         guard key.starts(with: allKeys) else { return nil }
         let name = String(decoding: key.dropFirst(allKeys.count).prefix { $0 != UInt8(ascii: "@") }, as: UTF8.self)
         let entry = try ModelLogEntry(decoding: value)
-        guard ModelName.isValid(name), key == Self.key(name, entry.place) else {
+        guard Names.isModel(name), key == Self.key(name, entry.place) else {
             throw .invalid(what: ModelLogEntry.codedName)
         }
         return (name, entry)

@@ -1,23 +1,13 @@
-/// Names and versions of models, and their keys in the system keyspace.
+internal import Primitives
+
+/// The order of a model's versions, and their keys in the system keyspace.
 ///
 /// The key of a version is `model/NAME/VERSION`; a version that is a whole number is written with `~` and a letter for
 /// its number of digits before it, so that whole numbers sort after all other versions and by value.
 package enum ModelName {
-    /// `[A-Za-z0-9][A-Za-z0-9._-]*`, optionally two of them with a slash between, at most 96 bytes.
-    package static func isValid(_ name: String) -> Bool {
-        guard name.utf8.count <= Limits.nameBytesMax else { return false }
-        let parts = name.utf8.split(separator: UInt8(ascii: "/"), omittingEmptySubsequences: false)
-        return parts.count <= 2 && parts.allSatisfy(isWord)
-    }
-
-    /// `[A-Za-z0-9][A-Za-z0-9._-]*`, at most 64 bytes.
-    package static func isValidVersion(_ version: String) -> Bool {
-        version.utf8.count <= Limits.versionBytesMax && isWord(version.utf8[...])
-    }
-
     /// The value of a version that is a whole number of at most 18 digits without leading zeros; nil for others.
     package static func wholeNumber(_ version: String) -> UInt64? {
-        guard version.utf8.count <= 18, version.utf8.allSatisfy(isDigit), let number = UInt64(version),
+        guard version.utf8.count <= 18, version.utf8.allSatisfy(\.isDigit), let number = UInt64(version),
             String(number) == version
         else { return nil }
         return number
@@ -59,7 +49,7 @@ package enum ModelName {
         if version.first == UInt8(ascii: "~") { version = version.dropFirst(2) }
         let name = String(decoding: rest[..<slash], as: UTF8.self)
         let text = String(decoding: version, as: UTF8.self)
-        return isValid(name) && isValidVersion(text) ? (name, text) : nil
+        return Names.isModel(name) && Names.isWord(text) ? (name, text) : nil
     }
 
     /// The model version that a system key is about; nil for other system keys.
@@ -70,19 +60,5 @@ package enum ModelName {
         guard key.starts(with: allKeys) else { return nil }
         guard let found = decode(key) else { throw .invalid(what: "key of a model version") }
         return found
-    }
-
-    private static func isWord(_ word: Substring.UTF8View.SubSequence) -> Bool {
-        guard let first = word.first, isDigit(first) || isLetter(first) else { return false }
-        return word.allSatisfy { byte in
-            isDigit(byte) || isLetter(byte) || byte == UInt8(ascii: ".") || byte == UInt8(ascii: "_")
-                || byte == UInt8(ascii: "-")
-        }
-    }
-
-    static func isDigit(_ byte: UInt8) -> Bool { (UInt8(ascii: "0")...UInt8(ascii: "9")).contains(byte) }
-
-    static func isLetter(_ byte: UInt8) -> Bool {
-        (UInt8(ascii: "a")...UInt8(ascii: "z")).contains(byte) || (UInt8(ascii: "A")...UInt8(ascii: "Z")).contains(byte)
     }
 }

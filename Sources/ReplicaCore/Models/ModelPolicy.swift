@@ -1,3 +1,5 @@
+internal import Primitives
+
 /// What the models of one prefix must satisfy: the value of the system key `policy/PREFIX`.
 package struct ModelPolicy: Sendable, Hashable {
     /// What happens to files that run code when they are loaded.
@@ -55,7 +57,7 @@ package struct ModelPolicy: Sendable, Hashable {
 
     /// Why there can be no such policy, if so.
     package var refusal: Refusal? {
-        guard ModelName.isValid(pattern.isPrefix ? models.dropLast() + "x" : models) else {
+        guard Names.isModel(pattern.isPrefix ? models.dropLast() + "x" : models) else {
             return Refusal(.invalidArgument, "A policy needs a model's name or a prefix. Write it like 'team-a/*'.")
         }
         guard max(signers.count, signedAliases.count) <= Self.itemsMax, withdrawn.count <= Self.withdrawnMax else {
@@ -64,7 +66,7 @@ package struct ModelPolicy: Sendable, Hashable {
                 "A policy can have \(Self.itemsMax) signers, \(Self.itemsMax) signed aliases and "
                     + "\(Self.withdrawnMax) withdrawn keys. Use fewer.")
         }
-        guard signers.allSatisfy({ ModelName.isValidVersion($0.name) && $0.der.count <= Self.signerBytesMax }) else {
+        guard signers.allSatisfy({ Names.isWord($0.name) && $0.der.count <= Self.signerBytesMax }) else {
             return Refusal(
                 .invalidArgument,
                 "A signer is not allowed. Use at most \(Self.signerBytesMax) bytes, and a name of letters, digits, "

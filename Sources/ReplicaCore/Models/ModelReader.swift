@@ -1,3 +1,5 @@
+internal import Primitives
+
 /// Reads of models, uploads and the cluster's own rows.
 package enum ModelReader {
     /// Lists have the same order at two sites, whatever their feature versions.
@@ -31,7 +33,7 @@ package enum ModelReader {
         at point: ReadPoint,
         rows: borrowing Rows
     ) throws(RowError) -> StoredVersion? {
-        guard ModelName.isValid(name) else { return nil }
+        guard Names.isModel(name) else { return nil }
         return try ErasedRows.with(rows) { rows throws(RowError) in
             // The release before TLS allowed a version of this name.
             if let version, version == AliasTable.latest,
@@ -276,7 +278,7 @@ package enum ModelReader {
         at revision: UInt64,
         rows: borrowing Rows
     ) throws(RowError) -> StoredVersion? {
-        guard ModelName.isValidVersion(version) else { return nil }
+        guard Names.isWord(version) else { return nil }
         guard let kv = try History.key(ModelName.key(name, version), in: .system, at: revision, rows: rows) else {
             return nil
         }

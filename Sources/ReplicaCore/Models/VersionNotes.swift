@@ -1,3 +1,5 @@
+internal import Primitives
+
 /// What the client says about a version when it publishes the version. Nothing is decided by it.
 package struct VersionNotes: Sendable, Hashable, Codable {
     /// Empty for none.
@@ -22,7 +24,7 @@ package struct VersionNotes: Sendable, Hashable, Codable {
         guard labels.count <= Limits.labelsMax else {
             return Refusal(.invalidArgument, "There are \(labels.count) labels. Give at most \(Limits.labelsMax).")
         }
-        guard labels.keys.allSatisfy(ModelName.isValid) else {
+        guard labels.keys.allSatisfy(Names.isModel) else {
             return Refusal(
                 .invalidArgument,
                 "The key of a label is not allowed. Use up to \(Limits.nameBytesMax) letters, digits, '.', '_' and '-'."

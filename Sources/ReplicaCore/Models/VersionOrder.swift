@@ -1,3 +1,5 @@
+internal import Primitives
+
 /// The order of a model's versions. The highest is `latest`.
 ///
 /// Whole numbers come after all other versions. The others are in natural order: runs of digits compare by value.
@@ -49,11 +51,11 @@ package struct VersionOrder: Sendable {
         var parts: [Part] = []
         var rest = Array(version.utf8)[...]
         while let byte = rest.first {
-            let digits = rest.prefix(while: ModelName.isDigit)
+            let digits = rest.prefix(while: \.isDigit)
             let kind = digits.isEmpty ? Int(byte) : Part.zero.kind
             parts.append(Part(kind: kind, digits: digits.drop { $0 == UInt8(ascii: "0") }))
             rest = rest.dropFirst(max(digits.count, 1))
-            let isInWord = digits.isEmpty && rest.first.map(ModelName.isLetter) == true
+            let isInWord = digits.isEmpty && rest.first.map(\.isLetter) == true
             if knowsPreReleases, !isInWord, let stage = Self.takeStage(from: &rest, isDotted: parts.contains(.dot)) {
                 // `1.0` is also the release of `1.0.0-rc1`.
                 while parts.suffix(2) == [.dot, .zero] { parts.removeLast(2) }
@@ -65,14 +67,14 @@ package struct VersionOrder: Sendable {
 
     /// Removes a word of `stages`, with the separators around it, from what follows a number or a word.
     private static func takeStage(from rest: inout ArraySlice<UInt8>, isDotted: Bool) -> Int? {
-        func isSeparator(_ byte: UInt8) -> Bool { !ModelName.isDigit(byte) && !ModelName.isLetter(byte) }
+        func isSeparator(_ byte: UInt8) -> Bool { !byte.isLetterOrDigit }
         let begun = rest.drop(while: isSeparator)
-        let word = begun.prefix(while: ModelName.isLetter)
+        let word = begun.prefix(while: \.isLetter)
         let after = begun.dropFirst(word.count).drop(while: isSeparator)
         guard let stage = stages[String(decoding: word.map { $0 | 0x20 }, as: UTF8.self)] else { return nil }
         // One letter counts only as in `1.0b2`. In `1.5b` it is a size, and in `3a1f` a part of a hash.
         let next = begun.dropFirst(word.count).first
-        guard word.count > 1 || (isDotted && next.map(ModelName.isDigit) == true) else { return nil }
+        guard word.count > 1 || (isDotted && next?.isDigit == true) else { return nil }
         rest = after
         return stage
     }

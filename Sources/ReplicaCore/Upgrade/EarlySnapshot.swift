@@ -1,3 +1,5 @@
+internal import Primitives
+
 /// A snapshot file of the early release. Everything that it hands out is checked.
 ///
 /// ```
@@ -52,7 +54,7 @@ package struct EarlySnapshot<Hash: HashFunction> {
         let files = try (0..<reader.count(itemBytes: 34)).map { _ in
             (name: try reader.text(), bytes: try reader.varint(), digest: try reader.digest())
         }
-        guard files.allSatisfy({ ModelName.isValidVersion($0.name) && $0.bytes <= bytes }) else { throw Self.damaged }
+        guard files.allSatisfy({ Names.isWord($0.name) && $0.bytes <= bytes }) else { throw Self.damaged }
         self.files = files
         filesStart = headBytes + 32
         let listStart = files.reduce(filesStart) { $0 + $1.bytes }

@@ -1,3 +1,4 @@
+internal import Primitives
 internal import Glibc
 internal import Synchronization
 package import ReplicaCore

@@ -1,3 +1,4 @@
+internal import Primitives
 internal import CHoldfast
 internal import Glibc
 internal import ReplicaCore
@@ -175,7 +176,7 @@ extension FormatRequest {
         for id in [node] + members.map(\.node) where !(1...Limits.nodeIDMax).contains(id) {
             throw refuse("The node ID \(id) is not valid. Use a number from 1 to \(Limits.nodeIDMax).")
         }
-        guard FormatRequest.isName(cluster) else {
+        guard Names.isWord(cluster) else {
             throw refuse(
                 "The cluster name '\(cluster)' is not valid. Use up to 64 letters, digits, '.', '_' and '-'.")
         }
@@ -204,20 +205,5 @@ extension FormatRequest {
             node: node, incarnation: incarnation, cluster: cluster,
             bootstrap: NodeIdentity.bootstrapID(cluster: cluster, token: token, members: members),
             members: members.sorted { $0.node < $1.node }, createdMilliseconds: nowMilliseconds)
-    }
-
-    static func isName(_ text: String) -> Bool {
-        guard let first = text.utf8.first, text.utf8.count <= 64 else { return false }
-        let others = text.utf8.allSatisfy { isLetterOrDigit($0) || "._-".utf8.contains($0) }
-        return isLetterOrDigit(first) && others
-    }
-
-    private static func isLetterOrDigit(_ byte: UInt8) -> Bool {
-        switch byte {
-        case UInt8(ascii: "a")...UInt8(ascii: "z"), UInt8(ascii: "A")...UInt8(ascii: "Z"),
-            UInt8(ascii: "0")...UInt8(ascii: "9"):
-            true
-        default: false
-        }
     }
 }

@@ -1,3 +1,4 @@
+internal import Primitives
 internal import CHoldfast
 internal import Glibc
 internal import ReplicaCore

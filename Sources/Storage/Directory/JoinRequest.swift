@@ -1,3 +1,4 @@
+internal import Primitives
 internal import CHoldfast
 package import ReplicaCore
 
@@ -39,7 +40,7 @@ package struct JoinRequest: Sendable {
                 .invalidArgument, "The node ID \(node) is not valid. Use a number from 1 to \(Limits.nodeIDMax).")
         }
         // All this comes from the node that was asked, and the directory would keep it for good.
-        guard FormatRequest.isName(cluster), (1...Limits.membersMax).contains(members.count),
+        guard Names.isWord(cluster), (1...Limits.membersMax).contains(members.count),
             Set(members.map(\.node)).count == members.count,
             members.allSatisfy({ $0.node > 0 && NodeIdentity.Member.isEndpoint($0.endpoint) })
         else {

@@ -1,3 +1,4 @@
+internal import Primitives
 package import ReplicaCore
 
 /// The files with which a node proves who it is. Only their owner can read them. Every function blocks on the disk.

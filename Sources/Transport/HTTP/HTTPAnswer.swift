@@ -1,3 +1,4 @@
+internal import Primitives
 internal import Glibc
 package import NIOCore
 package import NIOHTTP1
@@ -54,15 +55,5 @@ package struct HTTPAnswer: Sendable {
 
     private static let ownHeaders = ["content-length", "transfer-encoding", "connection", "date"]
 
-    /// The present time as in RFC 9110, 5.6.7. `strftime` would use the language of the process.
-    private static var date: String {
-        var (now, parts) = (time(nil), tm())
-        gmtime_r(&now, &parts)
-        func name(_ place: Int32, in names: String) -> Substring { names.dropFirst(Int(place) * 3).prefix(3) }
-        func two(_ number: Int32) -> String { number < 10 ? "0\(number)" : "\(number)" }
-        let day = name(parts.tm_wday, in: "SunMonTueWedThuFriSat")
-        let month = name(parts.tm_mon, in: "JanFebMarAprMayJunJulAugSepOctNovDec")
-        let clock = "\(two(parts.tm_hour)):\(two(parts.tm_min)):\(two(parts.tm_sec))"
-        return "\(day), \(two(parts.tm_mday)) \(month) \(parts.tm_year + 1900) \(clock) GMT"
-    }
+    private static var date: String { UTCTime(seconds: time(nil)).httpDate }
 }

@@ -1,3 +1,4 @@
+import Primitives
 import Certificates
 import Foundation
 import NIOPosix

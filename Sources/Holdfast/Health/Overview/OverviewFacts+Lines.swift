@@ -1,3 +1,5 @@
+internal import Primitives
+
 // The lines of an overview.
 extension OverviewFacts {
     private typealias Words = (value: String, details: [String])
@@ -176,7 +178,7 @@ extension OverviewFacts {
             max(100 - 100 * Double(vitals.diskFreeBytes) / Double(vitals.diskBytes), 0)
         }
         guard let least = answering.min(by: { $0.freeBytes < $1.freeBytes }) else { return ("unknown", []) }
-        var details = ["node \(least.id) has \(Wording.size(least.freeBytes)) free"]
+        var details = ["node \(least.id) has \(ByteSize.roundedDown(least.freeBytes)) free"]
         if let full = answering.first(where: \.full) { return ("node \(full.id) is full", details) }
         let forecasts = measured.compactMap { each in
             each.diskFullInSeconds.map { (node: each.node, seconds: Double($0)) }
@@ -204,10 +206,5 @@ enum Wording {
         let units: [(size: Double, word: String)] = [(86_400, "days"), (3_600, "h"), (60, "min")]
         let unit = units.first { seconds >= 2 * $0.size } ?? (1, "s")
         return "\(max(UInt64(saturating: (seconds / unit.size).rounded(.up)), 1)) \(unit.word)"
-    }
-
-    /// `800 MB` or `61 GB`, rounded down.
-    static func size(_ bytes: UInt64) -> String {
-        bytes < 10_000_000_000 ? "\(bytes / 1_000_000) MB" : "\(bytes / 1_000_000_000) GB"
     }
 }

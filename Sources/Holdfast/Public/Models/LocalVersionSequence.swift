@@ -1,3 +1,4 @@
+internal import Primitives
 internal import Logging
 internal import NIOCore
 internal import ReplicaCore
