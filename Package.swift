@@ -93,7 +93,10 @@ let package = Package(
         .target(name: "CGateways", linkerSettings: [.linkedLibrary("crypto"), .linkedLibrary("lz4")]),
         // The Hub, S3 and OCI, on the public library alone.
         .target(
-            name: "Gateways", dependencies: ["Holdfast", "Dialling", "Primitives", "CGateways", http, logging] + nio),
+            name: "Gateways", dependencies: ["Holdfast", "Dialling", "Primitives", "CGateways", http, logging] + nio,
+            resources: ["index.html", "style.css", "icon.svg", "frame.js", "views.js"].map {
+                .embedInCode("Console/Page/\($0)")
+            }),
         .executableTarget(
             name: "HoldfastCLI",
             dependencies: [

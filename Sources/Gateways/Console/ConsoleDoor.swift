@@ -40,21 +40,21 @@ struct ConsoleDoor: Sendable {
     }
 
     private func route(_ visit: Visit) async throws -> WebResponse {
-        func file(_ type: String, _ text: String) -> WebResponse {
-            WebResponse(.ok, headers: ["Content-Type": type + "; charset=utf-8"], body: ByteBuffer(string: text))
+        func file(_ type: String, _ bytes: [UInt8]) -> WebResponse {
+            WebResponse(.ok, headers: ["Content-Type": type + "; charset=utf-8"], body: ByteBuffer(bytes: bytes))
         }
         try visit.allow([.GET, .HEAD])
-        if visit.path == ["console"] { return file("text/html", ConsoleFiles.page) }
+        if visit.path == ["console"] { return file("text/html", PackageResources.index_html) }
         // All links are relative, so that the console also works below a prefix of a proxy.
         guard visit.path[0] == "-" else {
             return WebResponse(.found, headers: ["Location": visit.path == [""] ? "console" : "../console"])
         }
         let name = visit.path.dropFirst(2).joined(separator: "/")
         switch name {
-        case "style.css": return file("text/css", ConsoleFiles.style)
-        case "icon.svg": return file("image/svg+xml", ConsoleFiles.icon)
-        case "frame.js": return file("text/javascript", ConsoleFiles.frame)
-        case "views.js": return file("text/javascript", ConsoleFiles.views)
+        case "style.css": return file("text/css", PackageResources.style_css)
+        case "icon.svg": return file("image/svg+xml", PackageResources.icon_svg)
+        case "frame.js": return file("text/javascript", PackageResources.frame_js)
+        case "views.js": return file("text/javascript", PackageResources.views_js)
         default: break
         }
         guard let token = try visit.token() else {
