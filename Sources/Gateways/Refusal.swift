@@ -65,3 +65,7 @@ struct Refusal: Error {
         }
     }
 }
+
+extension Refusal: CustomStringConvertible {
+    var description: String { message }
+}

@@ -14,7 +14,7 @@ extension HoldfastError {
     /// An answer of a kind that the request cannot have.
     package static func unexpected(_ outcome: Outcome) -> HoldfastError {
         HoldfastError(
-            .incompatible, "The node gave an unexpected answer (\(outcome)). Use the same release as the node.")
+            .incompatible, "The node gave an unexpected answer. Use the same release as the node.")
     }
 
     /// The error as it is, or what a foreign one means: only cancellation reaches here besides our own.
@@ -48,7 +48,7 @@ extension HoldfastError {
 
     /// What the caller is told about bytes that are not a request.
     package init(_ error: DecodeError, _ what: String) {
-        self.init(.invalidArgument, "malformed \(what): \(error)")
+        self.init(.invalidArgument, "The \(what) is malformed: \(error).")
     }
 
     /// What the failure of a state snapshot means to whoever asked for it.

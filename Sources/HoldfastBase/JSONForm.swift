@@ -17,7 +17,7 @@ package enum JSONForm {
         do {
             return ByteBuffer(bytes: try encoder.encode(value))
         } catch {
-            throw HoldfastError(.invalidArgument, "This cannot be written as JSON: \(error)")
+            throw HoldfastError(.invalidArgument, "A number is infinite or undefined, so it cannot be written as JSON.")
         }
     }
 

@@ -1,11 +1,14 @@
+internal import Primitives
 internal import Holdfast
 
 /// An error as the command line reports it: the error itself and the status to exit with.
-struct Failure: Error, Equatable {
+struct Failure: Error, Equatable, CustomStringConvertible {
     /// What failed, on what, and what to do.
     var error: HoldfastError
     /// The exit status.
     var status: Int32
+
+    var description: String { error.message }
 
     /// A failure with the status that its code means, or another where the verb knows better.
     init(_ error: HoldfastError, status: Int32? = nil) {
@@ -29,8 +32,8 @@ struct Failure: Error, Equatable {
     }
 
     /// A command line that cannot be carried out.
-    static func usage(_ message: String) -> Failure {
-        Failure(HoldfastError(.invalidArgument, message))
+    static func usage(_ message: String, details: [String: String] = [:]) -> Failure {
+        Failure(HoldfastError(.invalidArgument, message, details: details))
     }
 
     /// A file of the caller's that cannot be used: exit status 1.
@@ -43,13 +46,9 @@ struct Failure: Error, Equatable {
     /// - Parameter arguments: the command line that failed.
     func text(after arguments: [String] = []) -> String {
         var lines = [error.message]
-        if let start = error.message.ranges(of: ": holdfast ").last?.lowerBound {
+        if let found = Suggestion(in: error.message) {
             // A site that takes no writes suggests commands for the other one.
-            let command = String(error.message[start...].dropFirst(2))
-            lines = [
-                String(error.message[...start]),
-                Self.suggestion(command, after: error.code == .fenced ? [] : arguments),
-            ]
+            lines = [found.lead, Self.suggestion(found.command, after: error.code == .fenced ? [] : arguments)]
         }
         if arguments.prefix(while: { $0 != "--" }).contains("--wide") {
             lines += ["code: \(error.code.rawValue)"] + error.details.map { "\($0): \($1)" }.sorted()
@@ -85,10 +84,10 @@ struct Failure: Error, Equatable {
 
     /// The object that `--json` promises on standard error.
     var json: String {
-        Self.withoutSecrets(
-            JSON.text(
-                Document(
-                    error: Document.Body(code: error.code.rawValue, message: error.message, details: error.details))))
+        var details = error.details
+        details["command"] = Suggestion(in: error.message)?.command
+        let body = Document.Body(code: error.code.rawValue, message: error.message, details: details)
+        return Self.withoutSecrets(JSON.text(Document(error: body)))
     }
 
     private struct Document: Encodable {

@@ -24,8 +24,8 @@ enum Place: Equatable {
         } else {
             throw .usage(
                 "Which store? Name a cluster with --endpoint HOST:PORT or a directory with --local DIR, "
-                    + "or set HOLDFAST_ENDPOINT or HOLDFAST_LOCAL. To save a cluster, see: holdfast login --help"
-            )
+                    + "or set HOLDFAST_ENDPOINT or HOLDFAST_LOCAL. To save a cluster, see: holdfast login --help",
+                details: ["reason": "noStore"])
         }
     }
 

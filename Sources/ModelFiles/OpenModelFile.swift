@@ -121,7 +121,7 @@ package func fileError(_ action: String, _ path: String, _ number: Int32) -> Hol
         case ENOENT, ENOTDIR: " Check the path."
         case EACCES, EPERM: " Check its permissions."
         case EROFS: " Choose a directory on another disk."
-        case ENOSPC, EDQUOT: " Make room, and run the command again. What has arrived is kept."
+        case ENOSPC, EDQUOT: " Make room. What has arrived is kept for the next try."
         case EXDEV: " Pull into a directory that has no mount point inside."
         default: ""
         }

@@ -27,12 +27,13 @@ extension Refusal {
         Refusal(.corrupted, "The object \(name) in \(place) has more than \(bytesMax) bytes. Use another backup.")
     }
 
+    /// After this refusal, longer prefixes may be listed one by one.
     static func tooManyObjects(in place: String) -> Refusal {
-        Refusal(.unavailable, "The listing of \(place) does not end. Check the store, or use an empty place in it.")
+        var refusal = Refusal(
+            .unavailable, "The listing of \(place) does not end. Check the store, or use an empty place in it.")
+        refusal.isTooManyObjects = true
+        return refusal
     }
-
-    /// Whether this is `tooManyObjects`. Longer prefixes may then be listed one by one.
-    package var isTooManyObjects: Bool { code == .unavailable && message.hasPrefix("The listing of ") }
 
     /// What work on files has thrown: a refusal, or the error of a file operation.
     init(thrown error: any Error) {

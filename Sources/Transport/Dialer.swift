@@ -2,6 +2,7 @@ internal import Glibc
 internal import Logging
 package import NIOCore
 internal import NIOPosix
+internal import NIOSSL
 
 /// Judges the certificates of the end that was dialled, and returns the hello for it. Nothing has been sent yet. The other
 /// end has the key of the first certificate; nothing else was checked. The chain is empty only on a Unix socket.
@@ -47,7 +48,7 @@ package enum Dialer {
                     ).begin(deadline: deadline == nil ? .now() + sooner : started + sooner)
                 } catch {
                     channel.close(promise: nil)
-                    completion(.failure(.handshakeFailed("\(error)")))
+                    completion(.failure(.handshakeFailed(TransportError.reason(error))))
                 }
             }
         }
@@ -99,9 +100,19 @@ extension TransportError {
         }
     }
 
-    /// The system's own words for a failure of a socket, without the names of functions and types.
+    /// Why a socket or TLS has failed, without the names of functions and types.
     static func reason(_ error: any Error) -> String {
-        if case ChannelError.connectTimeout = error { return "the host does not answer" }
-        return (error as? IOError).map { String(cString: strerror($0.errnoCode)).lowercased() } ?? "\(error)"
+        switch error {
+        case let error as IOError: return String(cString: strerror(error.errnoCode)).lowercased()
+        case ChannelError.connectTimeout: return "the host does not answer"
+        case is ChannelError, NIOSSLError.uncleanShutdown: return "the connection has ended"
+        case is SocketAddressError: return "the address is not valid, or its name is unknown"
+        case is CancellationError: return "the work was cancelled"
+        case is NIOSSLError, is BoringSSLError, is NIOSSLExtraError:
+            // BoringSSL names its reason, such as WRONG_VERSION_NUMBER, only in its text.
+            let name = "\(error)".split(separator: "OPENSSL_internal:").dropFirst().first?.prefix { $0 != " " }
+            return "TLS has failed" + (name.map { " (\($0))" } ?? "")
+        default: return "\(error)"
+        }
     }
 }

@@ -74,7 +74,7 @@ package final class Listener: Sendable {
             let channel = try await Self.bootstrap(entrance).withBoundSocket(try SocketFile(path).bind()).get()
             socket.withLock { $0 = (channel, path) }
         } catch {
-            throw .bindFailed(endpoint: path, message: "\(error)")
+            throw .bindFailed(endpoint: path, message: TransportError.reason(error))
         }
     }
 

@@ -171,6 +171,25 @@ import Testing
         #expect(failure?.status == 64)
     }
 
+    @Test(arguments: [
+        ("[]", "this must be an object in braces"), (#"{"then":{}}"#, "'then' must be a list in square brackets"),
+        (#"{"then":[{"op":"put","key":"a"}]}"#, "at .then[0]: 'value' is missing"),
+        (#"{"then":[{"op":"put","key":"a","value":null}]}"#, "at .then[0]: 'value' is missing"),
+        (#"{"else":[{"op":"put","key":"a","value":5}]}"#, "at .else[0]: 'value' must be text in double quotes"),
+        (#"{"then":["put"]}"#, "at .then[0]: this must be an object in braces"),
+        (#"{"then":[null]}"#, "at .then[0]: this must be an object in braces"),
+        (#"{"then":[{"key":"a"}]}"#, "at .then[0]: 'op' is missing"),
+        (#"{"compare":[{"key":"a","revision":-1}]}"#, "at .compare[0]: 'revision' must be a whole number, 0 or more"),
+        (#"{"compare":[{"key":"a","version":1e99}]}"#, "at .compare[0]: 'version' must be a whole number, 0 or more"),
+        (#"{"then":[{"op":"get","key":"a","limit":1.5}]}"#, "at .then[0]: 'limit' must be a whole number"),
+    ])
+    func aMistakeIsNamedInPlainWordsWithItsPlace(_ text: String, _ sentence: String) throws {
+        let failure = try #require(#expect(throws: Failure.self) { try parse(text) })
+        #expect(
+            failure.error.message == "The transaction is not valid (\(sentence)). See: holdfast key transaction --help")
+        #expect(failure.json.contains(#""command":"holdfast key transaction --help""#))
+    }
+
     @Test func anAnswerSaysWhatEachOperationDid() throws {
         let read = KeyList(keys: [], more: false, revision: 3)
         let result = TransactionResult(succeeded: true, revision: 3, answers: [.put, .deleted(2), .keys(read)])

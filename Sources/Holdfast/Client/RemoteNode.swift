@@ -365,3 +365,7 @@ struct ClientLoops: Sendable {
 
     func loop(for purpose: Purpose) -> any EventLoop { purpose == .bulk ? bulk : request }
 }
+
+extension CallFailure: CustomStringConvertible {
+    var description: String { error.message }
+}

@@ -105,3 +105,13 @@ enum ConsensusCodec {
         return nodes
     }
 }
+
+extension ConsensusCodec.Fault: CustomStringConvertible {
+    var description: String {
+        switch self {
+        case .truncated: "the bytes end too early"
+        case .unknownKind(let kind): "this release does not know the kind \(kind)"
+        case .wrongCount: "it states a wrong number of entries"
+        }
+    }
+}

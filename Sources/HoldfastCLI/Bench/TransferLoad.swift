@@ -1,3 +1,4 @@
+internal import Gateways
 internal import Foundation
 internal import Holdfast
 
@@ -77,7 +78,7 @@ struct TransferLoad {
         do {
             try FileManager.default.createDirectory(atPath: path, withIntermediateDirectories: true)
         } catch {
-            throw .file("The directory '\(path)' cannot be made: \(error.localizedDescription)")
+            throw .file("The directory '\(path)' cannot be made: \(systemReason(for: error)).")
         }
         try BenchModelFile.write("\(path)/model.safetensors", dataBytes: bytes, seed: Clock.nanoseconds())
     }
@@ -88,7 +89,7 @@ struct TransferLoad {
         do {
             try FileManager.default.removeItem(atPath: path)
         } catch {
-            StandardError.line("holdfast: '\(path)' could not be removed: \(error.localizedDescription)")
+            StandardError.line("holdfast: '\(path)' could not be removed: \(systemReason(for: error)).")
         }
     }
 }

@@ -20,23 +20,20 @@ struct TransactionFile {
             throw .usage(
                 "The transaction is not valid (line \(error.line), column \(error.column): \(error.sentence)). "
                     + "See: holdfast key transaction --help")
-        } catch let error as DecodingError {
-            throw .usage("The transaction is not valid (\(Self.sentence(error))). See: holdfast key transaction --help")
         } catch {
-            throw .usage("The transaction cannot be read: \(error)")
+            let sentence = (error as? Mistake)?.description ?? "it is not JSON"
+            throw .usage("The transaction is not valid (\(sentence)). See: holdfast key transaction --help")
         }
     }
+}
 
-    private static func sentence(_ error: DecodingError) -> String {
-        let context: DecodingError.Context
-        switch error {
-        case .typeMismatch(_, let found), .valueNotFound(_, let found), .keyNotFound(_, let found),
-            .dataCorrupted(let found):
-            context = found
-        @unknown default: return "\(error)"
-        }
-        let path = context.codingPath.map { $0.intValue.map { "[\($0)]" } ?? ".\($0.stringValue)" }.joined()
-        return path.isEmpty ? context.debugDescription : "at \(path): \(context.debugDescription)"
+/// What is wrong with valid JSON, and where.
+private struct Mistake: Error, CustomStringConvertible {
+    let description: String
+
+    init(_ sentence: String, at place: [any CodingKey]) {
+        let path = place.map { $0.intValue.map { "[\($0)]" } ?? ".\($0.stringValue)" }.joined()
+        description = path.isEmpty ? sentence : "at \(path): \(sentence)"
     }
 }
 
@@ -53,37 +50,52 @@ private struct Name: CodingKey {
 private typealias Object = KeyedDecodingContainer<Name>
 
 extension KeyedDecodingContainer where K == Name {
-    fileprivate init(_ decoder: any Decoder, allowing names: Set<String>) throws {
-        self = try decoder.container(keyedBy: Name.self)
-        for key in allKeys.sorted(by: { $0.stringValue < $1.stringValue }) where !names.contains(key.stringValue) {
-            let known = names.sorted().joined(separator: ", ")
-            throw DecodingError.dataCorruptedError(
-                forKey: key, in: self, debugDescription: "'\(key.stringValue)' is not known here; use \(known)")
+    fileprivate init(_ decoder: any Decoder, allowing names: Set<String>? = nil) throws {
+        do {
+            self = try decoder.container(keyedBy: Name.self)
+        } catch {
+            throw Mistake("this must be an object in braces", at: decoder.codingPath)
+        }
+        if let names, let unknown = Set(allKeys.map(\.stringValue)).subtracting(names).min() {
+            throw wrong("'\(unknown)' is not known here; use \(names.sorted().joined(separator: ", "))")
         }
     }
 
     fileprivate func has(_ name: String) -> Bool { contains(Name(name)) }
 
-    fileprivate func string(_ name: String) throws -> String { try decode(String.self, forKey: Name(name)) }
-
-    fileprivate func bytes(_ name: String) throws -> [UInt8] {
-        let text = try string(name)
-        switch try decodeIfPresent(String.self, forKey: Name("encoding")) ?? "utf8" {
-        case "utf8": return Array(text.utf8)
-        case "base64":
-            guard let data = Data(base64Encoded: text) else {
-                throw DecodingError.dataCorruptedError(
-                    forKey: Name(name), in: self, debugDescription: "the text is not base64")
-            }
-            return Array(data)
-        case let other:
-            throw DecodingError.dataCorruptedError(
-                forKey: Name("encoding"), in: self, debugDescription: "'\(other)' is neither utf8 nor base64")
+    /// The value of a name; nil if it is missing or null.
+    fileprivate func optional<Value: Decodable>(_ name: String, is kind: String) throws -> Value? {
+        do {
+            return try decodeIfPresent(Value.self, forKey: Name(name))
+        } catch {
+            throw error as? Mistake ?? wrong("'\(name)' must be \(kind)")
         }
     }
 
-    fileprivate func wrong(_ sentence: String) -> DecodingError {
-        DecodingError.dataCorrupted(.init(codingPath: codingPath, debugDescription: sentence))
+    fileprivate func string(_ name: String) throws -> String { try required(name, is: "text in double quotes") }
+
+    fileprivate func number(_ name: String) throws -> UInt64 { try required(name, is: "a whole number, 0 or more") }
+
+    fileprivate func list<Item: Decodable>(_ name: String) throws -> [Item] {
+        try optional(name, is: "a list in square brackets") ?? []
+    }
+
+    fileprivate func bytes(_ name: String) throws -> [UInt8] {
+        let text = try string(name)
+        switch try optional("encoding", is: "utf8 or base64") ?? "utf8" {
+        case "utf8": return Array(text.utf8)
+        case "base64":
+            guard let data = Data(base64Encoded: text) else { throw wrong("'\(name)' is not base64") }
+            return Array(data)
+        case let other: throw wrong("the encoding '\(other)' is neither utf8 nor base64")
+        }
+    }
+
+    fileprivate func wrong(_ sentence: String) -> Mistake { Mistake(sentence, at: codingPath) }
+
+    private func required<Value: Decodable>(_ name: String, is kind: String) throws -> Value {
+        guard let value: Value = try optional(name, is: kind) else { throw wrong("'\(name)' is missing") }
+        return value
     }
 }
 
@@ -94,9 +106,9 @@ private struct Body: Decodable {
 
     init(from decoder: any Decoder) throws {
         let object = try Object(decoder, allowing: ["compare", "then", "else"])
-        compare = try object.decodeIfPresent([CompareItem].self, forKey: Name("compare")) ?? []
-        then = try object.decodeIfPresent([OperationItem].self, forKey: Name("then")) ?? []
-        otherwise = try object.decodeIfPresent([OperationItem].self, forKey: Name("else")) ?? []
+        compare = try object.list("compare")
+        then = try object.list("then")
+        otherwise = try object.list("else")
     }
 }
 
@@ -112,9 +124,9 @@ private struct CompareItem: Decodable {
         }
         let target: Transaction.Compare.Target =
             switch name {
-            case "revision": .revision(try object.decode(UInt64.self, forKey: Name(name)))
-            case "createRevision": .createRevision(try object.decode(UInt64.self, forKey: Name(name)))
-            case "version": .version(try object.decode(UInt64.self, forKey: Name(name)))
+            case "revision": .revision(try object.number(name))
+            case "createRevision": .createRevision(try object.number(name))
+            case "version": .version(try object.number(name))
             default: .value(try object.bytes("value"))
             }
         let word = object.has("is") ? try object.string("is") : Transaction.Compare.Relation.equal.rawValue
@@ -130,7 +142,7 @@ private struct OperationItem: Decodable {
 
     init(from decoder: any Decoder) throws {
         let scopeNames = ["key", "prefix", "from", "below"]
-        let kind = try decoder.container(keyedBy: Name.self).string("op")
+        let kind = try Object(decoder).string("op")
         switch kind {
         case "put":
             let object = try Object(decoder, allowing: ["op", "key", "value", "encoding"])
@@ -139,14 +151,11 @@ private struct OperationItem: Decodable {
             value = .delete(try Self.scope(try Object(decoder, allowing: Set(scopeNames + ["op"]))))
         case "get":
             let object = try Object(decoder, allowing: Set(scopeNames + ["op", "limit"]))
-            let limit = try object.decodeIfPresent(Int.self, forKey: Name("limit")) ?? 0
+            let limit: Int = try object.optional("limit", is: "a whole number") ?? 0
             guard limit >= 0 else { throw object.wrong("a limit is 0 (no limit) or more") }
             value = .get(try Self.scope(object), limit: limit)
         default:
-            throw DecodingError.dataCorrupted(
-                .init(
-                    codingPath: decoder.codingPath,
-                    debugDescription: "'\(kind)' must be put, delete or get"))
+            throw Mistake("'\(kind)' must be put, delete or get", at: decoder.codingPath)
         }
     }
 

@@ -1,3 +1,4 @@
+internal import Gateways
 internal import Foundation
 internal import Holdfast
 
@@ -56,7 +57,7 @@ struct HubCache {
                 return try Self.entry(String(name), in: place, revision: revision)
             }
         } catch  where !(error is HoldfastError) {
-            throw Failure.file("'\(place)' cannot be read. \(error.localizedDescription)")
+            throw Failure.file("'\(place)' cannot be read. \(systemReason(for: error)).")
         }
     }
 
@@ -80,7 +81,7 @@ struct HubCache {
                 status("\(folder)/trees/\(entry.commit).json") != nil
             )
         } catch {
-            throw .file("'\(folder)' cannot be read. \(error.localizedDescription)")
+            throw .file("'\(folder)' cannot be read. \(systemReason(for: error)).")
         }
     }
 

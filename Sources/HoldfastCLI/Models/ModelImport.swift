@@ -1,3 +1,4 @@
+internal import Primitives
 internal import ArgumentParser
 internal import Gateways
 internal import Holdfast
@@ -95,7 +96,7 @@ struct ModelImport: AsyncParsableCommand {
                     model.path, as: reference.name, options: options, progress: { progress.update($0) })
             }
         } catch var error as HoldfastError
-            where target == nil && error.message.hasPrefix("'\(model.name)' is not a model")
+            where target == nil && error.code == .invalidArgument && !Names.isModel(model.name)
         {
             error.message += " Give it another name with --as."
             throw error

@@ -1,3 +1,4 @@
+internal import Primitives
 internal import ArgumentParser
 internal import Holdfast
 internal import Synchronization
@@ -8,9 +9,9 @@ struct ModelPush: AsyncParsableCommand {
         commandName: "push",
         abstract: "Publish a directory or a file as a version of a model.",
         discussion: """
-            Only bytes that the cluster lacks are sent. When the command ends, a majority of the nodes has every byte \
-            on disk. Without a version, the next number is used. Links to files are followed. An interrupted push \
-            prints the command that resumes it.
+            The push uses deduplication: it sends only the bytes that the cluster lacks. When the command ends, a \
+            majority of the nodes has every byte on disk. Without a version, the next number is used. Links to files \
+            are followed. An interrupted push prints the command that resumes it.
 
             The push leaves out .git, .cache/huggingface, what operating systems add, and the directories of \
             Holdfast. To push one of them too, spell its name out: --include '*' --include .git
@@ -27,13 +28,13 @@ struct ModelPush: AsyncParsableCommand {
     var path: String
     @Option(
         help: ArgumentHelp(
-            "The model that this one was made from. Another site then fetches only the differences.",
+            "The model that this one was made from. Another site then fetches only the deltas.",
             valueName: "name[@version]"))
     var base: String?
     @Option(help: ArgumentHelp("Resume this interrupted push.", valueName: "id"))
     var upload: String?
     @Option(
-        help: ArgumentHelp("Send at most so much a second, such as 50MB.", valueName: "size"),
+        help: ArgumentHelp("Limit the upload throughput per second, such as 50MB.", valueName: "size"),
         transform: Units.rateArgument)
     var rateLimit: UInt64?
     @Option(
@@ -144,8 +145,8 @@ final class BegunUpload: Sendable {
         guard error.code == .outcomeUnknown || mayPass && state.withLock({ $0.hasSent }) else { return error }
         var cause = error.message
         // A message suggests only one command.
-        if let other = cause.firstRange(of: ": holdfast "), let end = cause[..<other.lowerBound].ranges(of: ". ").last {
-            cause = String(cause[...end.lowerBound])
+        if let lead = Suggestion(in: cause)?.lead, let end = lead.ranges(of: ". ").last {
+            cause = String(lead[...end.lowerBound])
         }
         if !cause.hasSuffix(".") { cause += "." }
         return HoldfastError(

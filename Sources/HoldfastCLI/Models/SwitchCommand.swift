@@ -1,3 +1,4 @@
+internal import Gateways
 internal import Foundation
 internal import Holdfast
 
@@ -85,7 +86,9 @@ struct SwitchCommand {
                 if let file = Int32(name), file > STDERR_FILENO { posix_spawn_file_actions_addclose(&actions, file) }
             }
         } catch {
-            throw HoldfastError(.unavailable, "The command cannot be started, because /proc cannot be read: \(error)")
+            throw HoldfastError(
+                .unavailable,
+                "The command cannot be started, because /proc cannot be read: \(systemReason(for: error)).")
         }
         sigfillset(&all)
         sigemptyset(&none)

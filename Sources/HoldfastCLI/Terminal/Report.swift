@@ -1,3 +1,4 @@
+internal import Primitives
 internal import Holdfast
 
 /// What the verbs for sites, backups and repairs tell people.
@@ -9,9 +10,8 @@ enum Report {
     /// that `arguments` name.
     static func fitted(_ lines: [String], after arguments: [String] = []) -> String {
         let parts = lines.flatMap { line -> [String] in
-            guard let colon = line.ranges(of: ": holdfast ").last?.lowerBound else { return [line] }
-            let command = Failure.suggestion(String(line[colon...].dropFirst(2)), after: arguments)
-            return [String(line[...colon]), "   " + command]
+            guard let found = Suggestion(in: line) else { return [line] }
+            return [found.lead, "   " + Failure.suggestion(found.command, after: arguments)]
         }
         let text = parts.map(Visible.line).joined(separator: "\n")
         return Screen.isWide ? text : Screen.wrapped(text, columns: Screen.usualColumns)

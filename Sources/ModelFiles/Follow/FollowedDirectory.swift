@@ -111,10 +111,7 @@ package final class FollowedDirectory: Sendable {
             memory.withLock { if $0.damaged == id { $0.damaged = nil } }
             return result
         } catch {
-            var error = ChunkFault.reading(version, error)
-            // A follower tries again by itself.
-            error.message = error.message.replacing(", and run the command again", with: "")
-            throw error
+            throw ChunkFault.reading(version, error)
         }
     }
 

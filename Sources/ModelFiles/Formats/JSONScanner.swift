@@ -227,3 +227,7 @@ package struct JSONScanner {
         return value
     }
 }
+
+extension JSONFault: CustomStringConvertible {
+    package var description: String { "\(reason), at byte \(offset)" }
+}

@@ -4,15 +4,17 @@ internal import ReplicaCore
 internal import Storage
 
 /// Why a signature does not count, as a part of a sentence.
-package struct SignatureFault: Error, Hashable {
+package struct SignatureFault: Error, Hashable, CustomStringConvertible {
     package static let missing = SignatureFault("it has no file '\(SignatureBundle.path)'")
 
     package let reason: String
 
-    /// Whether a certificate has ended, in OpenSSL's words.
-    package var isExpiry: Bool { reason.hasSuffix("(certificate has expired)") }
+    /// Whether the cause is a certificate that has ended.
+    package let isExpiry: Bool
 
-    init(_ reason: String) { self.reason = reason }
+    package var description: String { reason }
+
+    init(_ reason: String, isExpiry: Bool = false) { (self.reason, self.isExpiry) = (reason, isExpiry) }
 }
 
 /// An OpenSSF model signature, as `model_signing` writes it: a Sigstore bundle around a DSSE envelope.
@@ -65,7 +67,7 @@ package struct SignatureBundle {
             throw SignatureFault("the signature was changed, or made by model_signing 0.2")
         }
         let chain = Array(certificates.joined())
-        var reason = "the signature was not made with a trusted key"
+        var untrusted = SignatureFault("the signature was not made with a trusted key")
         let found = signers.filter { signer in
             // A client has written the ID. With that of another signer, its own key would sign for that one.
             guard signer.id == SHA256.digest(of: signer.der) else { return false }
@@ -73,12 +75,15 @@ package struct SignatureBundle {
             guard !chain.isEmpty else { return false }
             let fault = chf_signer_chain_fault(signer.der, signer.der.count, chain, chain.count, Int64(time / 1_000))
             // Of several authorities, the one that vouches for an ended certificate has the reason that helps.
-            if let fault, !SignatureFault(reason).isExpiry {
-                reason = "the signature's certificate is not trusted (\(String(cString: fault)))"
+            if let words = fault.map({ String(cString: $0) }), !untrusted.isExpiry {
+                // The words are OpenSSL's.
+                untrusted = SignatureFault(
+                    "the signature's certificate is not trusted (\(words))",
+                    isExpiry: words == "certificate has expired")
             }
             return fault == nil
         }
-        guard !found.isEmpty else { throw SignatureFault(reason) }
+        guard !found.isEmpty else { throw untrusted }
         var keys: [Digest] = []
         for der in certificates + found.map(\.der) {
             guard let key = Self.keyID(of: der) else { throw SignatureFault("a key of the signature is damaged") }

@@ -99,44 +99,38 @@ _KINDS: dict[str, type[Error]] = {
                                     Incompatible)},
 }
 
-# Advice for the command line that has a counterpart here. Other such advice is left out.
-_ADVICE = [(re.compile(pattern), words) for pattern, words in [
-    (r"^Which store\?.*", "No cluster is named. Give connect() an address, set HOLDFAST_ENDPOINT, or save a login."),
-    (r"Set HOLDFAST_TOKEN, or save one with: holdfast .*", "Give one to connect(), or set HOLDFAST_TOKEN."),
-    (r"(?: with)?: holdfast tensor list .*", " with Store.tensors()."),
-    (r"(?: with)?: holdfast model alias list .*", " with Store.versions()."),
-    (r"(?: with)?: holdfast model alias set .*", " with Store.set_alias()."),
-    (r"(?: with)?: holdfast model serving.*", " with Store.serving()."),
-    (r"(?: with)?: holdfast model list$", " with Store.versions()."),
-    (r"(?<= )--(force|together)(?![\w-])", r"\1=True"),
-    (r"(?<= )--skip-silent", "skip_silent=True"),
-    (r"(?<![^ ])--(exclude|expect|file|include|layout|message|timeout)(?![\w-])", r"the argument \1"),
-]]
-_QUOTED = re.compile(r"(?<!\w)'(?!holdfast [a-z]|hf download -)[^']*'")
-_COMMAND_LINE = re.compile(r"(?:: |')holdfast [a-z]|(?<![^ (])--[a-z]")
+# What does the work of a command or a flag here. Advice without a counterpart stays as the program gives it.
+_METHODS = {"tensor list": "tensors", "model alias list": "versions", "model alias set": "set_alias",
+            "model serving": "serving", "model list": "versions"}
+_FLAGS = {
+    **{f"--{name}": f"{name.replace('-', '_')}=True" for name in ("force", "together", "skip-silent")},
+    **{f"--{name}": f"the argument {name}"
+       for name in ("exclude", "expect", "file", "include", "layout", "message", "timeout")},
+}
+# By the detail `reason`.
+_MESSAGES = {"noStore": "No cluster is named. Give connect() an address, set HOLDFAST_ENDPOINT, or save a login."}
+# What stands in quotes is the user's own text, and a suggested command is for a shell. Both keep their flags.
+_FLAG_OR_VERBATIM = re.compile(r"(?<!\w)'[^']*'|: holdfast .*|(?<![^ ])--[\w-]+", re.DOTALL)
 
 
 def plain(message: str) -> str:
-    """A message of the program, without its flags and commands."""
-    # What stands in quotes is the user's own text. A character for private use stands in for each such text.
-    quoted: dict[int, str] = {}
+    """A message of the program, with the arguments of this package in place of its flags."""
+    def translated(match: re.Match[str]) -> str:
+        words = _FLAGS.get(match[0], match[0])
+        return words.capitalize() if match.start() == 0 and words.startswith("the ") else words
 
-    def hide(match: re.Match[str]) -> str:
-        mark = 0xF0000 + len(quoted)
-        quoted[mark] = match[0]
-        return chr(mark)
-
-    text = _QUOTED.sub(hide, message)
-    for pattern, words in _ADVICE:
-        text = pattern.sub(words, text)
-    first, *rest = re.split(r"(?<=[.?]) ", re.sub(r"(: holdfast [a-z]).*", r"\1", text, flags=re.DOTALL))
-    first = re.sub(r"(?: with)?: holdfast [a-z]$", ".", re.sub("^the argument", "The argument", first))
-    return " ".join([first, *(each for each in rest if not _COMMAND_LINE.search(each))]).translate(quoted)
+    return _FLAG_OR_VERBATIM.sub(translated, message)
 
 
 def error_from(document: Mapping[str, Any]) -> Error:
     """The exception for an object with `code`, `message` and perhaps `details`."""
-    code = document.get("code", Error.code)
-    error = _KINDS.get(code, Error)(plain(document.get("message", "")), document.get("details"))
+    code, details = document.get("code", Error.code), document.get("details") or {}
+    message, command = _MESSAGES.get(details.get("reason", ""), document.get("message", "")), details.get("command", "")
+    for words, method in _METHODS.items():
+        if f"{command} ".startswith(f"holdfast {words} "):
+            message = f"{message.removesuffix(command)}Store.{method}()"
+    if code == Unauthenticated.code and command.startswith("holdfast login add "):
+        message += "\nOr give a token to connect()."
+    error = _KINDS.get(code, Error)(plain(message), details)
     error.code = code
     return error

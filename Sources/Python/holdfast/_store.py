@@ -114,11 +114,9 @@ class Store:
             try:
                 self.resolve(reference)  # The follower would wait for a mistyped alias.
             except NotFound as error:
-                if not str(error).startswith("There is no model"):
-                    raise
                 aliases = {"latest"}.union(*(version.aliases for version in self.versions(place.name)))
                 raise NotFound(f"{place.name} has no alias or version '{place.alias}'. Its aliases are: "
-                               f"{', '.join(sorted(aliases))}.") from None
+                               f"{', '.join(sorted(aliases))}.") from error
         following = Following(place, self._variables, progress)
         self._streams.append(weakref.ref(following, self._streams.remove))
         return following

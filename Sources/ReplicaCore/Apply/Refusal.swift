@@ -35,18 +35,22 @@ package enum ErrorCode: String, Sendable, Hashable, CaseIterable {
 }
 
 /// A request that was refused; nothing was changed by it.
-package struct Refusal: Error, Sendable, Hashable {
+package struct Refusal: Error, Sendable, Hashable, CustomStringConvertible {
     package var code: ErrorCode
     /// What failed, on what, and what to do.
     package var message: String
     /// With `compacted`: the earliest revision that can still be read or watched; otherwise 0.
     package var earliestRevision: UInt64
+    /// Whether a store has given up a listing that is too long. This fact is not encoded, so it stays on its node.
+    package var isTooManyObjects = false
 
     package init(_ code: ErrorCode, _ message: String, earliestRevision: UInt64 = 0) {
         self.code = code
         self.message = message
         self.earliestRevision = earliestRevision
     }
+
+    package var description: String { message }
 
     /// Nothing was decided: the same command may succeed later, so a session does not keep this answer.
     package var isTransient: Bool { code == .unavailable || code == .sessionExpired }

@@ -136,3 +136,15 @@ package struct ByteReader {
         guard remaining == 0 else { throw .trailingBytes(remaining) }
     }
 }
+
+extension DecodeError: CustomStringConvertible {
+    package var description: String {
+        switch self {
+        case .truncated: "the bytes end too early"
+        case .trailingBytes(let count): "it has \(count) more bytes than it should"
+        case .unknownVersion(let what, let version): "this release does not know format \(version) of the \(what)"
+        case .unknownTag(let what, let tag): "this release does not know the \(what) \(tag)"
+        case .invalid(let what): "this part is not valid: \(what)"
+        }
+    }
+}

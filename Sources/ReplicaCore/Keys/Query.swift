@@ -150,3 +150,12 @@ package enum QueryError: Error, Equatable {
     case refused(Refusal)
     case rows(RowError)
 }
+
+extension QueryError: CustomStringConvertible {
+    package var description: String {
+        switch self {
+        case .refused(let refusal): refusal.message
+        case .rows(let error): error.message
+        }
+    }
+}

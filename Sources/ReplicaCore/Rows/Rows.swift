@@ -25,3 +25,7 @@ package protocol RowReader: ~Copyable {
         _ body: (_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) -> Bool
     ) throws(RowError)
 }
+
+extension RowError: CustomStringConvertible {
+    package var description: String { message }
+}

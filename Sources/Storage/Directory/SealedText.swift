@@ -74,3 +74,13 @@ struct SealedText: Equatable {
         fields.map(\.name) == names ? fields.map(\.value) : nil
     }
 }
+
+extension SealedText.Fault: CustomStringConvertible {
+    var description: String {
+        switch self {
+        case .foreign: "it is not a file of Holdfast"
+        case .damaged: "it is damaged"
+        case .version(let version): "this release does not know its format \(version)"
+        }
+    }
+}

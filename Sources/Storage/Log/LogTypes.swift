@@ -1,3 +1,4 @@
+internal import Glibc
 package import RaftCore
 
 /// What the log can fail with.
@@ -74,4 +75,21 @@ package struct LogFigures: Sendable, Equatable {
     package var spareWaits: UInt64 = 0
 
     package init() {}
+}
+
+extension LogError: CustomStringConvertible {
+    package var description: String {
+        switch self {
+        case .notFormatted(let path): "there is no log in \(path)"
+        case .incompatible(let detail): "this release cannot read the log (\(detail))"
+        case .corrupted(let index, let detail): "the log is damaged at index \(index) (\(detail))"
+        case .hardStateLost(let detail): "the record of the votes is damaged (\(detail))"
+        case .noSpace(let detail): "the disk is full (\(detail))"
+        case .failed(let operation, let path, let code):
+            "cannot \(operation) \(path): \(String(cString: strerror(code)))"
+        case .compacted(let first): "the log begins only at index \(first)"
+        case .beyondEnd(let last): "the log ends at index \(last)"
+        case .stopped: "the log has stopped"
+        }
+    }
 }

@@ -114,7 +114,7 @@ final class SocketWire: ChannelDuplexHandler, Wire {
         } catch {
             // Nothing may follow a frame that cannot be finished.
             isSliceUnderWay = true
-            reader?.failed(.failed("\(error)"))
+            reader?.failed(.failed(TransportError.reason(error)))
         }
         isFlushing = false
         let isMuch = taken - told >= TransportLimits.accountedBytesMin / 2
@@ -196,7 +196,7 @@ final class SocketWire: ChannelDuplexHandler, Wire {
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
         if case NIOSSLError.uncleanShutdown = error { return }
-        reader?.failed(error as? CloseReason ?? .failed("\(error)"))
+        reader?.failed(error as? CloseReason ?? .failed(TransportError.reason(error)))
     }
 
     private func end() {

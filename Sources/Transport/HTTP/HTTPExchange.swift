@@ -52,7 +52,7 @@ package final class HTTPExchange: Sendable {
             if answer.bodyBytes(for: head) > 0 { try await answer.writing { try await self.write($0, of: answer) } }
             post { $0?.finish(answer) }
         } catch {
-            post { $0?.refuse(.serviceUnavailable, "\(error)") }
+            post { $0?.refuse(.serviceUnavailable, TransportError.reason(error)) }
         }
     }
 

@@ -52,7 +52,7 @@ final class AcceptHandshake: WireReader {
             let stranger = HTTPStranger(id: id, entrance: entrance, gate: gate)
             try HTTPConnection(over: wire, service, stranger: stranger, account: nil)
         } catch {
-            failed(.failed("\(error)"))
+            failed(.failed(TransportError.reason(error)))
         }
     }
 
@@ -152,7 +152,7 @@ final class AcceptHandshake: WireReader {
             do {
                 try wire.setOptions()
             } catch {
-                return failed(.failed("setting socket options: \(error)"))
+                return failed(.failed("setting socket options: \(TransportError.reason(error))"))
             }
             welcome.protocolVersion = peer.protocolVersion
             wire.sendHandshake(HandshakeKind.welcome) { welcome.encode(into: &$0) }

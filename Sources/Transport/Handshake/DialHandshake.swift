@@ -38,7 +38,7 @@ final class DialHandshake: WireReader {
             try wire.secure(
                 with: settings.identity.dialling(), isDialling: true, serverName: Pass.serverName(settings.passes()))
         } catch {
-            fail(.handshakeFailed("\(error)"))
+            fail(.handshakeFailed(TransportError.reason(error)))
         }
     }
 
@@ -92,7 +92,7 @@ final class DialHandshake: WireReader {
         do {
             try wire.setOptions()
         } catch {
-            throw HandshakeFault(message: "setting socket options: \(error)")
+            throw HandshakeFault(message: "setting socket options: \(TransportError.reason(error))")
         }
         timer?.cancel()
         let peer = Connection.Peer(

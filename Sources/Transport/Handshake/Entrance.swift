@@ -170,7 +170,7 @@ final class Entrance: @unchecked Sendable {
         entries[id]?.channel = prepared
         prepared.whenFailure { error in
             channel.close(promise: nil)
-            self.noteFailure(.failed("\(error)"))
+            self.noteFailure(.failed(TransportError.reason(error)))
             self.left(id, isAdmitted: false)
         }
         // Nobody waits for the HTTP loop, which downloads may keep busy.

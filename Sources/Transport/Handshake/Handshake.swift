@@ -289,3 +289,7 @@ extension ByteBuffer {
         return String(validating: bytes, as: UTF8.self)
     }
 }
+
+extension HandshakeFault: CustomStringConvertible {
+    package var description: String { message }
+}

@@ -51,7 +51,7 @@ final class OpeningReader: ChannelInboundHandler, RemovableChannelHandler {
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
-        close(error as? CloseReason ?? .failed("\(error)"))
+        close(error as? CloseReason ?? .failed(TransportError.reason(error)))
     }
 
     func channelInactive(context: ChannelHandlerContext) { close(.remote) }

@@ -32,7 +32,7 @@ package final class TLSIdentity: Sendable {
             contexts.withLock { $0 = (listening, dialling) }
             shown.withLock { $0 = chain.first ?? [] }
         } catch {
-            throw .unusableCertificate("\(error)")
+            throw .unusableCertificate(TransportError.reason(error))
         }
     }
 

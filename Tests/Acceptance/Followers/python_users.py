@@ -42,7 +42,9 @@ def raises(kind, says=""):
     except kind as error:
         assert says in str(error), error
         if isinstance(error, holdfast.Error):
-            assert not re.search(r"--[a-z]|(: |')holdfast [a-z]", str(error).replace(says, "")), error
+            words, command = str(error).replace(says, ""), error.details.get("command", "")
+            assert command in str(error) or "Store." in str(error), f"the advice '{command}' is lost: {error}"
+            assert not re.search(r"--[a-z]", words.replace(command, "")), error
             copy = pickle.loads(pickle.dumps(error))
             assert (type(copy), str(copy), copy.code) == (type(error), str(error), error.code)
     else:
@@ -99,7 +101,7 @@ def tokens(endpoint, token):
         holdfast.connect(endpoint, token="")
     del os.environ["HOLDFAST_TOKEN_FILE"]
     os.environ["XDG_CONFIG_HOME"] = os.path.abspath("nobody")
-    with raises(holdfast.Unauthenticated, "Give one to connect()"):
+    with raises(holdfast.Unauthenticated, "give a token to connect()"):
         holdfast.connect(endpoint).get("k")
     with raises(holdfast.InvalidArgument, "No cluster is named"):
         holdfast.connect().versions()

@@ -1,3 +1,5 @@
+internal import Primitives
+
 extension SiteStatus {
     /// What stands against promoting this site by force. Empty if nothing does.
     ///
@@ -52,7 +54,7 @@ extension SiteStatus {
             found.append(Condition(kind, node: nil, text, command))
         }
         // A full stop must not become a part of a command.
-        func ended(_ text: String) -> String { text.hasSuffix(".") || text.contains(": holdfast ") ? text : text + "." }
+        func ended(_ text: String) -> String { text.hasSuffix(".") || Suggestion(in: text) != nil ? text : text + "." }
         switch link {
         case .none, .connected: break
         case .unreachable:
