@@ -1,3 +1,4 @@
+internal import Primitives
 package import HoldfastBase
 internal import NIOCore
 package import ReplicaCore
@@ -241,8 +242,15 @@ package struct StoredCopy: Sendable, Hashable {
         (storedName, self.name, self.bytes, isSound) = ("\(name).\(attempt).\(bytes)", name, bytes, true)
     }
 
-    /// False for a person's file whose name only resembles ours, such as `my-model.tar.001`.
-    var endsWithRun: Bool { name.utf8.dropLast(16).last == UInt8(ascii: "-") && Hex.decode(name.suffix(16)) != nil }
+    /// Whether the name has exactly the form of an object's or a piece's. A person's file may resemble them, such as
+    /// `my-model.tar.001`.
+    var isOurs: Bool {
+        let words = name.split(separator: "/").last?.split(separator: "-").map(String.init) ?? []
+        guard UInt32(storedName.split(separator: ".").dropFirst().first ?? "") != nil else { return false }
+        if name.hasPrefix("feed/") { return ArchivePiece(self) != nil && Hex.isDigits(words.last ?? "", count: 32) }
+        return name == "objects/" + words.joined(separator: "-") && words.count == 2
+            && Hex.isDigits(words[0], count: 32) && Hex.isDigits(words[1], count: 16)
+    }
 
     /// The name without its run. All objects with the same bytes share it.
     package static func content(of name: String) -> String {

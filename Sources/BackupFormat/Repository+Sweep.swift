@@ -1,3 +1,4 @@
+internal import Primitives
 package import HoldfastBase
 internal import NIOCore
 internal import ObjectStores
@@ -82,7 +83,7 @@ extension Repository {
         var objects = inventory.all.makeIterator()
         while true {
             while rest.count < BackupLimits.namedMax, let copy = objects.next() {
-                if !needed.names.contains(copy.name), copy.endsWithRun { rest.append(copy) }
+                if !needed.names.contains(copy.name), copy.isOurs { rest.append(copy) }
             }
             if rest.isEmpty, dead.isEmpty { break }
             let (record, unneeded) = try await announce(rest.prefix(BackupLimits.namedMax), ending: dead)
@@ -123,7 +124,7 @@ extension Repository {
         try await vault.removeLeftovers()
         let records = try await records()
         let markers = try await vault.names(in: "damaged/")
-            .filter { StoredCopy($0.replacing("_", with: "/"), bytes: 0) != nil }.map { "damaged/" + $0 }
+            .filter { StoredCopy($0.replacing("_", with: "/"), bytes: 0)?.isOurs == true }.map { "damaged/" + $0 }
         guard !records.isEmpty || !markers.isEmpty else { return }
         let (recorded, suspects) = (Set(records.values.flatMap(\.objects)), Set(markers))
         var present: Set<String> = []

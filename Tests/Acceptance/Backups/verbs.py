@@ -139,7 +139,10 @@ def test_a_sweep_deletes_nothing_of_others_in_the_folders_of_its_repository(worl
               for folder in ("backups", "needs", "deleting", "proofs", "marks", "damaged", "objects", "feed", "probes")
               for name in ("repository", "chunks/a.b.c", "prod/backups/0123456789abcdef", "objects/a-b.1.8")}
     others |= {f"{place.prefix}{folder}/mine.tar": b"not ours" for folder in ("backups", "needs", "deleting", "damaged", "proofs")}
-    others |= {f"{place.prefix}objects/{name}": b"not ours" for name in ("my-model.tar.001", "photos-1.2026.8")}
+    others |= {f"{place.prefix}objects/{name}": b"not ours" for name in (
+        "my-model.tar.001", "photos-1.2026.8", "db-2026122923300000.tar.001", "db-2026122923300000.1.8",
+        f"{'0' * 32}-2026122923300000.tar.001")}
+    others |= {f"{place.prefix}damaged/{name}": b"not ours" for name in ("my-model.tar.001", "objects_db-1.2.8")}
     place.liar.change(others)
     site("backup", "verify", "--level", "all")
     site("backup", "forget", first)
