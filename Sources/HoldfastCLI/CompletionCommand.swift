@@ -4,10 +4,11 @@ internal import ArgumentParser
 struct CompletionCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "completion",
-        abstract: "Set up the Tab key for bash, zsh or fish.",
+        abstract: "Set up tab completion for bash, zsh or fish.",
         discussion: """
-            Prints a script for your shell. The Tab key then completes verbs, options, models, versions, aliases, tensors \
-            and nodes. The names come from the store that you have typed so far, or from HOLDFAST_ENDPOINT or HOLDFAST_LOCAL.
+            Prints a script for your shell. The Tab key then completes commands, options, models, versions, aliases, \
+            tensors and nodes. The names come from the store that you have typed so far, or from HOLDFAST_ENDPOINT or \
+            HOLDFAST_LOCAL.
 
             Example:
               source <(holdfast completion bash)     # in ~/.bashrc

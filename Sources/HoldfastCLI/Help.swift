@@ -10,8 +10,8 @@ enum Help {
         while let last = lines.last, last.isEmpty || last.hasPrefix("  See '") { lines.removeLast() }
         let more =
             verb.isGroup
-            ? "More about a verb: \(verb.text) VERB --help"
-            : "Options of all verbs, such as --endpoint and --json: holdfast --help"
+            ? "More about a command: \(verb.text) COMMAND --help"
+            : "Options of all commands, such as --endpoint and --json: holdfast --help"
         return (lines.flatMap { $0.hasPrefix("USAGE: ") ? usage($0) : [$0] } + ["", more]).joined(separator: "\n")
     }
 
@@ -34,9 +34,9 @@ enum Help {
               --login NAME          Use this saved cluster and token (or HOLDFAST_LOGIN).
               --local DIR           Use this directory, with no server (or HOLDFAST_LOCAL).
               --timeout SECONDS     Wait this long for an answer, even if nodes are down.
-              --json  --wide  --log-level LEVEL   Print JSON, all details, or more log.
+              --json  --wide  --log-level LEVEL   Print JSON, all details, or more logs.
             Example: holdfast model push llama ./llama --local ./store
-            More about a verb: holdfast VERB --help
+            More about a command: holdfast COMMAND --help
             """
     }
 

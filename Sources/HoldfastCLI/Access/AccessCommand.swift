@@ -5,7 +5,7 @@ internal import Holdfast
 struct AccessCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "access",
-        abstract: "Say who may do what: tokens, roles and quotas.",
+        abstract: "Manage access control: tokens, roles and quotas.",
         discussion: """
             Every person and every program needs a token. Its role says what it may do.
 
@@ -23,7 +23,7 @@ struct AccessCommand: ParsableCommand {
             commandName: "check",
             abstract: "Say whether a token may do something, and why.",
             discussion: """
-                The status is 0 if the token may do it, and 2 if not.
+                The exit status is 0 if the token has the permission, and 2 if not.
 
                 Example:
                   holdfast access check ci push team-a/llama
@@ -31,7 +31,7 @@ struct AccessCommand: ParsableCommand {
 
         @Argument(help: "The name or ID of the token.")
         var token: String
-        @Argument(help: "A verb of a grant, such as pull, push, get or put.")
+        @Argument(help: "A permission, such as pull, push, get or put.")
         var verb: String
         @Argument(help: "A model, a key, or a prefix with * at its end.")
         var name = "*"
@@ -77,9 +77,10 @@ struct AccessCommand: ParsableCommand {
     struct CertificateVerb: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "certificate",
-            abstract: "Print the cluster's certificate, for curl and Prometheus.",
+            abstract: "Print the cluster's CA certificate, for curl and Prometheus.",
             discussion: """
-                With this PEM file, an HTTPS client can check the nodes. The file is no secret.
+                This PEM file is the certificate of the cluster's certificate authority (CA). An HTTPS client verifies \
+                the nodes with it. The file is not secret.
 
                 Example:
                   holdfast access certificate >ca.pem

@@ -6,7 +6,7 @@ internal import Holdfast
 struct AuditVerb: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "audit",
-        abstract: "Show who did what, or prove that nobody rewrote it.",
+        abstract: "Show the audit trail, or verify that nobody rewrote it.",
         discussion: """
             Shows changes, refusals and reads of protected models, newest first. With --json, it prints every event, \
             one on each line.
@@ -35,7 +35,7 @@ struct AuditVerb: AsyncParsableCommand {
     var kind: AuditEvent.Kind?
     @Option(help: ArgumentHelp("Show at most N events. A table has \(tableRows) by default.", valueName: "n"))
     var limit: Int?
-    @Flag(help: "Read what one node has. This needs no quorum.")
+    @Flag(help: "Read one node's copy of the trail. This needs no quorum.")
     var stale = false
     @Flag(help: "Check the whole trail, and compare it with the standby.")
     var verify = false

@@ -9,8 +9,8 @@ struct EnvCommand: AsyncParsableCommand {
         abstract: "Print the variables that point other programs at a node.",
         discussion: """
             Clients of the Hugging Face Hub and of S3 then use this cluster, with your token. The S3 variables also \
-            turn programs away from your real S3, so name the kind that you need. The variables name one node. If \
-            programs must outlive it, use 'holdfast gateway'.
+            redirect programs that use your real S3, so name only the API that you need. The variables name one node. \
+            If programs must survive a failure of that node, use 'holdfast gateway'.
 
             Example:
               eval "$(holdfast env hub)"
@@ -20,7 +20,7 @@ struct EnvCommand: AsyncParsableCommand {
         case hub, s3
     }
 
-    @Argument(help: "Only the variables for these clients.")
+    @Argument(help: "Print only the variables for this API.")
     var clients: Clients?
     @OptionGroup(title: "Global options")
     var global: GlobalOptions

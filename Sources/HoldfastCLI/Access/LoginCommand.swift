@@ -122,7 +122,7 @@ struct LoginCommand: ParsableCommand {
     struct Remove: ParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "remove",
-            abstract: "Forget a login. Its token stays valid.",
+            abstract: "Remove a saved login. Its token stays valid.",
             discussion: "Example:\n  holdfast login remove prod", aliases: ["delete"])
 
         @Argument(help: "The login.")

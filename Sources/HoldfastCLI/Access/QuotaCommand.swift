@@ -19,7 +19,7 @@ struct QuotaSet: AsyncParsableCommand {
         commandName: "set",
         abstract: "Set a quota, or change it.",
         discussion: """
-            Every version counts with its full size, even if it shares bytes with others. Deleted versions do not \
+            Every version counts with its full size, before deduplication. Deleted versions do not \
             count. The cluster refuses a push that does not fit before the first byte is sent.
 
             Example:
@@ -55,7 +55,8 @@ struct QuotaList: AsyncParsableCommand {
         commandName: "list",
         abstract: "List the quotas, and how much of them is used.",
         discussion: """
-            RESERVED is what unfinished pushes hold. You see the quotas on the models that you may push.
+            RESERVED is the space that unfinished pushes have reserved. You see the quotas on the models that you may \
+            push.
 
             Example:
               holdfast access quota list

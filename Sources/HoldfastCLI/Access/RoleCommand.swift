@@ -15,14 +15,14 @@ struct RoleCommand: ParsableCommand {
             commandName: "set",
             abstract: "Make a role, or replace all its grants.",
             discussion: """
-                A grant is VERBS=PATTERN, with commas between the verbs. A pattern is a name, or a prefix with * at \
-                its end. The change counts at once for all tokens of the role.
+                A grant is VERBS=PATTERN, where VERBS are permissions with commas between them. A pattern is a name, \
+                or a prefix with * at its end. The change applies at once to all tokens of the role.
 
-                Verbs for models:
+                Permissions for models:
                   \(AccessRole.Grant.modelVerbs.joined(separator: " "))
-                Verbs for keys:
+                Permissions for keys:
                   \(AccessRole.Grant.keyVerbs.joined(separator: " "))
-                Verbs for the whole cluster, which take no pattern:
+                Permissions for the whole cluster, which take no pattern:
                   \(AccessRole.Grant.clusterVerbs.joined(separator: " "))
 
                 Example:

@@ -36,7 +36,7 @@ struct TokenCommand: ParsableCommand {
         var keys: [String] = []
         @Option(
             help: ArgumentHelp(
-                "How long it works, such as 12h or 90d. The default is as long as your own token.", valueName: "time"))
+                "The token's lifetime, such as 12h or 90d. By default, it expires with your own.", valueName: "time"))
         var expires: String?
         @Flag(help: "Make a token with which one new node can join, within an hour.")
         var join = false
@@ -127,7 +127,7 @@ struct TokenCommand: ParsableCommand {
     struct Revoke: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "revoke",
-            abstract: "End a token for good, also on open connections.",
+            abstract: "Revoke a token permanently, also on open connections.",
             discussion: "Example:\n  holdfast access token revoke ci")
 
         @OptionGroup
@@ -140,7 +140,7 @@ struct TokenCommand: ParsableCommand {
     struct Suspend: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "suspend",
-            abstract: "Stop a token until you resume it.",
+            abstract: "Disable a token until you resume it.",
             discussion: "Example:\n  holdfast access token suspend ci")
 
         @OptionGroup
@@ -166,10 +166,10 @@ struct TokenCommand: ParsableCommand {
     struct Convert: ParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "convert",
-            abstract: "Make an old token fit a restored cluster.",
+            abstract: "Convert an old token for use with a restored cluster.",
             discussion: """
-                A restored cluster knows the old tokens, but has a new certificate that they do not trust. Get the \
-                file ca.pem from the restored directory. Whoever made that file can learn your token.
+                A restored cluster knows the old tokens, but has a new certificate authority (CA) that they do not \
+                trust. Get the file ca.pem from the restored directory. Whoever made that file can learn your token.
 
                 The command prints the token of --token-file or HOLDFAST_TOKEN in its new form. Without these, it \
                 changes your current login, or the one of --login.
@@ -179,7 +179,7 @@ struct TokenCommand: ParsableCommand {
                   holdfast access token convert ca.pem --login prod
                 """)
 
-        @Argument(help: "The certificate of the restored cluster.")
+        @Argument(help: "The CA certificate of the restored cluster.")
         var file: String
         @OptionGroup(title: "Global options")
         var global: GlobalOptions

@@ -6,9 +6,9 @@ internal import Holdfast
 struct BackupCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "backup",
-        abstract: "Make, prove and restore backups.",
+        abstract: "Make, verify and restore backups, with point-in-time recovery.",
         discussion: """
-            The verbs use the cluster's own repositories. Without a cluster, give them --repository URL --key FILE.
+            These commands use the cluster's own repositories. Without a cluster, give them --repository URL --key FILE.
 
             Example:
               holdfast backup init file:///mnt/backups
@@ -67,7 +67,7 @@ struct RepositoryOptions: ParsableArguments {
     @Option(help: ArgumentHelp("A repository's URL, or the name of one of the cluster's own.", valueName: "url"))
     var repository: String?
 
-    @Option(help: ArgumentHelp("The file with the key of that URL.", valueName: "file"), completion: .file())
+    @Option(help: ArgumentHelp("The key file for a repository URL.", valueName: "file"), completion: .file())
     var key: String?
 
     /// Whether the verb opens the repository itself.
@@ -171,7 +171,7 @@ struct MomentOptions: ParsableArguments {
             valueName: "time"))
     var at: String?
 
-    @Option(help: ArgumentHelp("The state after this revision.", valueName: "n"))
+    @Option(help: ArgumentHelp("Use the state just after this revision.", valueName: "n"))
     var revision: UInt64?
 
     func point(of backup: String?) throws(Failure) -> RestorePoint {

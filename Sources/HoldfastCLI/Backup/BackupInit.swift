@@ -21,7 +21,7 @@ struct BackupInit: AsyncParsableCommand {
     @Argument(help: "Where the backups go.")
     var url: String?
 
-    @Option(help: ArgumentHelp("What commands call it (default: main).", valueName: "name"))
+    @Option(help: ArgumentHelp("The repository's name (default: main).", valueName: "name"))
     var name: String?
 
     @Option(help: .hidden)
@@ -32,7 +32,7 @@ struct BackupInit: AsyncParsableCommand {
         completion: .file())
     var key: String?
 
-    @Flag(help: "Let everybody read the backups who can read the place.")
+    @Flag(help: "Do not encrypt. Anybody who can read the storage can then read the backups.")
     var noEncryption = false
 
     @Flag(help: "Start nothing yet, so that you can set the schedule first.")

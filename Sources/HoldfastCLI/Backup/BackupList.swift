@@ -6,9 +6,9 @@ internal import Holdfast
 struct BackupList: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "list",
-        abstract: "List the backups, their proofs, and the moments that can be restored.",
+        abstract: "List the backups, their checks, and the times that you can restore.",
         discussion: """
-            The number that counts is the age of the newest backup that was proven.
+            The most important figure is the age of the newest backup that was verified (proven).
 
             Example:
               holdfast backup list

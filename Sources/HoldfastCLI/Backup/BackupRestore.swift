@@ -7,8 +7,9 @@ struct BackupRestore: AsyncParsableCommand {
         commandName: "restore",
         abstract: "Make a new cluster of one node from a backup.",
         discussion: """
-            With an ID it restores that backup. Without one, it restores the newest moment that the repository has. \
-            The directory must be new or empty. If the command is interrupted, run it again.
+            With an ID it restores that backup. Without one, it restores the newest state that the repository has. For \
+            point-in-time recovery, add --at or --revision. The directory must be new or empty. If the command is \
+            interrupted, run it again.
 
             Example:
               holdfast backup restore --data ./restored
@@ -26,13 +27,13 @@ struct BackupRestore: AsyncParsableCommand {
     @OptionGroup
     var moment: MomentOptions
 
-    @Option(help: ArgumentHelp("Where the node will be reached.", valueName: "host:port"))
+    @Option(help: ArgumentHelp("The address of the restored node.", valueName: "host:port"))
     var listen = "127.0.0.1:7001"
 
     @Option(help: ArgumentHelp("The name of the new cluster (default: the old name).", valueName: "name"))
     var cluster: String?
 
-    @Flag(help: "Restore the rest if the repository lacks something.")
+    @Flag(help: "If data is missing from the repository, restore the rest.")
     var allowMissing = false
 
     @Flag(help: "Fetch only the models, for a node that will join the restored one.")
@@ -44,11 +45,11 @@ struct BackupRestore: AsyncParsableCommand {
     @Option(help: ArgumentHelp("The key for --bucket (default: a new one).", valueName: "file"), completion: .file())
     var bucketKey: String?
 
-    @Option(help: ArgumentHelp("How models lie on disk: raw, or packed to save space.", valueName: "form"))
+    @Option(help: ArgumentHelp("How to store models: raw, or packed (compressed).", valueName: "form"))
     var chunkForm = "raw"
 
     @Option(
-        help: ArgumentHelp("Fetch at most so much each second, such as 50MB.", valueName: "size"),
+        help: ArgumentHelp("Limit the download throughput per second, such as 50MB.", valueName: "size"),
         transform: BackupCommand.rate)
     var limitRate: UInt64?
 
@@ -160,11 +161,12 @@ struct BackupRestore: AsyncParsableCommand {
 struct BackupExtract: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "extract",
-        abstract: "Bring a model or some keys from a backup into the cluster.",
+        abstract: "Restore a model or some keys from a backup into the cluster.",
         discussion: """
             A model comes from the newest backup that has it. If its version was deleted, it gets the next number.
 
-            Keys come from the newest backup, or from a moment. They replace the present values, and no key is deleted.
+            Keys come from the newest backup, or from a point in time. They replace the current values, and no key is \
+            deleted.
 
             Example:
               holdfast backup extract --model llama@3
@@ -177,13 +179,13 @@ struct BackupExtract: AsyncParsableCommand {
     @Option(help: ArgumentHelp("A model, with or without a version or an alias.", valueName: "name"))
     var model: String?
 
-    @Option(help: ArgumentHelp("All keys that begin with this.", valueName: "prefix"))
+    @Option(help: ArgumentHelp("Restore all keys with this prefix.", valueName: "prefix"))
     var keys: String?
 
-    @Option(name: .customLong("as"), help: ArgumentHelp("Another name, or another prefix.", valueName: "name"))
+    @Option(name: .customLong("as"), help: ArgumentHelp("Restore under this name or prefix.", valueName: "name"))
     var newName: String?
 
-    @Flag(help: "Leave alone what the cluster has.")
+    @Flag(help: "Skip the keys or the model that the cluster already has.")
     var ifAbsent = false
 
     @Flag(help: "Only say what would happen.")

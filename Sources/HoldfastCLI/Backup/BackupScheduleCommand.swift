@@ -5,7 +5,7 @@ internal import Holdfast
 struct BackupScheduleCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "schedule",
-        abstract: "Say when backups are made, proven and removed.",
+        abstract: "Set when backups are made, verified and removed.",
         discussion: """
             Example:
               holdfast backup schedule set --every 1h
@@ -47,10 +47,10 @@ struct BackupScheduleCommand: ParsableCommand {
     struct Change: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "set",
-            abstract: "Change the schedule. What you leave out stays.",
+            abstract: "Change the schedule. Settings that you omit do not change.",
             discussion: """
                 Write times like 30s, 15m, 6h, 14d or 2w. 0 means "none of these", and never "for ever". The newest \
-                backup and the newest proven one always stay.
+                backup and the newest verified one are always kept.
 
                 Example:
                   holdfast backup schedule set --every 6h --keep-daily 30
@@ -62,30 +62,35 @@ struct BackupScheduleCommand: ParsableCommand {
         @Option(help: ArgumentHelp("The time between two full backups.", valueName: "time"), transform: seconds)
         var fullEvery: UInt64?
 
-        @Option(help: ArgumentHelp("How often new writes are archived.", valueName: "time"), transform: seconds)
+        @Option(
+            help: ArgumentHelp("How often new writes are archived. A shorter time lowers the RPO.", valueName: "time"),
+            transform: seconds)
         var archiveEvery: UInt64?
 
-        @Option(help: ArgumentHelp("For how long every moment can be restored.", valueName: "time"), transform: seconds)
+        @Option(
+            help: ArgumentHelp("How far back point-in-time recovery reaches.", valueName: "time"), transform: seconds)
         var keepMoments: UInt64?
 
-        @Option(help: ArgumentHelp("Keep one backup for each of so many days.", valueName: "n"))
+        @Option(help: ArgumentHelp("Keep one backup a day for N days.", valueName: "n"))
         var keepDaily: Int?
 
-        @Option(help: ArgumentHelp("The same for weeks.", valueName: "n"))
+        @Option(help: ArgumentHelp("Keep one backup a week for N weeks.", valueName: "n"))
         var keepWeekly: Int?
 
-        @Option(help: ArgumentHelp("The same for months.", valueName: "n"))
+        @Option(help: ArgumentHelp("Keep one backup a month for N months.", valueName: "n"))
         var keepMonthly: Int?
 
-        @Option(help: ArgumentHelp("How often all objects are looked for.", valueName: "time"), transform: seconds)
+        @Option(
+            help: ArgumentHelp("How often to verify that all objects exist.", valueName: "time"), transform: seconds)
         var verifyEvery: UInt64?
 
         @Option(
-            help: ArgumentHelp("How much is read then, such as 10GB.", valueName: "size"), transform: Units.sizeArgument
+            help: ArgumentHelp("How much data each verification reads, such as 10GB.", valueName: "size"),
+            transform: Units.sizeArgument
         )
         var sample: UInt64?
 
-        @Option(help: ArgumentHelp("How often a backup is restored and tried.", valueName: "time"), transform: seconds)
+        @Option(help: ArgumentHelp("How often to run a test restore (drill).", valueName: "time"), transform: seconds)
         var drillEvery: UInt64?
 
         @Option(
@@ -93,7 +98,8 @@ struct BackupScheduleCommand: ParsableCommand {
         var exclude: [String] = []
 
         @Option(
-            help: ArgumentHelp("Move at most so much each second.", valueName: "size"), transform: BackupCommand.rate)
+            help: ArgumentHelp("Limit the throughput to this size per second.", valueName: "size"),
+            transform: BackupCommand.rate)
         var limitRate: UInt64?
 
         @Flag(help: "Save the schedule even if it removes backups.")
@@ -172,8 +178,8 @@ struct BackupScheduleCommand: ParsableCommand {
     /// `backup schedule pause`.
     struct Pause: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "pause", abstract: "Stop all that the cluster does there by itself.",
-            discussion: "The archive stops too, and no backup is removed.\n\nExample:\n  holdfast backup schedule pause"
+            commandName: "pause", abstract: "Pause all scheduled work on a repository.",
+            discussion: "Archiving stops too, and no backup is removed.\n\nExample:\n  holdfast backup schedule pause"
         )
 
         @OptionGroup
@@ -200,8 +206,8 @@ struct BackupScheduleCommand: ParsableCommand {
     /// `backup schedule resume`.
     struct Resume: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "resume", abstract: "Go on after a pause, or in a recovered or copied cluster.",
-            discussion: "What is overdue starts at once.\n\nExample:\n  holdfast backup schedule resume")
+            commandName: "resume", abstract: "Resume after a pause, or in a recovered or copied cluster.",
+            discussion: "Overdue work starts at once.\n\nExample:\n  holdfast backup schedule resume")
 
         @OptionGroup
         var place: RepositoryOptions

@@ -7,16 +7,18 @@ struct BackupRun: AsyncParsableCommand {
         commandName: "run",
         abstract: "Make a backup now.",
         discussion: """
-            It has every write that was confirmed before the command began. If it is interrupted, the next one goes on.
+            The backup has every write that was acknowledged before the command began. If it is interrupted, the next \
+            backup resumes its work.
 
-            Every backup restores by itself. An incremental one uses all that the repository has. A differential one \
-            uses only the last full one. A full one sends everything again.
+            You can restore any backup in one step. The kinds differ in deduplication. An incremental backup can reuse \
+            any object in the repository. A differential backup reuses only those of the last full backup. A full \
+            backup uploads everything again.
 
             Example:
               holdfast backup run
             """)
 
-    @Option(help: "Which older objects to use.")
+    @Option(help: "The kind of backup. It decides which older objects are reused.")
     var kind = Choice(BackupKind.incremental)
 
     @Option(
@@ -24,7 +26,7 @@ struct BackupRun: AsyncParsableCommand {
     var exclude: [String] = []
 
     @Option(
-        help: ArgumentHelp("Send at most so much each second, such as 50MB.", valueName: "size"),
+        help: ArgumentHelp("Limit the upload throughput per second, such as 50MB.", valueName: "size"),
         transform: BackupCommand.rate)
     var limitRate: UInt64?
 
@@ -83,11 +85,11 @@ extension Store {
 struct BackupVerify: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "verify",
-        abstract: "Prove that backups can be restored.",
+        abstract: "Verify that backups can be restored.",
         discussion: """
-            metadata   reads all that describes the backups.
-            existence  also looks for every object, and at its size.
-            sample     also reads the next 10 GB.
+            metadata   reads all metadata of the backups.
+            existence  also checks that every object exists and has the right size.
+            sample     also reads the next 10 GB of the data.
             all        reads every byte.
             drill      restores the newest backup, loads a model and writes a key.
 
@@ -182,7 +184,7 @@ struct BackupForget: AsyncParsableCommand {
         commandName: "forget",
         abstract: "Remove a backup, and free its space.",
         discussion: """
-            No other backup suffers. The newest proven backup always stays (exit status 2).
+            Other backups are not affected. The command refuses to remove the newest verified backup (exit status 2).
 
             Example:
               holdfast backup forget 3f9c2a71d4e8b605

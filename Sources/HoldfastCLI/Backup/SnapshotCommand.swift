@@ -105,9 +105,9 @@ struct SnapshotCommand: ParsableCommand {
             commandName: "save",
             abstract: "Save all keys and models into one file.",
             discussion: """
-                The file holds every write that was confirmed before the command began: all keys with their history, \
-                and all models. The command never overwrites a file (exit status 2). If it is interrupted, run it \
-                again.
+                The file holds every write that was acknowledged before the command began: all keys with their \
+                history, and all models. The command never overwrites a file (exit status 2). If it is interrupted, \
+                run it again.
 
                 With --without-models the file is small, but no model can be pulled after a restore.
 
@@ -198,7 +198,7 @@ struct SnapshotCommand: ParsableCommand {
         var data: String
         @Option(help: ArgumentHelp("The node's ID.", valueName: "n"))
         var id: UInt64 = 1
-        @Option(help: ArgumentHelp("Where the node will be reached.", valueName: "host:port"))
+        @Option(help: ArgumentHelp("The address of the restored node.", valueName: "host:port"))
         var listen = "127.0.0.1:7001"
         @Option(help: ArgumentHelp("The name of the new cluster (default: the old name).", valueName: "name"))
         var cluster: String?

@@ -23,7 +23,7 @@ enum BenchKind: String, CaseIterable, ExpressibleByArgument {
 struct BenchCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "bench",
-        abstract: "Measure how fast a store is.",
+        abstract: "Measure the throughput and latency of a store.",
         discussion: """
             First it measures this machine: the disk in TMPDIR, the network and SHA-256. Then it measures the store, \
             and compares each figure with what the machine allows.
@@ -73,7 +73,7 @@ struct BenchCommand: AsyncParsableCommand {
     var source: String?
     @Option(help: ArgumentHelp("Send N requests a second in total (put, get).", valueName: "n"))
     var rate: Double?
-    @Flag(help: "Count failed requests and go on (put, get).")
+    @Flag(help: "Count failed requests and continue (put, get).")
     var keepGoing = false
     @OptionGroup(title: "Global options")
     var global: GlobalOptions

@@ -6,22 +6,24 @@ extension BucketCommand {
     /// `bucket purge`.
     struct Purge: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Delete what waits in the bucket, and what other owners left.",
+            abstract: "Run garbage collection in the bucket now.",
             discussion: """
-                It lists what would go, and asks. It spares what another cluster holds. It spares the versions that \
-                nobody has deleted, unless you name them.
+                The command deletes the objects that wait for deletion, and those that other owners left behind. It \
+                lists them first, and asks. It keeps objects on which another cluster has a hold. It keeps the \
+                versions that nobody has deleted, unless you name them.
 
                 Example:
                   holdfast bucket purge --dry-run
                 """)
 
-        @Argument(help: ArgumentHelp("Also delete these, which only the bucket has.", valueName: "name[@version]"))
+        @Argument(
+            help: ArgumentHelp("Also delete these versions, which only the bucket has.", valueName: "name[@version]"))
         var models: [String] = []
-        @Option(help: ArgumentHelp("Choose among versions that have one name.", valueName: "id"))
+        @Option(help: ArgumentHelp("If versions have the same name, choose one by its content ID.", valueName: "id"))
         var content: String?
-        @Option(help: ArgumentHelp("End the hold of a cluster that is gone for good.", valueName: "id"))
+        @Option(help: ArgumentHelp("Release the hold of a cluster that is permanently gone.", valueName: "id"))
         var hold: [String] = []
-        @Flag(help: "Only list what would go.")
+        @Flag(help: "Only list what would be deleted.")
         var dryRun = false
         @Flag(help: "Do not ask.")
         var yes = false
@@ -54,10 +56,10 @@ extension BucketCommand {
     /// `bucket import URL`.
     struct Import: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Bring the versions in a bucket back, without nodes or backups.",
+            abstract: "Recover versions from a bucket, without the old nodes or backups.",
             discussion: """
-                It attaches the bucket for reading, and downloads no weights. It skips a deleted version unless you \
-                name it in full. The status is 1 if a version cannot come back.
+                The command attaches the bucket read-only, and downloads no weights. It skips a deleted version unless \
+                you name it in full. The exit status is 1 if a version cannot be recovered.
 
                 Example:
                   holdfast bucket import s3://models/cluster-1 --key bucket.key
@@ -65,7 +67,7 @@ extension BucketCommand {
 
         @Argument(help: "s3://BUCKET/PREFIX?endpoint=URL")
         var url: String
-        @Argument(help: ArgumentHelp("Only these.", valueName: "name[@version]"))
+        @Argument(help: ArgumentHelp("Import only these models or versions.", valueName: "name[@version]"))
         var models: [String] = []
         @Option(help: BucketCommand.keyHelp, completion: .file())
         var key: String?

@@ -16,8 +16,8 @@ struct BucketCommand: AsyncParsableCommand {
             abstract: "Move the models to a bucket. The disks become a cache.",
             discussion: """
                 The URL names an empty prefix. The credentials are as for 'backup init'. To replace them, run this \
-                again. A node drops nothing until it has --cache-bytes. With --key, the URL may name \
-                another cluster's bucket, which this one then only reads.
+                again. A node evicts nothing from its disk until you give it --cache-bytes. With --key, the URL may \
+                name another cluster's bucket, which this one then only reads.
 
                 The command prints the key once. Nobody can read the bucket without it.
 
@@ -29,7 +29,7 @@ struct BucketCommand: AsyncParsableCommand {
         var url: String
         @Option(help: BucketCommand.keyHelp, completion: .file())
         var key: String?
-        @Flag(help: "Move even to a place that lacks some of the cluster's objects.")
+        @Flag(help: "Move even to a location that lacks some of the cluster's objects.")
         var force = false
         @OptionGroup(title: "Global options")
         var global: GlobalOptions
@@ -77,7 +77,7 @@ struct BucketCommand: AsyncParsableCommand {
     /// `bucket status`.
     struct Status: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Show how much the bucket has, how much waits, and how the caches do.",
+            abstract: "Show the bucket's size, its backlog, and the state of the caches.",
             discussion: "Example:\n  holdfast bucket status")
 
         @OptionGroup(title: "Global options")
@@ -102,9 +102,10 @@ struct BucketCommand: AsyncParsableCommand {
     /// `bucket check`.
     struct Check: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Look for bad objects, and erase what 'delete --now' has freed.",
+            abstract: "Scan for bad objects, and erase what 'delete --now' has freed.",
             discussion: """
-                The leader looks every week too, but erases nothing early. The status is 1 if an object is bad.
+                The leader also scans the bucket every week, but erases nothing early. The exit status is 1 if an \
+                object is bad.
 
                 Example:
                   holdfast bucket check --all
@@ -142,8 +143,9 @@ struct BucketCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Bring all models back to every disk, and stop using the bucket.",
             discussion: """
-                It refuses if the models do not fit on a node's disk. If you interrupt it, the nodes go on. To stay \
-                after all, run 'bucket set' again. The objects in the bucket are not deleted.
+                The command refuses if the models do not fit on a node's disk. If you interrupt it, the nodes \
+                continue. To keep using the bucket instead, run 'bucket set' again. The objects in the bucket are not \
+                deleted.
 
                 Example:
                   holdfast bucket leave
@@ -211,8 +213,8 @@ struct BucketCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Let a restored, recovered or copied cluster write to its bucket.",
             discussion: """
-                It deletes nothing. If the former owner still runs, it only reads from then on. A restored cluster \
-                needs the key and the credentials.
+                The command deletes nothing. If the former owner still runs, that cluster only reads the bucket from \
+                then on. A restored cluster needs the key and the credentials.
 
                 Example:
                   holdfast bucket take-over --key bucket.key

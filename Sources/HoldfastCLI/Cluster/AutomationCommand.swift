@@ -32,7 +32,7 @@ struct AutomationCommand: AsyncParsableCommand {
                   holdfast automation pause --reason maintenance
                 """)
 
-        @Option(help: ArgumentHelp("Why. The status shows it.", valueName: "text"))
+        @Option(help: ArgumentHelp("The reason for the pause. The status shows it.", valueName: "text"))
         var reason: String?
         @OptionGroup(title: "Global options")
         var global: GlobalOptions
@@ -47,7 +47,7 @@ struct AutomationCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Let the cluster act by itself again.",
             discussion: """
-                A spare replaces at once a voter that has been gone long enough.
+                If a voter has been down long enough, a spare replaces it at once.
 
                 Example:
                   holdfast automation resume

@@ -42,7 +42,7 @@ extension ClusterCondition: ExpressibleByArgument {}
 struct StatusVerb: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "status",
-        abstract: "Show how the nodes are, and what is wrong.",
+        abstract: "Show the health of the nodes, and any problems.",
         discussion: """
             The exit status is 0 if the cluster has a leader, and 69 if not. The status is printed in both cases.
 

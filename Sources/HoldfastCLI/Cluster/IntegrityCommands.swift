@@ -5,12 +5,12 @@ internal import Holdfast
 struct RebuildVerb: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "rebuild",
-        abstract: "Copy a node's data again from another node.",
+        abstract: "Repair a node by copying its data again from another node.",
         discussion: """
             This works only for a node that 'cluster status' calls quarantined (else exit status 2). The node keeps \
             its old database in quarantine/, and serves clients again afterwards.
 
-            After a timeout the rebuild goes on. Run the command again to wait for it.
+            After a timeout the rebuild continues. Run the command again to wait for it.
 
             Example:
               holdfast cluster rebuild 3
@@ -41,7 +41,7 @@ struct ScrubVerb: AsyncParsableCommand {
             damaged from the other nodes.
 
             The exit status is 69 if something is still missing or damaged at the end. It is also 69 after a timeout, and the \
-            check then goes on in the background.
+            check then continues in the background.
 
             Example:
               holdfast cluster scrub

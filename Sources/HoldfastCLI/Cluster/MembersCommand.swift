@@ -89,7 +89,7 @@ struct MembersVerb: AsyncParsableCommand {
 struct AddLearnerVerb: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "add-learner",
-        abstract: "Add a node that holds everything and does not vote.",
+        abstract: "Add a node that replicates all data but does not vote.",
         discussion: """
             Format the node first, with an ID that the cluster has never used. You can start it before or after \
             this command. It stays a learner until you promote it.
@@ -141,7 +141,7 @@ struct PromoteVerb: AsyncParsableCommand {
 struct RemoveVerb: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "remove",
-        abstract: "Remove a node from the cluster for good.",
+        abstract: "Remove a node from the cluster permanently.",
         discussion: """
             The node stops, and its ID is never used again. The cluster refuses unless a majority of the \
             remaining voters answers and holds every model.

@@ -28,7 +28,8 @@ struct NodeCommand: ParsableCommand {
                 directory by itself when it first starts.
 
                 Give all first members the same --cluster, --members and --secret-file. With --join, the node waits until \
-                you add it as a learner. If the directory is formatted already, nothing changes and the status is 2.
+                you add it as a learner. If the directory is formatted already, nothing changes and the exit status is \
+                2.
 
                 Example:
                   holdfast node secret secret

@@ -8,8 +8,8 @@ struct NodeOrphansCommand: ParsableCommand {
         commandName: "orphans",
         abstract: "Rescue writes that only one node still has.",
         discussion: """
-            A node can have such writes if it was down while the others lost data and went on. 'cluster status' then \
-            calls it quarantined. Nothing overwrites its data until you export or drop these writes.
+            A node can have such writes if it was down while the others lost data and continued without it. 'cluster \
+            status' then calls it quarantined. Nothing overwrites its data until you export or drop these writes.
 
             Example:
               holdfast cluster orphans export 3 orphans.jsonl
@@ -85,7 +85,7 @@ struct NodeOrphansCommand: ParsableCommand {
     /// `cluster orphans drop NODE`.
     struct Drop: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Give up the writes, and release the node.",
+            abstract: "Discard the writes, and release the node.",
             discussion: """
                 At its next start, the node replaces its data with that of the others. If it never comes back, you \
                 can now remove it.

@@ -6,9 +6,9 @@ internal import Holdfast
 struct RecoverVerb: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "recover",
-        abstract: "Go on with one node when most are lost for good.",
+        abstract: "Recover from one node after a permanent loss of the quorum.",
         discussion: """
-            Use this only if most voters are gone for good. If they may come back, wait for them. You cannot undo a \
+            Use this only if most voters are permanently lost. If they may come back, wait for them. You cannot undo a \
             recovery.
 
             Stop the surviving node first. The command says what will be lost, and asks before it changes anything. \

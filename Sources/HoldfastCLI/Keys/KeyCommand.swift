@@ -233,7 +233,7 @@ struct KeyListVerb: AsyncParsableCommand {
 struct KeyCompact: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "compact",
-        abstract: "Forget old values up to a revision.",
+        abstract: "Discard old values up to a revision.",
         discussion: """
             Values that were overwritten or deleted at or below REVISION can no longer be read; current values stay.
 
@@ -241,7 +241,7 @@ struct KeyCompact: AsyncParsableCommand {
               holdfast key compact 1000
             """)
 
-    @Argument(help: "The last revision whose history may go.")
+    @Argument(help: "The last revision whose history may be discarded.")
     var revision: UInt64
     @OptionGroup(title: "Global options")
     var global: GlobalOptions

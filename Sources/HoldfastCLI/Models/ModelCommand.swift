@@ -58,7 +58,7 @@ struct ModelUploads: ParsableCommand {
     struct Abort: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "abort",
-            abstract: "Give an upload up; its bytes are swept.",
+            abstract: "Abort an upload. Garbage collection frees its bytes.",
             discussion: "Example:\n  holdfast model uploads abort 6f1c…")
 
         @Argument(help: "The upload's ID, 32 hex digits.")

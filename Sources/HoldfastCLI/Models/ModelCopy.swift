@@ -7,7 +7,8 @@ struct ModelCopy: AsyncParsableCommand {
         commandName: "copy",
         abstract: "Copy a version to another name. It takes no space.",
         discussion: """
-            The copy has the files and the labels of the original. It stays when the original is deleted.
+            The copy has the files and the labels of the original, and deduplication stores the files only once. The \
+            copy stays when the original is deleted.
 
             Example:
               holdfast model copy all-minilm@1 acme/search

@@ -8,8 +8,9 @@ struct ModelDelete: AsyncParsableCommand {
         commandName: "delete",
         abstract: "Delete a version, or all versions of a model.",
         discussion: """
-            The version is hidden at once. Its bytes are freed after a day, or earlier if a disk runs full. Until then \
-            you can undelete it. Bytes that another version shares stay. A name without a version means all versions.
+            The version is hidden at once. Garbage collection frees its bytes after a day, or earlier if a disk fills \
+            up. Until then you can undelete it. Bytes that another version shares stay. A name without a version means \
+            all versions.
 
             Example:
               holdfast model delete all-minilm@1

@@ -10,12 +10,13 @@ struct ModelFollow: AsyncParsableCommand {
         commandName: "follow",
         abstract: "Keep a directory in step with an alias.",
         discussion: """
-            Each version is built beside the old one, checked, and put in force by one rename. With the layout plain, \
-            DIR/current is the version in force. Whatever fails, that version stays, and the follower tries again.
+            The follower builds each version beside the old one, checks it, and makes it active with one atomic \
+            rename. With the layout plain, DIR/current is the active version. After any failure, that version stays \
+            active, and the follower tries again.
 
             The command of --exec runs after each switch, with HOLDFAST_MODEL_NAME, HOLDFAST_MODEL_VERSION, \
-            HOLDFAST_MODEL_PATH and HOLDFAST_MODEL_ROOT in its environment. If it fails, the follower points back, \
-            runs it for the old version, and tries the new one later.
+            HOLDFAST_MODEL_PATH and HOLDFAST_MODEL_ROOT in its environment. If that command fails, the follower \
+            switches back to the old version, runs the command for it, and tries the new version later.
 
             Example:
               holdfast model follow llama@prod ./llama
@@ -39,7 +40,7 @@ struct ModelFollow: AsyncParsableCommand {
     @Option(help: ArgumentHelp("A shell command to run after each switch.", valueName: "command"))
     var exec: String?
     @Option(
-        help: ArgumentHelp("When to end the command as failed (default: 5m).", valueName: "time"),
+        help: ArgumentHelp("The timeout for the command of --exec (default: 5m).", valueName: "time"),
         transform: { text in
             guard let seconds = Units.secondsOrSpan(in: text), seconds > 0, seconds <= 1e9 else {
                 throw ValidationError("Write a number of seconds above 0, or a time like 90s or 5m.")
@@ -47,9 +48,9 @@ struct ModelFollow: AsyncParsableCommand {
             return seconds
         })
     var execTimeout: Double?
-    @Option(help: "The name in 'model serving' (default: the host's).")
+    @Option(help: "The follower's name in 'model serving' (default: the host name).")
     var name: String?
-    @Flag(help: "End when a version is in force.")
+    @Flag(help: "Exit as soon as a version is active.")
     var once = false
     @Flag(help: "Follow a standby without asking the primary.")
     var stale = false

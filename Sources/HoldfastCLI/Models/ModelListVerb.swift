@@ -8,7 +8,8 @@ struct ModelListVerb: AsyncParsableCommand {
         commandName: "list",
         abstract: "List the models and their versions.",
         discussion: """
-            OWN is what a version takes on each node beyond what it shares with other versions.
+            OWN is the space that a version takes on each node after deduplication: the bytes that it shares with no \
+            other version.
 
             Example:
               holdfast model list all-minilm
@@ -24,7 +25,7 @@ struct ModelListVerb: AsyncParsableCommand {
     var version: String?
     @Option(help: ArgumentHelp("Only versions with this label. Repeat it for more.", valueName: "key=value"))
     var label: [String] = []
-    @Option(help: ArgumentHelp("Only models whose name fits, such as 'llama*'.", valueName: "pattern"))
+    @Option(help: ArgumentHelp("Only models whose name matches, such as 'llama*'.", valueName: "pattern"))
     var match: String?
     @Flag(help: "List the deleted versions that you can still undelete.")
     var deleted = false

@@ -131,7 +131,7 @@ struct ModelPolicyCommand: ParsableCommand {
             commandName: "check", abstract: "Let the cluster check the signature of an older version.",
             discussion: """
                 The cluster checks a signature during the push. If you add its signer to a policy later, this command \
-                makes the signature count.
+                makes the cluster accept the signature.
 
                 Example:
                   holdfast model policy check team-a/llama@3

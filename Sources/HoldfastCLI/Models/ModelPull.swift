@@ -9,7 +9,7 @@ struct ModelPull: AsyncParsableCommand {
         abstract: "Update a directory to a version of a model.",
         discussion: """
             Files of earlier pulls are replaced or removed, and your own files stay. If you have edited a pulled file, \
-            the pull names it and changes nothing. To go on after an interruption, run the command again. A \
+            the pull names it and changes nothing. To resume after an interruption, run the command again. A \
             pull waits for another pull into the same directory.
 
             Example:
@@ -30,7 +30,7 @@ struct ModelPull: AsyncParsableCommand {
     var cached = false
     @OptionGroup
     var read: ReadOptions
-    @Flag(help: "Like --stale, but only if no fresh answer comes in time.")
+    @Flag(help: "Like --stale, but only if an up-to-date read times out.")
     var orStale = false
     @OptionGroup(title: "Global options")
     var global: GlobalOptions

@@ -7,8 +7,8 @@ struct ModelServing: AsyncParsableCommand {
         commandName: "serving",
         abstract: "Show which machine serves which version, and since when.",
         discussion: """
-            Each follower reports every 10 seconds. It is silent after 25 seconds without a report, and forgotten after \
-            an hour. It is behind if it does not serve the version that its alias names.
+            Each follower reports every 10 seconds. It counts as silent after 25 seconds without a report, and leaves \
+            the list after an hour. It counts as behind if it does not serve the version that its alias names.
 
             Example:
               holdfast model serving all-minilm

@@ -4,12 +4,12 @@ internal import ArgumentParser
 struct PlanCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "plan",
-        abstract: "Estimate how much protection a setup gives.",
+        abstract: "Estimate the risk of data loss, the RPO and the RTO of a setup.",
         usage: "holdfast plan [--formulas] [--no-cluster] [<setup options>]",
         discussion: """
-            The plan says how likely you lose data in a year, what each disaster costs, and what one change would \
-            buy. It needs no cluster. If you name a cluster or are logged in, the plan takes what that cluster \
-            knows. It assumes the rest, and lists what it has assumed.
+            The plan shows how likely you are to lose data in a year, the recovery point (RPO) and recovery time (RTO) \
+            of each disaster, and what one change would gain. It needs no cluster. If you name a cluster or are logged \
+            in, the plan takes the inputs that this cluster knows. It assumes the rest, and lists what it has assumed.
 
             Example:
               holdfast plan --nodes 5 --size 2TB --common-cause 5% --site-loss 0.1%

@@ -27,13 +27,17 @@ struct PlanOptions: ParsableArguments {
         parsing: .unconditional,
         help: ArgumentHelp("How likely a mistake, a defect or an attack deletes data in a year.", valueName: "percent"))
     var mistakes: String?
-    @Option(parsing: .unconditional, help: ArgumentHelp("The time to notice a disaster and decide.", valueName: "time"))
+    @Option(
+        parsing: .unconditional,
+        help: ArgumentHelp("The time to notice a disaster and decide. It is part of the RTO.", valueName: "time"))
     var response: String?
     @Flag(inversion: .prefixedNo, exclusivity: .exclusive, help: "Whether there is a second site.")
     var standby: Bool?
-    @Option(parsing: .unconditional, help: ArgumentHelp("The standby's recovery point.", valueName: "time"))
+    @Option(parsing: .unconditional, help: ArgumentHelp("The standby's recovery point (RPO).", valueName: "time"))
     var standbyLag: String?
-    @Option(parsing: .unconditional, help: ArgumentHelp("How likely the standby cannot help.", valueName: "percent"))
+    @Option(
+        parsing: .unconditional,
+        help: ArgumentHelp("The probability that the standby fails when you need it.", valueName: "percent"))
     var standbyFails: String?
     @Flag(help: "Plan without backups.")
     var noBackups = false
@@ -51,11 +55,11 @@ struct PlanOptions: ParsableArguments {
     var drillsFailed: String?
     @Option(parsing: .unconditional, help: ArgumentHelp("How long a test restore takes.", valueName: "time"))
     var drillTakes: String?
-    @Option(parsing: .unconditional, help: ArgumentHelp("The size of the data, counted once.", valueName: "size"))
+    @Option(parsing: .unconditional, help: ArgumentHelp("The size of one copy of the data.", valueName: "size"))
     var size: String?
     @Flag(inversion: .prefixedNo, exclusivity: .exclusive, help: "Whether a bucket holds the models.")
     var bucket: Bool?
-    @Option(parsing: .unconditional, help: ArgumentHelp("With a bucket: what one node keeps.", valueName: "size"))
+    @Option(parsing: .unconditional, help: ArgumentHelp("With a bucket: the cache size of a node.", valueName: "size"))
     var cacheBytes: String?
     @Option(
         parsing: .unconditional,
@@ -66,7 +70,8 @@ struct PlanOptions: ParsableArguments {
     @Option(
         parsing: .unconditional,
         help: ArgumentHelp(
-            "The slowest of disk, network and backup target, such as 125MB/s or 10Gbit/s.", valueName: "speed"))
+            "The lowest throughput of disk, network and backup target, such as 125MB/s or 10Gbit/s.", valueName: "speed"
+        ))
     var bandwidth: String?
     @Option(parsing: .unconditional, help: ArgumentHelp("The monthly price of a node.", valueName: "price"))
     var nodePrice: String?

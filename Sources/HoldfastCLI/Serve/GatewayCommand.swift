@@ -8,11 +8,12 @@ internal import Logging
 struct GatewayCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "gateway",
-        abstract: "Serve models to Hugging Face, S3 and OCI clients on this machine.",
+        abstract: "Serve models locally through the Hugging Face, S3 and OCI APIs.",
         discussion: """
             Set HF_ENDPOINT or AWS_ENDPOINT_URL to http://127.0.0.1:7080. A request with a Holdfast token acts as \
-            that token. Any other request may read what the gateway's token may read, so every user of this \
-            machine can. The gateway goes on when a node fails. Stop it with Ctrl-C or SIGTERM.
+            that token. Any other request, even from an unauthenticated client, may read whatever the gateway's token \
+            may read. So every user of this machine has that access. The gateway keeps working when a node fails. Stop \
+            it with Ctrl-C or SIGTERM.
 
             With --upstream, the gateway fetches models that nobody pushed, and keeps them in the store. Set \
             HOLDFAST_UPSTREAM_TOKEN for gated models. Uploads wait in TMPDIR, or else in /var/tmp.

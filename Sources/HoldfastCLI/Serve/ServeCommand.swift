@@ -14,7 +14,7 @@ struct ServeCommand: AsyncParsableCommand {
             SIGTERM, and start it again with the same command. To move a member, start it with a new --listen, and \
             with --join naming the others.
 
-            Every option can also stand in the --config file, or in the environment, such as HOLDFAST_JOIN. \
+            You can also set every option in the --config file, or in the environment, such as HOLDFAST_JOIN. \
             --help-hidden shows the options for tuning.
 
             Example:
@@ -32,9 +32,10 @@ struct ServeCommand: AsyncParsableCommand {
     var replace: String?
     @Flag(help: "With --join: wait, and take the place of a node that is lost.")
     var spare = false
-    @Option(help: ArgumentHelp("How long a node is gone before a spare steps in.", valueName: "n", visibility: .hidden))
+    @Option(
+        help: ArgumentHelp("How long a node is down before a spare replaces it.", valueName: "n", visibility: .hidden))
     var replaceAfterMilliseconds: String?
-    @Option(help: ArgumentHelp("The least time between two replacements.", valueName: "n", visibility: .hidden))
+    @Option(help: ArgumentHelp("The minimum time between two replacements.", valueName: "n", visibility: .hidden))
     var replaceGapMilliseconds: String?
     @Option(
         help: ArgumentHelp(
@@ -42,7 +43,7 @@ struct ServeCommand: AsyncParsableCommand {
                 + "Port 0 lets the system choose.", valueName: "host:port"
         ))
     var listen: String?
-    @Option(help: ArgumentHelp("With --listen 0.0.0.0: the address that others dial.", valueName: "host:port"))
+    @Option(help: ArgumentHelp("With --listen 0.0.0.0: the address that others connect to.", valueName: "host:port"))
     var advertise: String?
     @Option(
         help: ArgumentHelp("Start a cluster with all nodes in --join, which have the same secret.", valueName: "file"),
@@ -52,20 +53,26 @@ struct ServeCommand: AsyncParsableCommand {
     var certificateNames: String?
     @Flag(help: "Keep the directory encrypted. It must be empty at first.")
     var encrypt = false
-    @Option(help: ArgumentHelp("How models lie on disk: raw (default), or packed to save space.", valueName: "form"))
+    @Option(help: ArgumentHelp("How to store models: raw (default), or packed (compressed).", valueName: "form"))
     var chunkForm: String?
     @Option(
-        help: ArgumentHelp("With a bucket: how much of the models this disk keeps, such as 500GB.", valueName: "size"))
+        help: ArgumentHelp("With a bucket: the size of the model cache on this disk, such as 500GB.", valueName: "size")
+    )
     var cacheBytes: String?
-    @Option(help: ArgumentHelp("How long a new version waits for the bucket.", valueName: "n", visibility: .hidden))
+    @Option(
+        help: ArgumentHelp("The delay before a new version goes to the bucket.", valueName: "n", visibility: .hidden))
     var bucketDelayMilliseconds: String?
     @Option(help: ArgumentHelp("How long a freed version stays in the bucket.", valueName: "n", visibility: .hidden))
     var bucketGraceMilliseconds: String?
-    @Option(help: ArgumentHelp("How long it stays at most for a backup.", valueName: "n", visibility: .hidden))
+    @Option(
+        help: ArgumentHelp(
+            "The longest time that a backup keeps a freed version in the bucket.", valueName: "n", visibility: .hidden))
     var bucketGraceMillisecondsMax: String?
-    @Option(help: ArgumentHelp("How fast the regular check reads the bucket.", valueName: "n", visibility: .hidden))
+    @Option(help: ArgumentHelp("The throughput limit of the bucket scrub.", valueName: "n", visibility: .hidden))
     var bucketScrubBytesPerSecond: String?
-    @Option(help: ArgumentHelp("How many percent of it the check reads.", valueName: "n", visibility: .hidden))
+    @Option(
+        help: ArgumentHelp(
+            "The percentage of objects that the bucket scrub reads.", valueName: "n", visibility: .hidden))
     var bucketScrubPercent: String?
     @Flag(help: "Suspend tokens that act as if they were stolen.")
     var autoSuspend = false
@@ -83,15 +90,15 @@ struct ServeCommand: AsyncParsableCommand {
     var heartbeatMilliseconds: String?
     @Option(help: ArgumentHelp("The shortest election timeout.", valueName: "n", visibility: .hidden))
     var electionMilliseconds: String?
-    @Option(help: ArgumentHelp("How long a request may take.", valueName: "n", visibility: .hidden))
+    @Option(help: ArgumentHelp("The timeout of a request.", valueName: "n", visibility: .hidden))
     var timeoutMilliseconds: String?
     @Option(help: ArgumentHelp("The size of the cache for keys.", valueName: "n", visibility: .hidden))
     var rowCacheBytes: String?
     @Option(help: ArgumentHelp("How long a certificate is valid.", valueName: "n", visibility: .hidden))
     var certificateMilliseconds: String?
-    @Option(help: ArgumentHelp("How long an upload may be idle.", valueName: "n", visibility: .hidden))
+    @Option(help: ArgumentHelp("The idle timeout of an upload.", valueName: "n", visibility: .hidden))
     var uploadIdleMilliseconds: String?
-    @Option(help: ArgumentHelp("How often the node frees unused space.", valueName: "n", visibility: .hidden))
+    @Option(help: ArgumentHelp("How often garbage collection runs.", valueName: "n", visibility: .hidden))
     var sweepMilliseconds: String?
     @Option(help: ArgumentHelp("How long old values of keys are kept.", valueName: "n", visibility: .hidden))
     var historyMilliseconds: String?
@@ -102,17 +109,18 @@ struct ServeCommand: AsyncParsableCommand {
     @Option(
         help: ArgumentHelp("Log kept for members that are behind, in entries.", valueName: "n", visibility: .hidden))
     var logEntriesMax: String?
-    @Option(help: ArgumentHelp("How long the log waits for a silent member.", valueName: "n", visibility: .hidden))
+    @Option(help: ArgumentHelp("How long the log is kept for a silent member.", valueName: "n", visibility: .hidden))
     var absenceMilliseconds: String?
-    @Option(help: ArgumentHelp("How fast the node copies its keys to others.", valueName: "n", visibility: .hidden))
+    @Option(help: ArgumentHelp("The throughput limit for sending snapshots.", valueName: "n", visibility: .hidden))
     var snapshotBytesPerSecond: String?
-    @Option(help: ArgumentHelp("How often the node checks all stored data.", valueName: "n", visibility: .hidden))
+    @Option(help: ArgumentHelp("How often the node scrubs all stored data.", valueName: "n", visibility: .hidden))
     var scrubMilliseconds: String?
-    @Option(help: ArgumentHelp("How fast the node checks stored models.", valueName: "n", visibility: .hidden))
+    @Option(
+        help: ArgumentHelp("The throughput limit for scrubbing stored models.", valueName: "n", visibility: .hidden))
     var scrubBytesPerSecond: String?
     @Option(help: ArgumentHelp("How long the node learns the usual latencies.", valueName: "n", visibility: .hidden))
     var slowLearningMilliseconds: String?
-    @Option(help: ArgumentHelp("How often the node measures latencies.", valueName: "n", visibility: .hidden))
+    @Option(help: ArgumentHelp("How often the node probes latencies.", valueName: "n", visibility: .hidden))
     var slowSampleMilliseconds: String?
     @Option(
         help: ArgumentHelp(

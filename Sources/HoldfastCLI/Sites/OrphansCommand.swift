@@ -48,7 +48,7 @@ struct OrphansCommand: ParsableCommand {
     /// `site orphans export FILE`.
     struct Export: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Save them to a file, one JSON object a line.",
+            abstract: "Save the orphans to a file, one JSON object a line.",
             discussion: """
                 The file names models, but does not contain their files. Only a replay or a snapshot saves those.
 
@@ -76,7 +76,7 @@ struct OrphansCommand: ParsableCommand {
     /// `site orphans drop --through N`.
     struct Drop: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Delete orphans for good.",
+            abstract: "Delete orphans permanently.",
             discussion: "Example:\n  holdfast site orphans drop --through 4711")
 
         @Option(help: ArgumentHelp("The last group to delete: the first column of the list.", valueName: "group"))

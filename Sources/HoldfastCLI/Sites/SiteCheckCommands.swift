@@ -10,7 +10,7 @@ extension SiteCommand {
                 "Check that both sites have the same data.",
             discussion: """
                 The leader of this site compares its history with the other site. Then it checks its keys against \
-                that history, and reads a sample of the models. It fetches damaged parts of models again.
+                that history, and reads a sample of the models. It repairs damaged chunks by fetching them again.
 
                 The exit status is 1 if something is wrong, or if there is nothing to check. It is 69 if the other \
                 site does not answer.
@@ -20,7 +20,7 @@ extension SiteCommand {
                   holdfast site verify --all --timeout 60
                 """)
 
-        @Option(help: ArgumentHelp("About how many parts of models to read.", valueName: "n"))
+        @Option(help: ArgumentHelp("About how many model chunks to read.", valueName: "n"))
         var chunks: UInt64 = 128
         @Flag(help: "Read all models, not a sample.")
         var all = false
@@ -60,7 +60,7 @@ extension SiteCommand {
                   holdfast site drill --endpoint STANDBY --timeout 120
                 """)
 
-        @Option(help: ArgumentHelp("About how many parts of models to read.", valueName: "n"))
+        @Option(help: ArgumentHelp("About how many model chunks to read.", valueName: "n"))
         var chunks: UInt64 = 64
         @OptionGroup(title: "Global options")
         var global: GlobalOptions

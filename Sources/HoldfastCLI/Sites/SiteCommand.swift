@@ -78,17 +78,17 @@ struct SiteCommand: ParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Show this site's role, and what the standby lacks.",
             discussion: """
-                The recovery point says how much you would lose with the primary: only writes that are younger may be \
-                missing at the standby.
+                The recovery point (RPO) says how many seconds of writes you could lose if the primary failed. The \
+                standby has all older writes.
 
-                With --why-not-promote, the exit status is 2 if something speaks against a promotion.
+                With --why-not-promote, the exit status is 2 if there is a reason not to promote this site.
 
                 Example:
                   holdfast site status
                   holdfast site status --why-not-promote
                 """)
 
-        @Flag(help: "List what speaks against promoting this site.")
+        @Flag(help: "List the reasons not to promote this site.")
         var whyNotPromote = false
 
         @OptionGroup(title: "Global options")
@@ -125,7 +125,7 @@ struct SiteCommand: ParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Swap the primary and the standby, losing nothing.",
             discussion: """
-                Run this at the primary. Writes wait for a moment, and clients go on at the other site by themselves.
+                Run this at the primary. Writes wait for a moment, and clients switch to the other site by themselves.
 
                 Example:
                   holdfast site switchover --endpoint PRIMARY

@@ -6,7 +6,7 @@ extension SiteCommand {
     /// `site pause`.
     struct Pause: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Stop copying from the primary for a while.",
+            abstract: "Pause replication from the primary.",
             discussion: """
                 Run this at the standby. New writes are then only at the primary, and are lost with it. The pause \
                 ends with 'site resume', or when the standby becomes the primary.
@@ -27,7 +27,7 @@ extension SiteCommand {
     /// `site resume`.
     struct Resume: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Go on copying after a pause.",
+            abstract: "Resume replication after a pause.",
             discussion: """
                 Example:
                   holdfast site resume --endpoint STANDBY
@@ -45,7 +45,7 @@ extension SiteCommand {
     /// `site limit`.
     struct Limit: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Limit the link's speed, or what waits for the standby.",
+            abstract: "Limit the network link's throughput, or the standby's backlog.",
             discussion: """
                 At the standby, --rate and --at limit how fast models are copied. Together they replace all earlier \
                 rates. Times are in UTC. If two periods overlap, the first one counts.

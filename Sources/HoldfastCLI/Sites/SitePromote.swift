@@ -5,7 +5,7 @@ extension SiteCommand {
     /// `site promote`.
     struct Promote: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Make this site the primary when the other is lost.",
+            abstract: "Fail over: make this site the primary when the other is lost.",
             discussion: """
                 Writes that have not reached this site are lost, unless the old primary comes back or its backups \
                 hold them. First make sure that no client can reach the old primary: it takes writes until it hears \
@@ -17,14 +17,14 @@ extension SiteCommand {
                 A lost write may be a revocation. The command lists the revoked tokens and withdrawn grants that work \
                 again, as far as this site has heard of them.
 
-                If both sites were promoted, the one that was promoted last goes on. So the command also works at a \
-                primary, which loses nothing.
+                If both sites were promoted, the one that was promoted last stays the primary. So the command also \
+                works at a primary, which loses nothing.
 
                 Example:
                   holdfast site promote --force --accept-loss 600 --endpoint STANDBY
                 """)
 
-        @Flag(help: "Go on without asking the primary.")
+        @Flag(help: "Promote without asking the primary.")
         var force = false
         @Option(help: ArgumentHelp("How many seconds of writes may be lost, or 'unknown'.", valueName: "seconds"))
         var acceptLoss: String?

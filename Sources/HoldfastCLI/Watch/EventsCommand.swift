@@ -21,7 +21,7 @@ struct EventsCommand: AsyncParsableCommand {
     var since: String?
     @Option(help: ArgumentHelp("Show the newest N events. Without --since or --json: \(usualCount).", valueName: "n"))
     var limit: Int?
-    @Flag(help: "Go on, and print each new event.")
+    @Flag(help: "Keep running, and print each new event.")
     var watch = false
     @OptionGroup(title: "Global options")
     var global: GlobalOptions

@@ -15,7 +15,7 @@ struct StatusCommand: AsyncParsableCommand {
               holdfast status --watch
             """)
 
-    @Flag(help: "Show it again every two seconds, until Ctrl-C.")
+    @Flag(help: "Refresh the status every two seconds, until Ctrl-C.")
     var watch = false
     @OptionGroup(title: "Global options")
     var global: GlobalOptions

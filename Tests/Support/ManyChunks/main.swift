@@ -2,7 +2,7 @@ import Foundation
 import ReplicaCore
 import Storage
 
-// Gives a node with a bucket the rows of so many chunks, for Cluster/bucket-figures. The commands are the real ones, but
+// Gives a node with a bucket the rows of so many chunks, for Cluster/benchmarks/bucket-figures. The commands are the real ones, but
 // neither the log nor the bucket gets anything. The node must be its cluster's only member, and stopped in order.
 let arguments = CommandLine.arguments
 guard arguments.count == 3, let total = UInt64(arguments[2]), total > 0 else {

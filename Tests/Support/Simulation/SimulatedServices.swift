@@ -139,7 +139,7 @@ final class SimulatedServices: MemberServices, @unchecked Sendable {
         }
     }
 
-    /// The simulator does not model this check. `Tests/Bucket/last_copies.py` tests it with real nodes.
+    /// The simulator does not model this check. `Tests/Acceptance/Bucket/last_copies.py` tests it with real nodes.
     func mayDropCache(_ member: NodeID, beside members: [NodeID], patience: Duration) -> Bool { true }
 
     func completeness(of member: NodeID, age: Duration, patience: Duration) async throws(Refusal) -> UInt64 {

@@ -1,6 +1,6 @@
 internal import CoreMetrics
 
-/// The counters of a node; every name is explained in `Docs/Reference/Metrics.md`.
+/// The counters of a node; `MetricHelp` explains every name.
 final class NodeFigures: Sendable {
     let proposals: Counter
     let readRounds: Counter
