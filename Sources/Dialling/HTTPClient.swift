@@ -45,9 +45,13 @@ package final class HTTPClient: Sendable {
         request.isStreamed = true
         if let idle = takeIdle(to: route.origin) {
             do {
-                return HTTPStream(try await run(request, onIdle: idle), on: idle, of: self)
+                let stream = HTTPStream(try await run(request, onIdle: idle), on: idle, of: self)
+                // Some servers say this when they close an idle connection.
+                if stream.head.status != .requestTimeout { return stream }
+                closeIdle()
             } catch {
-                guard error.cause == .broken else { throw error }
+                // A NAT that has forgotten the connection makes it silent.
+                guard error.cause == .broken || error.cause == .silent else { throw error }
             }
         }
         let exchange = try await connect(by: route, for: request)

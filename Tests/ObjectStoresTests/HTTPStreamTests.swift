@@ -89,17 +89,22 @@ extension HTTPStream {
         }
     }
 
-    @Test func `a kept connection that the server drops is replaced`() async throws {
+    @Test(arguments: ["closed", "timed out", "silent"])
+    func `a kept connection that is stale is replaced`(_ kind: String) async throws {
         let server = RawServer()
-        try await server.serve { channel, number in
-            guard number == 1 else { return channel.close(promise: nil) }
-            channel.writeAndFlush(answer(length: 10, sent: 10), promise: nil)
+        try await server.serve(silence: .seconds(kind == "silent" ? 5 : 60)) { channel, number in
+            if number == 1 { return channel.writeAndFlush(answer(length: 10, sent: 10), promise: nil) }
+            if kind == "closed" { channel.close(promise: nil) }
+            if kind == "timed out" {
+                channel.writeAndFlush(
+                    ByteBuffer(string: "HTTP/1.1 408 Timeout\r\nContent-Length: 0\r\n\r\n"), promise: nil)
+            }
         } while: { get in
-            for _ in 0..<3 {
+            for _ in 0..<2 {
                 let read = try await get().drain()
                 #expect(read.bytes == 10)
             }
-            #expect(server.connections.withLock { $0.count } == 3)
+            #expect(server.connections.withLock { $0.count } == 2)
         }
     }
 
