@@ -21,9 +21,11 @@ struct HubDoor: Sendable {
         } catch {
             let refusal = Refusal(error)
             // The path stays out of the log, because that of an upload has a secret in it.
+            // The message may have a client's line breaks, and an embedder's log may not escape them.
+            let reason = refusal.message.percentEncoded(keeping: " !\"#$&'()*+,/:;=?@[]")
             visit.logger.log(
                 level: [500, 502].contains(refusal.status.code) ? .warning : .debug, "A request to the Hub failed.",
-                metadata: ["status": "\(refusal.status.code)", "reason": "\(refusal.message.debugDescription)"])
+                metadata: ["status": "\(refusal.status.code)", "reason": "\(reason)"])
             return refusal.hubResponse
         }
     }

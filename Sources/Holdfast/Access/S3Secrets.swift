@@ -135,6 +135,7 @@ final class S3Secrets: Sendable {
         guard now.featureVersion >= FeatureVersion.fourth, now.leadership.leader != parts.identity.node,
             now.members.everyone.allSatisfy({ known[.member($0)] == nil })
         else { return }
+        guard now.leadership.leader != 0 else { throw HoldfastError(.unavailable, "It knows no leader yet.") }
         let answer = try await parts.peers.ask(
             now.leadership.leader, ActingRequests.secrets, List(secrets: try await all()),
             deadline: .now() + .seconds(1))

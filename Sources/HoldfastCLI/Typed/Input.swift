@@ -45,8 +45,12 @@ enum Input {
             throw .usage("'\(path)' cannot be opened: \(String(cString: strerror(errno))). Check the path.")
         }
         defer { close(descriptor) }
+        var status = stat()
+        if fstat(descriptor, &status) == 0, status.st_mode & S_IFMT == S_IFDIR {
+            throw .usage("'\(path)' is a directory. Name a file.")
+        }
         guard let bytes = Descriptor.readAll(descriptor, limit: limit) else {
-            throw .usage("'\(path)' is longer than \(Units.bytes(UInt64(limit))) or cannot be read")
+            throw .usage("'\(path)' is longer than \(Units.bytes(UInt64(limit))), or cannot be read.")
         }
         return bytes
     }

@@ -103,9 +103,9 @@ _KINDS: dict[str, type[Error]] = {
 _METHODS = {"tensor list": "tensors", "model alias list": "versions", "model alias set": "set_alias",
             "model serving": "serving", "model list": "versions"}
 _FLAGS = {
-    **{f"--{name}": f"{name.replace('-', '_')}=True" for name in ("force", "together", "skip-silent")},
+    **{f"--{name}": f"{name.replace('-', '_')}=True" for name in ("force", "now", "together", "skip-silent")},
     **{f"--{name}": f"the argument {name}"
-       for name in ("exclude", "expect", "file", "include", "layout", "message", "timeout")},
+       for name in ("exclude", "expect", "file", "include", "keep", "layout", "message", "timeout")},
 }
 # By the detail `reason`.
 _MESSAGES = {"noStore": "No cluster is named. Give connect() an address, set HOLDFAST_ENDPOINT, or save a login."}

@@ -233,7 +233,7 @@ struct ConditionFacts: Sendable {
             let isReader = bucket.contains { $0.id == Kind.bucketReadOnly.rawValue }
             let first =
                 mayBeInBucket
-                ? "Mend the bucket first: it may have them. If that fails: "
+                ? "Repair the bucket first: it may have them. If that fails: "
                 : isReader ? "The bucket may have them. If it does not, although the cluster has its key: " : ""
             add(
                 .versionLost, node: nil,
