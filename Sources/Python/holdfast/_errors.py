@@ -108,7 +108,8 @@ _FLAGS = {
        for name in ("exclude", "expect", "file", "include", "keep", "layout", "message", "timeout")},
 }
 # By the detail `reason`.
-_MESSAGES = {"noStore": "No cluster is named. Give connect() an address, set HOLDFAST_ENDPOINT, or save a login."}
+_MESSAGES = {"noStore": "No cluster is named. Give connect() an address, or set HOLDFAST_ENDPOINT. To save a login, "
+                        "see: holdfast login --help"}
 # What stands in quotes is the user's own text, and a suggested command is for a shell. Both keep their flags.
 _FLAG_OR_VERBATIM = re.compile(r"(?<!\w)'[^']*'|: holdfast .*|(?<![^ ])--[\w-]+", re.DOTALL)
 
