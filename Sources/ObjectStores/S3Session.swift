@@ -34,7 +34,7 @@ final class S3Session: Sendable {
 
     /// What the latest requests have shown.
     struct News {
-        var date: String?
+        var serverSeconds: Int?
         var isBusy = false
         /// When the first request after the last final answer began.
         var unansweredSince: ContinuousClock.Instant?
@@ -80,7 +80,7 @@ final class S3Session: Sendable {
             do throws(HTTPFailure) {
                 let answer = try await client.send(signed(request, with: credentials), by: route)
                 let status = answer.head.status.code
-                news.withLock { $0.date = answer.head.headers.first(name: "date") ?? $0.date }
+                news.withLock { $0.serverSeconds = answer.head.seconds ?? $0.serverSeconds }
                 let isContent = (status == 200 || status == 206) && request.method != .PUT
                 let code = isContent ? "" : S3Document(answer.body)["Code"]?.text ?? ""
                 if isFinal(status, code) && (answer.followsRequest || status >= 300) {
@@ -166,8 +166,8 @@ final class S3Session: Sendable {
     }
 
     private func adoptTime(of answer: HTTPAnswer) {
-        guard let date = answer.head.headers.first(name: "date").flatMap(UTCTime.init(httpDate:)) else { return }
-        skewSeconds.store(date.seconds - time(nil), ordering: .relaxed)
+        guard let seconds = answer.head.seconds else { return }
+        skewSeconds.store(seconds - time(nil), ordering: .relaxed)
     }
 
     /// Finds the route once, on a thread that may block.
@@ -176,5 +176,14 @@ final class S3Session: Sendable {
         let route = try await threads.perform { [address] in try Route(to: address, in: .process) }
         knownRoute.withLock { $0 = route }
         return route
+    }
+}
+
+extension HTTPResponseHead {
+    /// The server's time, in seconds since 1970. Any zone counts as GMT: a time that is hours off still shows that our
+    /// clock has jumped by days.
+    var seconds: Int? {
+        guard let words = headers.first(name: "date")?.split(separator: " ") else { return nil }
+        return UTCTime(httpDate: words.dropLast().joined(separator: " ") + " GMT")?.seconds
     }
 }

@@ -1,6 +1,5 @@
 internal import Dialling
 internal import Storage
-internal import Primitives
 internal import CAge
 package import NIOCore
 internal import NIOHTTP1
@@ -56,7 +55,7 @@ package final class S3Store: ObjectStore {
     }
 
     /// The time in the server's newest answer, in seconds since 1970.
-    package var serverSeconds: Int? { session.news.withLock { $0.date }.flatMap(UTCTime.init(httpDate:))?.seconds }
+    package var serverSeconds: Int? { session.news.withLock { $0.serverSeconds } }
 
     /// Whether the newest attempt that failed got a status that often passes, such as 503 or 500.
     package var wasBusy: Bool { session.news.withLock { $0.isBusy } }

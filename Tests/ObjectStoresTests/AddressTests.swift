@@ -1,3 +1,4 @@
+import NIOHTTP1
 import Primitives
 import ReplicaCore
 import Testing
@@ -55,6 +56,13 @@ struct AddressTests {
     ])
     func `a server is exempt from the proxy by its domain, port or network`(list: String, host: String, wanted: Bool) {
         #expect(HTTPProxy.exempts(list, HTTPOrigin(usesTLS: true, host: host, port: 443)) == wanted)
+    }
+
+    @Test(arguments: ["GMT", "UTC", "CET", "+0100"])
+    func `a server's clock is known whatever zone it names`(_ zone: String) {
+        let head = HTTPResponseHead(
+            version: .http1_1, status: .ok, headers: ["Date": "Fri, 24 May 2013 00:00:00 \(zone)"])
+        #expect(head.seconds == 1_369_353_600)
     }
 
     @Test func `signatures agree with the examples of AWS`() throws {
