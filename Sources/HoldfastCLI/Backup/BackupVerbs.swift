@@ -184,7 +184,8 @@ struct BackupForget: AsyncParsableCommand {
         commandName: "forget",
         abstract: "Remove a backup, and free its space.",
         discussion: """
-            Other backups are not affected. The command refuses to remove the newest verified backup (exit status 2).
+            Other backups are not affected. Without the oldest backup, point-in-time recovery begins only at the next \
+            one. The command refuses to remove the newest verified backup (exit status 2).
 
             Example:
               holdfast backup forget 3f9c2a71d4e8b605
