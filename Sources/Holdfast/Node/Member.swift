@@ -250,7 +250,7 @@ final class Member: Sendable {
             directory: stores.directory, keyring: stores.keyring, replica: replica, member: state, commands: commands,
             chunks: chunks, secretsFile: secretsFile,
             looks: looks, connections: SiteConnections(state: state, loops: loops, settings: settings, logger: logger),
-            logger: logger
+            logger: logger, beforeSeedRows: configuration.beforeSeedRows
         )
         housekeeping = Housekeeping(node: services, peers: peers, watches: watches, configuration: configuration)
         backups = BackupService(

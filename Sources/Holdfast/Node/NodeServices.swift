@@ -19,6 +19,7 @@ struct NodeServices: SiteServices {
     let looks: DiskLooks
     let connections: SiteConnections
     let logger: Logger
+    let beforeSeedRows: @Sendable () async -> Void
     /// Limits the speed of all bulk data that comes over the link.
     let pacer = LinkPacer()
 

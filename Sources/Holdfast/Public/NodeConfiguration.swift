@@ -119,6 +119,8 @@ public struct NodeConfiguration: Sendable {
     var flushBytes = 32 << 20
     /// Hears of every step of a state snapshot's install when it is done; for tests.
     var onInstallStep: @Sendable (InstallStep) -> Void = { _ in }
+    /// A standby that is being filled waits for this before it applies rows of the primary; for tests.
+    var beforeSeedRows: @Sendable () async -> Void = {}
     /// The newest feature version that the build knows. Only tests set it: then the node stands for another release.
     var buildFeatureVersion = FeatureVersion.known
 

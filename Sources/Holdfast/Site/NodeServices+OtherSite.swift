@@ -44,7 +44,9 @@ extension NodeServices {
     func seedOffers(
         on request: SeedRowsRequest, at peer: SitePeer
     ) async throws(ReplicaCore.Refusal) -> [SeedOffer] {
-        try await ask(peer, LinkRequests.rows, request, patience: Self.seedPatience)
+        let offers = try await ask(peer, LinkRequests.rows, request, patience: Self.seedPatience)
+        if offers.contains(where: { $0.rows?.isEmpty == false }) { await beforeSeedRows() }
+        return offers
     }
 
     /// Published versions that may lack chunks at the other site, by its own word. Its members look at their disks

@@ -10,12 +10,31 @@ import Testing
 extension ClusterTests {
     /// Standbys that the primary's feed does not reach.
     @Suite(.serialized) struct SeedTests {
+        /// Lets a seed apply its first rows, and then holds it until the test lets it go on.
+        private struct Brake {
+            private let state = Shared((calls: 0, isReleased: false))
+
+            var isHolding: Bool { state.withLock { $0.calls > 1 } }
+
+            func release() { state.withLock { $0.isReleased = true } }
+
+            func pass() async {
+                guard
+                    state.withLock({
+                        $0.calls += 1; return $0.calls
+                    }) > 1
+                else { return }
+                // It also ends when its node stops.
+                _ = try? await becomesTrue(within: 90) { state.withLock { $0.isReleased } }
+            }
+        }
+
         /// Two clusters of so many members, not yet a pair.
         private func withClusters(
-            _ members: Int, _ body: (TestCluster, TestCluster) async throws -> Void
+            _ members: Int, brake: Brake? = nil, _ body: (TestCluster, TestCluster) async throws -> Void
         ) async throws {
             let primary = try TestCluster(members, name: "primary")
-            let standby = try TestCluster(members, name: "standby")
+            let standby = try TestCluster(members, name: "standby") { $0.beforeSeedRows = { await brake?.pass() } }
             do {
                 for cluster in [primary, standby] { try await cluster.start() }
                 try await body(primary, standby)
@@ -92,7 +111,8 @@ extension ClusterTests {
         }
 
         @Test func `a seed goes on whoever leads, and only what differs crosses`() async throws {
-            try await withClusters(3) { primary, standby in
+            let brake = Brake()
+            try await withClusters(3, brake: brake) { primary, standby in
                 let here = try await primary.client()
                 try await pair(primary, standby)
                 let there = try await standby.client()
@@ -104,25 +124,26 @@ extension ClusterTests {
                 try await fill(here, 2_000, "other " + wide, from: 2_000)
                 try await giveUpFeed(here)
                 for id in standby.ids { try await standby.start(id) }
-                var killed = false
                 var seen: SiteStatus.Seeding?
+                try await eventually("the seed is under way", seconds: 90) {
+                    seen = try await there.siteStatus().seeding
+                    return brake.isHolding && seen?.rows ?? 0 > 0
+                }
+                let (left, right) = (try await primary.leader(), try await standby.leader())
+                try await primary.stop(left)
+                try await standby.stop(right)
+                try await primary.start(left)
+                try await standby.start(right)
+                #expect(try await there.siteStatus().revision == before, "the leaders were lost in the middle of it")
+                brake.release()
                 try await eventually("the standby is seeded", seconds: 90) {
                     let status = try await there.siteStatus()
                     if let seeding = status.seeding {
                         #expect(status.revision == before, "it is what it was")
                         seen = seeding
-                        if !killed, seeding.rows > 0 {
-                            killed = true
-                            let (left, right) = (try await primary.leader(), try await standby.leader())
-                            try await primary.stop(left)
-                            try await standby.stop(right)
-                            try await primary.start(left)
-                            try await standby.start(right)
-                        }
                     }
                     return status.revision > before && status.seeding == nil
                 }
-                #expect(killed, "the leaders were lost in the middle of it")
                 let last = try #require(seen)
                 #expect(last.rows <= 2_001 && last.sameRanges > 10, "\(last)")
                 try await caughtUp(here, there)
@@ -137,7 +158,8 @@ extension ClusterTests {
         @Test func `a standby that is promoted in the middle of a seed writes at once, and waits for no dead primary`()
             async throws
         {
-            try await withClusters(1) { primary, standby in
+            let brake = Brake()
+            try await withClusters(1, brake: brake) { primary, standby in
                 let here = try await primary.client()
                 try await pair(primary, standby)
                 let there = try await standby.client()
@@ -148,11 +170,14 @@ extension ClusterTests {
                 try await fill(here, 6_000, "other " + wide)
                 try await giveUpFeed(here)
                 try await standby.start(1)
-                try await eventually("the seed is under way") { try await there.siteStatus().seeding?.rows ?? 0 > 0 }
+                try await eventually("the seed is under way") { brake.isHolding }
                 // The primary hangs. If it had ended, its connections would end as well, and nobody would wait for it.
                 let mayGoOn = DispatchSemaphore(value: 0)
                 defer { mayGoOn.signal() }
-                try #require(try primary.node(1).replica).loop.execute { mayGoOn.wait() }
+                try #require(try primary.node(1).replica).loop.execute {
+                    brake.release()
+                    mayGoOn.wait()
+                }
                 var rows: UInt64?
                 try await eventually("the standby waits for the primary's answer") {
                     let before = rows
