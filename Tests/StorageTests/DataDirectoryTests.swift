@@ -127,6 +127,21 @@ import Testing
         _ = try open()
     }
 
+    @Test func `a directory stays locked until its rows are closed, also rows that replaced the first`() throws {
+        try format()
+        var rows: RowStore?
+        do {
+            let first = try open()
+            rows = try RowStore(path: first.layout.rows)
+            rows?.keepLocked(first)
+        }
+        #expect(refusal { _ = try open() }?.cause == .locked(getpid()))
+        rows?.replace(with: try RowStore(path: directory("other")))
+        #expect(refusal { _ = try open() }?.cause == .locked(getpid()))
+        rows = nil
+        _ = try open()
+    }
+
     @Test func `an identity of another version or of somebody else is refused and not touched`() throws {
         try format()
         let identity = path + "/identity"

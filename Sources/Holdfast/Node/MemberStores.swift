@@ -152,13 +152,16 @@ struct MemberStores: Sendable {
         if try directory.space().free < UInt64(directory.reserveBytes) / 2, try directory.releaseReserve() {
             logger.warning("The disk is almost full. This node uses its reserved space to start.")
         }
+        let rows: RowStore
         do throws(RowStoreError) {
-            return try RowStore(path: path, options: options)
+            rows = try RowStore(path: path, options: options)
         } catch {
             guard error.cause == .noSpace, try directory.releaseReserve() else { throw error }
             logger.warning("The disk is full. This node uses its reserved space to start.")
-            return try RowStore(path: path, options: options)
+            rows = try RowStore(path: path, options: options)
         }
+        rows.keepLocked(directory)
+        return rows
     }
 
     /// What consensus starts from; a log that does not hold the last applied entry (a crash within the install of a state snapshot)

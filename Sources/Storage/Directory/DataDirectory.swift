@@ -16,7 +16,7 @@ package final class DataDirectory: Sendable {
     package let identity: NodeIdentity
     /// The address that was recorded when the directory was opened, `HOST:PORT`. It comes before the one in `identity`.
     package let address: String?
-    private let lock: OpenLock
+    let lock: OpenLock
     /// Rises when the directory is no longer locked.
     package var closing: Closing { lock.closing }
     private let pins: PeerPins

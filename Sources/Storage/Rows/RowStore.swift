@@ -72,27 +72,24 @@ package final class RowStore: Sendable {
         held = Mutex(StoreHandle(opened, path: path))
     }
 
+    /// Keeps the directory locked until the rows are closed. Otherwise a server that waits for the directory could get
+    /// it while RocksDB's own lock is still held, and would fail to start.
+    package func keepLocked(_ directory: DataDirectory) { handle.directoryLock.withLock { $0 = directory.lock } }
+
     /// Takes over the rows of `other`, which must not be used afterwards. The rows before are closed, and
     /// their directory is removed, once the last call and view on them has ended. Only the thread that
     /// writes may call this. Keeps (4).
-    package func replace(with other: RowStore) {
-        let new = other.handle
-        let old = held.withLock { held in
-            defer { held = new }
-            return held
-        }
-        old.removeAtClose()
-    }
+    package func replace(with other: RowStore) { takeOver(other).removeAtClose() }
 
     /// As `replace(with:)`, but the directory of the rows before is moved to `path` once they are
     /// closed: they were found to be bad.
-    package func replace(with other: RowStore, settingAside path: String) {
-        let new = other.handle
-        let old = held.withLock { held in
-            defer { held = new }
-            return held
-        }
-        old.moveAtClose(to: path)
+    package func replace(with other: RowStore, settingAside path: String) { takeOver(other).moveAtClose(to: path) }
+
+    /// Returns the rows before.
+    private func takeOver(_ other: RowStore) -> StoreHandle {
+        let (new, lock) = (other.handle, handle.directoryLock.withLock { $0 })
+        new.directoryLock.withLock { $0 = lock }
+        return held.withLock { exchange(&$0, with: new) }
     }
 
     /// Calls `body` with the rows as they are reached now, which stay open meanwhile.
@@ -213,6 +210,8 @@ final class StoreHandle: @unchecked Sendable {
     let pointer: OpaquePointer
     let path: String
     let closing = Closing()
+    /// It is released after `deinit` has closed the rows.
+    let directoryLock = Mutex<OpenLock?>(nil)
     private let isRemoved = Atomic<Bool>(false)
     private let aside = Mutex<String?>(nil)
 
