@@ -1,4 +1,4 @@
-internal import Primitives
+package import Primitives
 package import HoldfastBase
 internal import NIOCore
 package import ReplicaCore

@@ -1,3 +1,4 @@
+internal import Primitives
 package import HoldfastBase
 package import ReplicaCore
 
@@ -231,7 +232,14 @@ extension BackupContents {
         let own = versions.filter { $0.name == reference.name && $0.list != nil && $0.fetched?.isPartial != true }
         guard let word = reference.version, word != AliasTable.latest else {
             let visible = own.allSatisfy(\.deleted) ? own : own.filter { !$0.deleted }
-            return visible.last { $0.fetched == nil } ?? FetchedVersion.newest(of: visible) { ($0.fetched, $0.upload) }
+            let all = visible + versions.filter { $0.name == reference.name && $0.fetched?.isPartial == true }
+            let known = all.map {
+                Resolver.Version(
+                    name: $0.name, word: $0.version, labels: $0.notes.labels, order: $0.upload, isDeleted: false,
+                    isRetired: false)
+            }
+            // A backup lists the versions in their order.
+            return Resolver.latest(among: known) { _, _ in true }.map { all[$0] }
         }
         return own.first { $0.version == word || $0.aliases.contains(word) }
     }

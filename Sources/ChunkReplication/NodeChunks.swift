@@ -317,6 +317,17 @@ package final class NodeChunks: Sendable {
     /// files began. Nil while the node does not know.
     package var latestSurvey: (revision: UInt64, lacking: [UInt64], began: NIODeadline)? { watch.latest }
 
+    /// Cancels work that reads chunks when this node stops, and makes the node wait for its end.
+    package func cancelAtStop<Value: Sendable>(_ work: Task<Value, Never>) {
+        nest.spawn {
+            _ = await withTaskCancellationHandler {
+                await work.value
+            } onCancel: {
+                work.cancel()
+            }
+        }
+    }
+
     /// The published versions with a chunk that no member has.
     package var lostVersions: [StoredVersion] { watch.lostVersions }
 

@@ -15,4 +15,11 @@ final class ByteSource: @unchecked Sendable {
         var iterator = pieces.makeAsyncIterator()
         next = { try await iterator.next() }
     }
+
+    /// All that is left.
+    func collect() async throws -> ByteBuffer {
+        var whole = ByteBuffer()
+        while let piece = try await next() { whole.writeImmutableBuffer(piece) }
+        return whole
+    }
 }

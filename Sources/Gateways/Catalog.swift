@@ -31,6 +31,8 @@ final class Catalog: Sendable {
     }
 
     private let state = Mutex(State())
+    /// How many versions are being opened.
+    private let loads = Watched(0)
 
     // MARK: Finding
 
@@ -47,9 +49,9 @@ final class Catalog: Sendable {
         }
     }
 
-    /// The versions of one model or of all, sorted by name and then by version.
-    func versions(of name: String? = nil, as caller: Store) async throws -> [ModelVersion] {
-        guard name.map(Names.isModel) != false else { return [] }
+    /// The versions of the model with exactly this name, in their order.
+    func versions(of name: String, as caller: Store) async throws -> [ModelVersion] {
+        guard Names.isModel(name) else { return [] }
         do {
             return try await read(as: caller) { try await $0.models(named: name, consistency: $1) }
                 .filter { !$0.isPartial }
@@ -58,39 +60,58 @@ final class Catalog: Sendable {
         }
     }
 
-    /// The version that a revision of the Hub means: a branch, a tag or a commit.
-    func version(of name: String, atHub revision: String, as caller: Store) async throws -> ModelVersion? {
-        if let found = try await version(of: name, knownAs: revision, as: caller) { return found }
-        return try await version(of: name, withCommit: revision, as: caller)
-    }
-
-    /// The same without a search: it finds only those commits that this catalog has named before.
-    func version(of name: String, knownAs revision: String, as caller: Store) async throws -> ModelVersion? {
+    /// The pushed version that a revision of the Hub means under exactly this name, if it needs no search.
+    ///
+    /// It is the `Resolver`'s answer for most requests, without the list of all versions.
+    func pushedVersion(of name: String, knownAs revision: String, as caller: Store) async throws -> ModelVersion? {
         if let known = state.withLock({ $0.commits[ModelReference(name: name, version: revision)] }),
-            let found = try await version(of: name, known, as: caller), found.has(commit: revision)
+            let found = try await version(of: name, known, as: caller), found.name == name, found.commit == revision
         {
             return found
         }
-        let word = String(revision.trimmingPrefix("refs/heads/").trimmingPrefix("refs/tags/"))
-        var found = try await version(of: name, word, as: caller)
-        if found == nil, word == "main" { found = try await version(of: name, nil, as: caller) }
-        if let found { remember(found, as: found.commit) }
+        guard !Self.isCommit(revision) else { return nil }
+        var found = try await version(of: name, revision, as: caller)
+        if found == nil, revision == Resolver.main { found = try await version(of: name, nil, as: caller) }
+        guard let found, found.name == name, found.fetchedCommit == nil else { return nil }
+        remember(found)
         return found
     }
 
-    /// Searches all versions for a commit ID, or for its first seven digits or more. Of equal versions it takes the last.
-    func version(of name: String, withCommit digits: String, as caller: Store) async throws -> ModelVersion? {
-        guard (7...40).contains(digits.utf8.count), Hex.isDigits(digits) else { return nil }
-        let matches = try await versions(of: name, as: caller).filter { $0.has(commit: digits) }
-        guard let found = matches.last, matches.allSatisfy({ $0.root == found.root }) else { return nil }
-        if Self.isCommit(digits) { remember(found, as: digits) }
-        return found
+    /// One page of `Store.namedVersions`.
+    func named(as caller: Store, _ ask: (Store, ReadConsistency) async throws -> [NamedVersion]) async throws
+        -> [NamedVersion]
+    {
+        do {
+            return try await read(as: caller, ask)
+        } catch let error as HoldfastError where error.code == .permissionDenied {
+            return []
+        }
     }
 
-    private func remember(_ version: ModelVersion, as commit: String) {
+    /// Up to `count` models from `from` on, each under the name `main`, or else `latest`, or else its first.
+    func models(
+        from: String = "", count: Int = .max, as caller: Store, where isWanted: (NamedVersion) -> Bool = { _ in true }
+    )
+        async throws -> [NamedVersion]
+    {
+        var (found, from, limit) = ([NamedVersion](), from, min(count, NamedVersion.pageMax))
+        while found.count < count {
+            let page = try await named(as: caller) {
+                try await $0.namedVersions(from: from, limit: limit, onlyMain: true, consistency: $1)
+            }
+            found += page.filter(isWanted)
+            guard page.count == limit, let last = page.last else { break }
+            (from, limit) = (last.version.name + "\0", NamedVersion.pageMax)
+        }
+        return Array(found.prefix(count))
+    }
+
+    /// Lets `pushedVersion` find a version by its commit ID.
+    func remember(_ version: ModelVersion) {
+        guard version.fetchedCommit == nil else { return }
         state.withLock { state in
             if state.commits.count >= Limits.knownCommitsMax { state.commits.removeAll() }
-            state.commits[ModelReference(name: version.name, version: commit)] = version.version
+            state.commits[ModelReference(name: version.name, version: version.commit)] = version.version
         }
     }
 
@@ -118,6 +139,7 @@ final class Catalog: Sendable {
     // MARK: Opening
 
     /// Opens a version that this catalog has found for this caller (invariant 1). The caller's rights read its bytes.
+    /// The model lists no tensors.
     func open(_ version: ModelVersion, as caller: Store) async throws -> Model {
         caller.reopen(try await opened(version, as: caller).model)
     }
@@ -152,8 +174,10 @@ final class Catalog: Sendable {
                 state.entries.append(entry)
                 return (entry.loading, false)
             }
-            let loading = Task<Opened, any Error> {
-                let model = try await caller.open(version)
+            let loading = Task<Opened, any Error> { [loads] in
+                try await loads.take(below: Limits.openingVersionsMax)
+                defer { loads.update { $0 -= 1 } }
+                let model = try await caller.openFiles(version)
                 return Opened(model: model, hubFiles: model.files.map { HubSnapshot.File($0) })
             }
             state.entries.append(
@@ -179,14 +203,8 @@ extension ModelVersion {
     /// The ID by which Hub clients know it. A fetched version keeps the upstream's ID, so that pins hold.
     var commit: String { fetchedCommit ?? String(root.prefix(40)) }
 
-    fileprivate func has(commit digits: String) -> Bool { commit.hasPrefix(digits) || root.hasPrefix(digits) }
-}
-
-extension [ModelVersion] {
-    /// What `latest` names among the sorted versions of one model. A pushed version comes before any fetched one.
-    var newest: ModelVersion? {
-        func rank(_ fetched: ModelVersion) -> (String, Revision) { (fetched.labels["hf-date"] ?? "", fetched.revision) }
-        let active = filter { !$0.retired }
-        return active.last { !$0.isFetched } ?? active.max { rank($0) < rank($1) }
+    /// The name of the tag that it is: its own, unless the tag has moved.
+    var tag: String {
+        resolvable.ref.flatMap { $0.hasPrefix(Resolver.tagPrefix) ? Resolver.word(of: $0) : nil } ?? version
     }
 }

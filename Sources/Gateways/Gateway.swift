@@ -14,7 +14,7 @@ public import Logging
 public struct Gateway: Sendable {
     /// How a gateway works.
     public struct Options: Sendable {
-        /// A directory for this gateway alone. It keeps uploads there until their commit, and the digests of images.
+        /// A directory for this gateway alone. It keeps uploads there until their commit, and files while they are fetched.
         public var directory: String
         /// Whether a caller without a token reads with the store's own rights. Use this only on loopback. The gateway
         /// then refuses a request whose `Host` names any other address.
@@ -45,9 +45,10 @@ public struct Gateway: Sendable {
         hub = HubDoor(
             catalog: catalog, uploads: HubUploads(directory: directory, catalog: catalog, logger: logger),
             pullThrough: PullThrough(
-                store: store, upstream: options.upstream, directory: directory, catalog: catalog, logger: logger))
+                store: store, upstream: options.upstream, directory: directory, catalog: catalog, logger: logger),
+            dataSets: options.upstream.map { DataSets(upstream: $0.anonymous, catalog: catalog) })
         s3 = S3Door(catalog: catalog)
-        oci = OCIDoor(catalog: catalog, directory: directory)
+        oci = OCIDoor(catalog: catalog)
         console = ConsoleDoor(catalog: catalog)
     }
 

@@ -20,6 +20,8 @@ enum Limits {
 
     /// So many opened versions are kept.
     static let openVersionsMax = 64
+    /// So many are opened at a time. A version with 140,000 tensors takes 50 MB meanwhile.
+    static let openingVersionsMax = 4
     /// Their files and chunks together, each of which takes about 300 bytes. The newest version is always kept.
     static let openItemsMax = 300_000
     /// For so many commit IDs the version is remembered, in about 200 bytes each.
@@ -27,6 +29,14 @@ enum Limits {
 
     /// So many items of a list are encoded before other tasks get their turn: about 5 ms.
     static let listBatchMax = 250
+    /// The last commit of a file is looked for in so many commits.
+    static let searchedCommitsMax = 32
+    /// An answer waits so long for facts that it can do without.
+    static let extrasTime = Duration.seconds(3)
+    /// What was computed from the files of a version is remembered for so long.
+    static let cardTime = Duration.seconds(3_600)
+    /// So many bytes are read of a model card, of a configuration, and of the header of a GGUF file.
+    static let peekedBytesMax: UInt64 = 256 << 10
     /// The models on one page of the Hub's list.
     static let modelsPageMax = 1_000
     /// The same if the page names their files, for which each model is opened.

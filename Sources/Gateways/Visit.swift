@@ -13,8 +13,10 @@ struct Visit: Sendable {
     /// Whether a caller without a token reads with the gateway's rights.
     let readsWithoutToken: Bool
     let logger: Logger
-    /// The name and port by which the caller knows this server.
-    let host: String
+    /// What links to this server begin with, such as `https://HOST:PORT`. A proxy may add a path.
+    let origin: String
+    /// That path; empty without one.
+    let pathPrefix: String
     private let target: Target
     private var deadline = ContinuousClock.now + Limits.answerTime
 
@@ -32,7 +34,7 @@ struct Visit: Sendable {
         guard named.count <= 1, let host = hosts.first, Self.isHost(host) else {
             throw Refusal(.badRequest, "The request needs one Host header with a name or an address.")
         }
-        self.host = host
+        (origin, pathPrefix) = try Self.origin(of: request, host: host)
     }
 
     var method: HTTPMethod { request.head.method }
@@ -41,8 +43,6 @@ struct Visit: Sendable {
     var path: [String] { target.path }
     var query: Query { target.query }
     var rawPath: String { target.rawPath }
-    /// What links to this server begin with, such as `https://HOST:PORT`.
-    var origin: String { "\(request.isTLS ? "https" : "http")://\(host)" }
 
     // MARK: Who asks
 
@@ -92,6 +92,18 @@ struct Visit: Sendable {
         var visit = self
         visit.deadline = .now + Limits.answerTime
         return visit
+    }
+
+    /// Runs work that an answer can do without. Nil if it fails or takes long.
+    func extra<Value: Sendable>(_ what: String, _ work: @escaping @Sendable () async throws -> Value) async -> Value? {
+        var visit = self
+        visit.deadline = min(deadline, .now + Limits.extrasTime)
+        do {
+            return try await visit.inTime(work)
+        } catch {
+            logger.info("An answer lacks \(what).", metadata: ["reason": "\(Refusal(error).message.debugDescription)"])
+            return nil
+        }
     }
 
     /// Runs `work`, and throws a 504 if it is not done `Limits.answerTime` after the request has arrived.
@@ -167,6 +179,31 @@ struct Visit: Sendable {
         guard words.count == 2, words[0].lowercased() == "basic" else { return words }
         let pair = String(decoding: Data(base64Encoded: words[1]) ?? Data(), as: UTF8.self)
         return pair.split(separator: ":", maxSplits: 1).reversed().map(String.init)
+    }
+
+    /// How the caller has reached this server. Any caller can send the headers of a proxy, so they only shape the links in
+    /// its own answer.
+    private static func origin(of request: WebRequest, host: String) throws -> (origin: String, prefix: String) {
+        // Each proxy of a chain adds its value, and the first one has met the client.
+        func forwarded(_ name: String) -> String? {
+            request.head.headers[canonicalForm: "X-Forwarded-\(name)"].first.flatMap { $0.isEmpty ? nil : String($0) }
+        }
+        let scheme = forwarded("Proto")?.lowercased() ?? (request.isTLS ? "https" : "http")
+        var (host, prefix) = (forwarded("Host") ?? host, forwarded("Prefix") ?? "")
+        if let port = forwarded("Port"), port != (scheme == "https" ? "443" : "80"),
+            !host.contains(":") || host.hasSuffix("]")
+        {
+            host += ":\(port)"
+        }
+        while prefix.hasSuffix("/") { prefix.removeLast() }
+        guard ["http", "https"].contains(scheme), isHost(host), prefix.isEmpty || prefix.hasPrefix("/"),
+            !prefix.contains("//"),
+            prefix == prefix.percentEncoded(keeping: "/%")
+        else {
+            throw Refusal(
+                .badRequest, "X-Forwarded-Proto, -Host, -Port and -Prefix give no URL. Check the proxy's settings.")
+        }
+        return ("\(scheme)://\(host)\(prefix)", prefix)
     }
 
     private static func isHost(_ host: String) -> Bool {

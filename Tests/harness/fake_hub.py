@@ -132,9 +132,10 @@ class FakeHub:
             link = f'<{self.files.url}{url.path}?recursive=true&cursor={end}>; rel="next"'
             page = entries[end - self.page_entries:end]
             return request.reply(200, page, {"Link": link} if end < len(entries) else {})
-        if start := int(request.headers.get("Range", "bytes=0-")[6:-1]):
-            span = f"bytes {start}-{len(content) - 1}/{len(content)}"
-            return request.reply(206, content[start:], {"Content-Range": span})
+        if asked := request.headers["Range"]:
+            start, end = (int(number or len(content) - 1) for number in asked[6:].split("-"))
+            span = f"bytes {start}-{end}/{len(content)}"
+            return request.reply(206, content[start:end + 1], {"Content-Range": span})
         return request.reply(200, content, {"X-Xet-Hash": "2" * 64})
 
 

@@ -76,8 +76,10 @@ struct ConsoleDoor: Sendable {
         case "repositories": return try .json(try await caller.backupRepositories())
         case "models":
             return try await list(as: caller) { store, consistency in
-                let models = Dictionary(grouping: try await store.models(consistency: consistency), by: \.name)
-                return models.map { ModelRow(name: $0.key, $0.value) }.sorted { $0.name < $1.name }
+                let models = Dictionary(grouping: try await store.withListings(of: nil, consistency), by: \.name)
+                return models.map { ModelRow(name: $0.key, $0.value) }.filter { $0.versions > 0 }.sorted {
+                    $0.name < $1.name
+                }
             }
         case "versions":
             return try await list(as: caller) {
@@ -128,7 +130,7 @@ private struct ModelRow: Encodable {
     var aliases: [String]
 
     init(name: String, _ all: [ModelVersion]) {
-        (self.name, versions, latest) = (name, all.count, all.newest)
+        (self.name, versions, latest) = (name, all.count { !$0.isDeleted && !$0.isPartial }, all.latest)
         aliases = all.flatMap { version in version.aliases.map { "\($0) → \(version.version)" } }.sorted()
     }
 }

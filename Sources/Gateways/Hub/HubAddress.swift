@@ -12,7 +12,7 @@ struct HubAddress: Sendable, Equatable {
     /// How many arguments each action takes.
     private static let actions: [String: ClosedRange<Int>] = [
         "refs": 0...0, "auth-check": 0...1, "revision": 1...1, "commits": 1...1, "paths-info": 1...1,
-        "preupload": 1...1, "commit": 1...1, "xet-write-token": 1...1, "branch": 1...1, "tag": 1...1,
+        "preupload": 1...1, "commit": 1...1, "xet-write-token": 1...1, "branch": 1...1, "tag": 1...1, "settings": 0...0,
         "tree": 1...Int.max,
     ]
 
@@ -21,9 +21,21 @@ struct HubAddress: Sendable, Equatable {
         guard path.starts(with: ["api", "models"]) else { return nil }
         let parts = Array(path.dropFirst(2).dropLast(path.last == "" ? 1 : 0))
         // `a/refs` may also be a model. The Hub's reads try that if there is no model `a`.
-        let asksOfShortName = parts.count == 2 && parts[0] != "_" && ["refs", "auth-check"].contains(parts[1])
+        let asksOfShortName =
+            parts.count == 2 && parts[0] != "_" && ["refs", "auth-check", "settings"].contains(parts[1])
         self.init(parts, partsOfName: asksOfShortName ? [1] : [2, 1]) { rest in
             rest.first.map { Self.actions[$0]?.contains(rest.count - 1) == true } ?? true
+        }
+    }
+
+    /// Reads `/api/datasets/NAME/…` and `/datasets/NAME/resolve/…`.
+    init?(dataSet path: [String]) {
+        if path.starts(with: ["api", "datasets"]) {
+            self.init(api: ["api", "models"] + path.dropFirst(2))
+        } else if path.first == "datasets" {
+            self.init(Array(path.dropFirst()), partsOfName: [2, 1]) { $0.count >= 3 && $0[0] == "resolve" }
+        } else {
+            return nil
         }
     }
 
@@ -36,11 +48,21 @@ struct HubAddress: Sendable, Equatable {
     }
 
     private init?(_ parts: [String], partsOfName: [Int], isRoute: ([String]) -> Bool) {
-        guard let count = partsOfName.first(where: { $0 <= parts.count && isRoute(Array(parts[$0...])) }) else {
+        guard let count = partsOfName.first(where: { $0 <= parts.count && isRoute(Self.joiningRef(parts[$0...])) })
+        else {
             return nil
         }
         name = String(parts[..<count].joined(separator: "/").trimmingPrefix("_/"))
-        rest = Array(parts[count...])
+        rest = Self.joiningRef(parts[count...])
+    }
+
+    /// A proxy may decode the slashes of a revision such as `refs/pr/7`.
+    private static func joiningRef(_ route: ArraySlice<String>) -> [String] {
+        let route = Array(route)
+        guard route.count > 3, route[1] == "refs", ["pr", "heads", "tags", "convert"].contains(route[2]) else {
+            return route
+        }
+        return [route[0], route[1...3].joined(separator: "/")] + route[4...]
     }
 
     /// The branch, tag or commit that the route names.

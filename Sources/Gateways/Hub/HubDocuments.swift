@@ -17,9 +17,17 @@ struct HubModel: Encodable {
     var disabled = false
     var downloads = 0
     var likes = 0
-    var tags: [String] = []
+    var tags: [String]
+    var task: String?
+    var library: String?
 
-    init(_ name: String, commit: String, milliseconds: UInt64) {
+    enum CodingKeys: String, CodingKey {
+        case id, modelId, author, sha, lastModified, `private`, gated, disabled, downloads, likes, tags
+        case task = "pipeline_tag", library = "library_name"
+    }
+
+    init(_ name: String, commit: String, milliseconds: UInt64, card: ModelCard) {
+        (task, library, tags) = (card.task, card.library, card.tags)
         (id, modelId, sha, lastModified) = (name, name, commit, UTCTime(milliseconds: milliseconds).rfc3339)
         author = name.firstIndex(of: "/").map { String(name[..<$0]) }
     }
@@ -39,7 +47,10 @@ struct HubModel: Encodable {
         json.writeImmutableBuffer(
             try await ByteBuffer(json: files) { file in
                 guard withBlobs else { return Sibling(rfilename: file.path) }
-                let lfs = file.sha256.map { HubPointer(sha256: $0, size: file.bytes, pointerSize: file.pointerBytes) }
+                // The Hub keeps an empty file in git itself.
+                let lfs = (file.bytes > 0 ? file.sha256 : nil).map {
+                    HubPointer(sha256: $0, size: file.bytes, pointerSize: file.pointerBytes)
+                }
                 return Sibling(rfilename: file.path, size: file.bytes, blobId: file.blobID, lfs: lfs)
             })
         json.writeString("}")
@@ -82,8 +93,26 @@ struct HubCommit: Encodable {
     var title: String
     var message: String
     var date: String
-    /// Only the audit trail knows who has pushed a version.
-    var authors: [String] = []
+    /// Only a commit of a Hub client names its author.
+    var authors: [[String: String]] = []
+    /// The title and the message as HTML.
+    var formatted: [String: String]?
+
+    init(_ version: ModelVersion) {
+        let message = version.message.isEmpty ? "Version \(version.version)" : version.message
+        self.init(version.commit, message: message, milliseconds: version.publishedMilliseconds)
+        authors = version.labels[Committer.authorLabel].map { [["user": $0]] } ?? []
+    }
+
+    /// The same with `formatted`.
+    var withHTML: HubCommit {
+        var commit = self
+        commit.formatted = ["title": title, "message": message].mapValues {
+            $0.replacing("&", with: "&amp;").replacing("<", with: "&lt;").replacing(">", with: "&gt;").replacing(
+                "\"", with: "&quot;")
+        }
+        return commit
+    }
 
     init(_ commit: String, message: String, milliseconds: UInt64) {
         (id, date) = (commit, UTCTime(milliseconds: milliseconds).rfc3339)
@@ -93,8 +122,8 @@ struct HubCommit: Encodable {
 }
 
 /// The branches and tags of a model.
-struct HubRefs: Encodable {
-    struct Ref: Encodable {
+struct HubRefs: Codable, Sendable {
+    struct Ref: Codable, Sendable {
         var name: String
         var ref: String
         var targetCommit: String
@@ -102,14 +131,29 @@ struct HubRefs: Encodable {
 
     var branches: [Ref]
     var tags: [Ref]
-    var converts: [Ref] = []
-    var pullRequests: [Ref] = []
+    var converts: [Ref]?
+    var pullRequests: [Ref]?
 
-    init(main: String, versions: [ModelVersion]) {
+    /// - Parameter upstream: without it, each revision that was fetched stands as a branch.
+    init(main: String, _ history: History, upstream: HubRefs?) {
+        func refs(_ prefix: String, _ all: [(name: String, commit: String)]) -> [Ref] {
+            var seen: Set<String> = []
+            return all.filter { seen.insert($0.name).inserted }.map {
+                Ref(name: $0.name, ref: prefix + $0.name, targetCommit: $0.commit)
+            }
+        }
+        let versions = history.visible
         let aliases = versions.flatMap { version in version.aliases.map { (name: $0, commit: version.commit) } }
-        let heads = [(name: "main", commit: main)] + aliases.filter { $0.name != "main" }.sorted { $0.name < $1.name }
-        branches = heads.map { Ref(name: $0.name, ref: "refs/heads/\($0.name)", targetCommit: $0.commit) }
-        tags = versions.map { Ref(name: $0.version, ref: "refs/tags/\($0.version)", targetCommit: $0.commit) }
+        let listings = history.wasPushed ? [] : history.versions.filter { !$0.isDeleted }
+        let fetched = listings.sorted { $0.revision > $1.revision }.compactMap { version in
+            version.fetched?.revision.map { (name: $0, commit: version.commit) }
+        }.filter { !$0.name.hasPrefix("refs/") && !$0.commit.hasPrefix($0.name) }
+        let others = upstream?.branches.map { (name: $0.name, commit: $0.targetCommit) } ?? fetched
+        branches = refs(Resolver.branchPrefix, [(Resolver.main, main)] + aliases.sorted { $0.name < $1.name } + others)
+        tags = refs(
+            Resolver.tagPrefix,
+            versions.map { ($0.tag, $0.commit) } + (upstream?.tags ?? []).map { ($0.name, $0.targetCommit) })
+        (converts, pullRequests) = (upstream?.converts ?? [], upstream?.pullRequests ?? [])
     }
 }
 
@@ -146,7 +190,7 @@ extension Refusal {
         var headers = headers
         if let code { headers.replaceOrAdd(name: "X-Error-Code", value: code) }
         var line = message.percentEncoded(keeping: " !\"#$&'()*+,/:;=?@[]")
-        if status == .unauthorized {
+        if status == .unauthorized, code == nil {
             // With any other words, clients report that the model does not exist.
             line = "Invalid credentials in Authorization header"
             headers.replaceOrAdd(name: "WWW-Authenticate", value: "Bearer realm=\"Holdfast\"")

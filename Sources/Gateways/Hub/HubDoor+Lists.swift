@@ -5,16 +5,21 @@ internal import NIOHTTP1
 
 // The listings of the Hub. Only the list of models has pages: llama.cpp reads no second page of a tree.
 extension HubDoor {
-    /// Entries of a tree. `expanded` gives each one the snapshot's commit as its last.
-    func list(_ nodes: [HubSnapshot.Node], of snapshot: HubSnapshot, expanded: Bool) async throws -> WebResponse {
-        let title = String(snapshot.message.prefix { !$0.isNewline })
-        let last = expanded ? HubCommit(snapshot.commit, message: title, milliseconds: snapshot.milliseconds) : nil
+    /// Entries of a tree. `expanded` adds the commit that has last changed each one, where that is known.
+    func list(_ nodes: [HubSnapshot.Node], of snapshot: HubSnapshot, expanded: Bool, _ visit: Visit, as caller: Store)
+        async throws -> WebResponse
+    {
+        let last =
+            expanded
+            ? await visit.extra("the last commits") { try await lastCommits(of: nodes, in: snapshot, as: caller) } : nil
         return .json(
-            encoded: try await ByteBuffer(json: nodes) { HubEntry($0, commit: snapshot.commit, lastCommit: last) })
+            encoded: try await ByteBuffer(json: Array(nodes.indices)) {
+                HubEntry(nodes[$0], commit: snapshot.commit, lastCommit: last?[$0])
+            })
     }
 
     /// The entries for those paths of the body that exist. The body is a form, or JSON.
-    func paths(of snapshot: HubSnapshot, _ visit: Visit) async throws -> WebResponse {
+    func paths(of snapshot: HubSnapshot, _ visit: Visit, as caller: Store) async throws -> WebResponse {
         struct Question: Decodable {
             var paths: [String]
             var expand: Bool?
@@ -28,73 +33,62 @@ extension HubDoor {
         }
         var seen = Set<[UInt8]>()
         let nodes = question.paths.filter { seen.insert(Array($0.utf8)).inserted }.compactMap { snapshot.node(at: $0) }
-        return try await list(nodes, of: snapshot, expanded: question.expand == true)
-    }
-
-    /// The versions that were published up to a snapshot, newest first.
-    func commits(
-        of name: String, through snapshot: HubSnapshot, _ visit: Visit, as caller: Store
-    ) async throws -> WebResponse {
-        guard let last = snapshot.version else {
-            let only = HubCommit(snapshot.commit, message: snapshot.message, milliseconds: snapshot.milliseconds)
-            return try .json(snapshot.commit == HubUploads.emptyCommit ? [] : [only])
-        }
-        let versions = try await visit.inTime { try await catalog.versions(of: name, as: caller) }
-        // A tag is a second version with a name and the same content. It is no commit of its own.
-        var seen = Set<String>()
-        let history = versions.filter { $0.revision <= last.revision }.sorted { $0.revision < $1.revision }
-            .filter { seen.insert($0.commit).inserted || UInt64($0.version) != nil }
-        let commits = Array(history.reversed().drop { $0.commit != last.commit })
-        return .json(
-            encoded: try await ByteBuffer(json: commits) { version in
-                let message = version.message.isEmpty ? "Version \(version.version)" : version.message
-                return HubCommit(version.commit, message: message, milliseconds: version.publishedMilliseconds)
-            })
+        return try await list(nodes, of: snapshot, expanded: question.expand == true, visit.renewed(), as: caller)
     }
 
     /// One page of the models that the caller may read, each at its branch `main`.
     func models(_ visit: Visit, as caller: Store) async throws -> WebResponse {
         try visit.allow([.GET, .HEAD])
         let query = visit.query
-        guard let limit = Int(query["limit"] ?? "\(Int.max)"), let start = Int(query["cursor"] ?? "0"), limit > 0,
-            start >= 0
+        guard let limit = Int(query["limit"] ?? "\(Int.max)"), let skipped = Int(query["cursor"] ?? "0"), limit > 0,
+            skipped >= 0
         else { throw Refusal(.badRequest, "'limit' must be a number above 0, and 'cursor' must come from a link.") }
         let isFull = query.isOn("full") || (query.all("expand") + query.all("expand[]")).contains("siblings")
-        let all = try await visit.inTime { try await catalog.versions(as: caller) }
-        let rest = Self.mains(among: all, matching: query).dropFirst(start)
-        let page = rest.prefix(min(limit, isFull ? Limits.fullModelsPageMax : Limits.modelsPageMax))
+        let tags = query.all("filter") + query.all("pipeline_tag")
+        let count = min(limit, isFull || !tags.isEmpty ? Limits.fullModelsPageMax : Limits.modelsPageMax)
+        let isByTime = ["lastModified", "createdAt"].contains(query["sort"])
+        var found = try await visit.inTime {
+            try await catalog.models(
+                from: query["after"].map { $0 + "\0" } ?? "",
+                count: isByTime ? .max : min(skipped, .max / 2) + count + 1, as: caller
+            ) { Self.isListed($0, by: query) }
+        }
+        if isByTime { found.sort { ($0.version.revision < $1.version.revision) == (query["direction"] == "1") } }
+        let rest = found.dropFirst(skipped)
+        let page = rest.prefix(count)
         var json = ByteBuffer(string: "[")
-        for version in page {
-            if json.readableBytes > 1 { json.writeString(",") }
-            let model = HubModel(version.name, commit: version.commit, milliseconds: version.publishedMilliseconds)
-            if isFull {
-                let files = try await visit.inTime { try await catalog.snapshot(of: version, as: caller).files }
-                json.writeImmutableBuffer(try await model.encoded(with: files, withBlobs: false))
-            } else {
-                json.writeImmutableBuffer(try ByteBuffer(json: model))
+        for named in page {
+            let version = named.version
+            var snapshot = HubSnapshot.empty
+            if Self.isMain(named) {
+                (snapshot.commit, snapshot.milliseconds) = (version.commit, version.publishedMilliseconds)
             }
+            if Self.isMain(named), isFull || !tags.isEmpty {
+                snapshot = try await self.snapshot(of: version.name, at: version.version, visit, as: caller)
+                snapshot.card = await card(of: snapshot, visit)
+            }
+            let card = snapshot.card
+            guard tags.allSatisfy({ card.tags.contains($0) || $0 == card.task || $0 == card.library }) else { continue }
+            if json.readableBytes > 1 { json.writeString(",") }
+            let model = HubModel(version.name, commit: snapshot.commit, milliseconds: snapshot.milliseconds, card: card)
+            json.writeImmutableBuffer(
+                isFull ? try await model.encoded(with: snapshot.files, withBlobs: false) : try ByteBuffer(json: model))
         }
         json.writeString("]")
-        guard page.count < rest.count else { return .json(encoded: json) }
-        let kept = query.items.filter { $0.name != "cursor" }
+        guard page.count < rest.count, let last = page.last else { return .json(encoded: json) }
+        let kept = query.items.filter { !["cursor", "after"].contains($0.name) }
             .map { "\($0.name.percentEncoded())=\($0.value.percentEncoded())&" }.joined()
-        let next = "\(visit.origin)/api/models?\(kept)cursor=\(page.endIndex)"
-        return .json(encoded: json, headers: ["Link": "<\(next)>; rel=\"next\""])
+        let place = isByTime ? "cursor=\(page.endIndex)" : "after=\(last.version.name.percentEncoded())"
+        return .json(encoded: json, headers: ["Link": "<\(visit.origin)/api/models?\(kept)\(place)>; rel=\"next\""])
     }
 
-    private static func mains(among versions: [ModelVersion], matching query: Query) -> [ModelVersion] {
-        // No model has tags, so none has the tag that is asked for.
-        guard query["filter"] == nil, query["pipeline_tag"] == nil else { return [] }
-        let words = (query["search"] ?? "").lowercased().split(separator: " ")
+    private static func isMain(_ named: NamedVersion) -> Bool { [Resolver.main, "latest"].contains(named.word) }
+
+    private static func isListed(_ named: NamedVersion, by query: Query) -> Bool {
+        let name = named.version.name.lowercased()
         let start = query["author"].flatMap { $0.isEmpty ? nil : $0.lowercased() + "/" } ?? ""
-        let mains: [ModelVersion] = Dictionary(grouping: versions, by: \.name).compactMap { name, own in
-            let name = name.lowercased()
-            guard name.hasPrefix(start), words.allSatisfy({ name.contains($0) }) else { return nil }
-            return own.first { $0.version == "main" || $0.aliases.contains("main") } ?? own.newest
-        }
-        guard ["lastModified", "createdAt"].contains(query["sort"]) else { return mains.sorted { $0.name < $1.name } }
-        let oldestFirst = mains.sorted { ($0.revision, $0.name) < ($1.revision, $1.name) }
-        return query["direction"] == "1" ? oldestFirst : oldestFirst.reversed()
+        return (isMain(named) || named.version.resolvable.ref != nil) && name.hasPrefix(start)
+            && (query["search"] ?? "").lowercased().split(separator: " ").allSatisfy { name.contains($0) }
     }
 
     // MARK: The caller

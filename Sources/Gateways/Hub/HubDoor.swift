@@ -11,21 +11,29 @@ struct HubDoor: Sendable {
     let catalog: Catalog
     let uploads: HubUploads
     let pullThrough: PullThrough
+    /// Nil without an upstream.
+    let dataSets: DataSets?
+    /// The cards of whole versions, by their models and roots.
+    private let cards = SharedWork<String, ModelCard>()
 
     /// Answers any request that is for no other door.
     func answer(_ visit: Visit) async -> WebResponse {
         do {
+            if let response = try await dataSets?.answer(visit) { return response }
             if let address = HubAddress(download: visit.path) { return try await download(address, visit) }
             if let response = try await uploads.answer(visit) { return response }
             return try await read(visit, as: try await visit.inTime { try await visit.reader() })
         } catch {
-            let refusal = Refusal(error)
+            var refusal = Refusal(error)
+            // Hub clients send an ID with each request, and show the one of the answer in their errors.
+            let id = String(visit.headers.first(name: "X-Amzn-Trace-Id")?.percentEncoded().prefix(64) ?? "")
+            if !id.isEmpty { refusal.headers.add(name: "X-Request-Id", value: id) }
             // The path stays out of the log, because that of an upload has a secret in it.
             // The message may have a client's line breaks, and an embedder's log may not escape them.
             let reason = refusal.message.percentEncoded(keeping: " !\"#$&'()*+,/:;=?@[]")
             visit.logger.log(
                 level: [500, 502].contains(refusal.status.code) ? .warning : .debug, "A request to the Hub failed.",
-                metadata: ["status": "\(refusal.status.code)", "reason": "\(reason)"])
+                metadata: ["status": "\(refusal.status.code)", "reason": "\(reason)", "request": "\(id)"])
             return refusal.hubResponse
         }
     }
@@ -35,6 +43,7 @@ struct HubDoor: Sendable {
         try visit.allow([.GET, .HEAD])
         let snapshot = try await snapshot(of: address.name, at: address.revision, visit, as: caller)
         guard let file = snapshot.files.file(at: address.path) else { throw Self.lacks("file", address, snapshot) }
+        try pullThrough.checkResuming(file, with: visit.headers.first(name: "Range"))
         return try await .file(
             bytes: file.bytes, headers: ["X-Repo-Commit": snapshot.commit, "ETag": "\"\(file.etag)\""], for: visit
         ) { try await snapshot.open(file, $0) }
@@ -45,6 +54,10 @@ struct HubDoor: Sendable {
         if route == ["api", "whoami-v2"] { return try await whoami(visit, as: caller) }
         if route == ["api", "models"] { return try await models(visit, as: caller) }
         guard var address = HubAddress(api: visit.path) else { throw Self.unknown(route) }
+        // Only uploads have that action, so this is a model of that name.
+        if address.rest == ["settings"], !address.name.contains("/") {
+            (address.name, address.rest) = (address.name + "/settings", [])
+        }
         do {
             return try await read(address, visit, as: caller)
         } catch let refusal as Refusal where refusal.code == "RepoNotFound" && address.rest.count == 1 {
@@ -70,21 +83,28 @@ struct HubDoor: Sendable {
             guard let nodes = snapshot.nodes(in: address.path, recursively: visit.query.isOn("recursive")) else {
                 throw Self.lacks("folder", address, snapshot)
             }
-            return try await list(nodes, of: snapshot, expanded: visit.query.isOn("expand"))
+            return try await list(nodes, of: snapshot, expanded: visit.query.isOn("expand"), visit, as: caller)
         case "paths-info":
-            return try await paths(of: snapshot, visit)
+            return try await paths(of: snapshot, visit, as: caller)
         case "refs":
-            let versions = try await visit.inTime { try await catalog.versions(of: name, as: caller) }
-            return try .json(HubRefs(main: snapshot.commit, versions: versions))
+            return try await visit.inTime {
+                guard let history = try await catalog.history(of: name, as: caller) else { throw Refusal.noModel(name) }
+                let isFetched = history.home.fetched != nil
+                let theirs =
+                    isFetched
+                    ? try await pullThrough.refs(in: history, withPullRequests: visit.query.isOn("include_prs")) : nil
+                return try .json(HubRefs(main: snapshot.commit, history, upstream: theirs))
+            }
         case "commits":
-            return try await commits(of: name, through: snapshot, visit, as: caller)
+            return try await commits(through: snapshot, visit, as: caller)
         case "auth-check":
-            if address.rest.count > 1, try await !mayPush(name, visit, as: caller) {
+            if address.rest.count > 1, try await !mayPush(snapshot.version?.name ?? name, visit, as: caller) {
                 throw Refusal(.forbidden, "Writing to \(name) needs a token of your own that may push it.")
             }
             return WebResponse(.ok)
         default:
-            let model = HubModel(name, commit: snapshot.commit, milliseconds: snapshot.milliseconds)
+            let card = await card(of: snapshot, visit)
+            let model = HubModel(name, commit: snapshot.commit, milliseconds: snapshot.milliseconds, card: card)
             return .json(encoded: try await model.encoded(with: snapshot.files, withBlobs: visit.query.isOn("blobs")))
         }
     }
@@ -93,35 +113,64 @@ struct HubDoor: Sendable {
 
     /// What a revision means. Throws `RepoNotFound` or `RevisionNotFound` only if the cluster has said so.
     func snapshot(of name: String, at revision: String, _ visit: Visit, as caller: Store) async throws -> HubSnapshot {
-        guard Names.isModel(name) else { throw Refusal.noModel(name) }
+        let (word, headBy) = (Resolver.word(of: revision), NIODeadline.now() + TimeAmount(Limits.lookTime))
+        @Sendable func whole(_ version: ModelVersion) async throws -> HubSnapshot {
+            var snapshot = try await catalog.snapshot(of: version, as: caller)
+            // Clients look for the files under the commit that they have asked for.
+            if Catalog.isCommit(word) { snapshot.commit = word }
+            return snapshot
+        }
         return try await visit.inTime {
-            var found = try await catalog.version(of: name, knownAs: revision, as: caller)
+            if let found = try await catalog.pushedVersion(of: name, knownAs: revision, as: caller) {
+                return try await whole(found)
+            }
             // A repository that the caller has just made stores nothing, and is not the upstream's.
-            let isNew = found == nil ? await uploads.isNew(name, for: visit) : false
-            if !isNew, found?.isFetched != false,
-                let fetched = try await pullThrough.snapshot(of: name, at: revision, for: caller)
-            {
-                return fetched
+            let isNew = await uploads.isNew(name, for: visit)
+            guard
+                let history = try await catalog.history(
+                    of: name, as: caller, forFetching: !isNew && pullThrough.upstream != nil)
+            else { throw Refusal.noModel(name) }
+            var found: ModelVersion?
+            switch history.meaning(of: revision) {
+            case .version(let version): found = version
+            case .upstream(let kept) where !isNew:
+                found = try await pullThrough.version(at: word, kept: kept, in: history, for: caller)
+            case .empty: return .empty
+            case .upstream, .nothing: break
             }
-            if found == nil { found = try await catalog.version(of: name, withCommit: revision, as: caller) }
-            if let found {
-                var snapshot = try await catalog.snapshot(of: found, as: caller)
-                // Clients look for the files under the commit that they have asked for.
-                if Catalog.isCommit(revision) { snapshot.commit = revision }
-                return snapshot
+            guard let found else {
+                if isNew, [Resolver.main, HubUploads.emptyCommit].contains(word) { return .empty }
+                let isThere =
+                    history.wasPushed ? word != Resolver.main && !history.visible.isEmpty : history.home.fetched != nil
+                throw isNew || isThere ? Refusal.noRevision(revision, of: name) : Refusal.noModel(name)
             }
-            if isNew, ["main", HubUploads.emptyCommit].contains(revision) {
-                return HubSnapshot(
-                    commit: HubUploads.emptyCommit, milliseconds: 0, files: [],
-                    open: { _, _ in ByteSource(next: { nil }) })
+            if found.isPartial {
+                return try await pullThrough.snapshot(of: found, in: history, for: caller, headBy: headBy)
             }
-            let isThere = revision == "main" ? false : try await exists(name, as: caller)
-            throw isNew || isThere ? Refusal.noRevision(revision, of: name) : Refusal.noModel(name)
+            catalog.remember(found)
+            var snapshot = try await whole(found)
+            let listings = history.versions.filter { $0.isPartial && $0.fetchedCommit == found.fetchedCommit }
+            snapshot.card = ModelCard(labels: listings.max { $0.revision < $1.revision }?.labels ?? [:])
+            return snapshot
         }
     }
 
     private func exists(_ name: String, as caller: Store) async throws -> Bool {
         try await catalog.version(of: name, nil, as: caller) != nil
+    }
+
+    /// What the model is for, as far as that can be read in time.
+    func card(of snapshot: HubSnapshot, _ visit: Visit) async -> ModelCard {
+        await visit.extra("the task of a model") {
+            // More files of a fetched commit may come.
+            guard let version = snapshot.version, !version.isFetched else { return try await ModelCard(of: snapshot) }
+            let job = try cards.job("\(version.name) \(version.root)") { outcome in
+                if case .success = outcome { Limits.cardTime } else { .zero }
+            } work: {
+                try await ModelCard(of: snapshot)
+            }
+            return try await job.value() ?? snapshot.card
+        } ?? snapshot.card
     }
 
     // MARK: Refusals
@@ -139,7 +188,9 @@ struct HubDoor: Sendable {
         guard ["datasets", "spaces", "kernels", "buckets"].contains(kind) else {
             return Refusal(.notFound, "Holdfast does not have this route of the Hub.")
         }
-        return Refusal(.notFound, code: "RepoNotFound", "Holdfast has only models. It has no datasets and no spaces.")
+        return Refusal(
+            .notFound, code: "RepoNotFound",
+            "Holdfast keeps only models. A gateway with --upstream also passes on reads of public data sets.")
     }
 }
 

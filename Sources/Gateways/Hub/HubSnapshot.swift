@@ -1,4 +1,5 @@
 internal import Holdfast
+internal import NIOCore
 
 /// The files of a model at one commit, whether the cluster has them or the upstream does. Every Hub read uses one.
 struct HubSnapshot: Sendable {
@@ -26,6 +27,22 @@ struct HubSnapshot: Sendable {
     var message = ""
     /// The version, if the cluster has it whole.
     var version: ModelVersion?
+    /// What the upstream has said about the model.
+    var card = ModelCard()
+    /// Reads as `open` does, but fetches nothing: it gives nil for a file that the cluster lacks. Nil if it has all.
+    var openKept: (@Sendable (File, Range<UInt64>) async throws -> ByteSource?)?
+
+    /// The branch `main` of a repository without a commit.
+    static var empty: HubSnapshot {
+        HubSnapshot(
+            commit: HubUploads.emptyCommit, milliseconds: 0, files: [], open: { _, _ in ByteSource(next: { nil }) })
+    }
+
+    /// The first bytes of a file; nil if there is no such file, or if the cluster lacks it.
+    func peek(at path: String) async throws -> ByteBuffer? {
+        guard let file = files.file(at: path), file.bytes > 0 else { return nil }
+        return try await (openKept ?? open)(file, 0..<min(file.bytes, Limits.peekedBytesMax))?.collect()
+    }
 }
 
 extension HubSnapshot {

@@ -7,10 +7,10 @@ internal import NIOHTTP1
 struct OCIDoor: Sendable {
     private let catalog: Catalog
     private let images: OCIImages
+    /// Whether a GGUF file is a model, by the model's name and the file's hash.
+    private let kinds = SharedWork<ModelReference, Bool>()
 
-    init(catalog: Catalog, directory: String) {
-        (self.catalog, images) = (catalog, OCIImages(catalog: catalog, directory: directory + "/layers"))
-    }
+    init(catalog: Catalog) { (self.catalog, images) = (catalog, OCIImages(catalog: catalog)) }
 
     /// Whether the path is below `/v2/`. Git LFS of a model in the organisation `v2` is the Hub's.
     static func takes(_ visit: Visit) -> Bool { visit.path.first == "v2" && !visit.isGitLFS }
@@ -52,7 +52,9 @@ struct OCIDoor: Sendable {
         let path = Array(visit.path.dropFirst())
         if path.isEmpty || path == [""] { return try .json([String: String]()) }
         if path == ["_catalog"] {
-            let names = try await visit.inTime { try await catalog.versions(as: caller).map { $0.name.lowercased() } }
+            let names = try await visit.inTime {
+                try await catalog.models(as: caller).map { $0.version.name.lowercased() }
+            }
             let page = try Self.page(of: Set(names), for: visit)
             return try .json(["repositories": page.words], headers: page.headers)
         }
@@ -64,20 +66,24 @@ struct OCIDoor: Sendable {
                 "Below /v2/NAME/, Holdfast has manifests/REF, blobs/DIGEST and tags/list.")
         }
         let (name, kind, word) = (path.dropLast(2).joined(separator: "/"), path[path.count - 2], path[path.count - 1])
-        let versions = try await visit.inTime { try await self.versions(of: name, as: caller) }
+        let model = try await visit.inTime { try await self.model(named: name, as: caller) }
         if kind == "tags" {
             struct Tags: Encodable {
                 var name: String
                 var tags: [String]
             }
-            let page = try Self.page(of: versions.byWord.keys, for: visit)
+            let page = try Self.page(
+                of: try await visit.inTime { try await tags(of: model, for: visit, as: caller) }, for: visit)
             return try .json(Tags(name: name, tags: page.words), headers: page.headers)
         }
         let isManifest = kind == "manifests"
         let found =
             isManifest && !word.contains(":")
-            ? try await manifest(tagged: word, in: versions, as: caller, for: visit)
-            : try await images.find(Self.digest(word), isManifest: isManifest, in: versions, as: caller, for: visit)
+            ? try await manifest(tagged: word, of: model, as: caller, for: visit)
+            : try await images.find(
+                Self.digest(word), isManifest: isManifest,
+                in: try await visit.inTime { try await catalog.versions(of: model, as: caller) }, as: caller, for: visit
+            )
         guard let found else {
             throw Refusal(
                 .notFound, code: isManifest ? "MANIFEST_UNKNOWN" : "BLOB_UNKNOWN",
@@ -86,41 +92,65 @@ struct OCIDoor: Sendable {
         return try await Self.send(found.part, of: found.model, isManifest: isManifest, for: visit.renewed())
     }
 
-    /// The versions of the model that a repository stands for.
+    /// The model that a repository stands for.
     ///
     /// References have no capitals. And ollama needs an organisation, so `library/NAME` may stand for `NAME`.
-    private func versions(of name: String, as caller: Store) async throws -> [ModelVersion] {
-        var all: [ModelVersion]?
-        for name in name.hasPrefix("library/") ? [name, String(name.drop { $0 != "/" }.dropFirst())] : [name]
-        where Names.isModel(name) {
-            let exact = try await catalog.versions(of: name, as: caller)
-            if !exact.isEmpty { return exact }
-            if all == nil { all = try await catalog.versions(as: caller) }
-            let alike = all?.filter { $0.name.lowercased() == name.lowercased() } ?? []
-            let names = Set(alike.map(\.name)).sorted()
-            guard names.count < 2 else {
-                throw Refusal(
-                    .conflict, code: "NAME_INVALID",
-                    "'\(name)' could mean \(names.joined(separator: " or ")). Copy the one that you want to a name "
-                        + "without capitals, with 'holdfast model copy'.")
+    private func model(named name: String, as caller: Store) async throws -> String {
+        for name in name.hasPrefix("library/") ? [name, String(name.drop { $0 != "/" }.dropFirst())] : [name] {
+            guard let home = try await catalog.home(of: name, as: caller) else { continue }
+            guard home.pushed.count < 2 else { throw Refusal.ambiguous(name, home) }
+            guard let model = home.name else { continue }
+            let first = try await catalog.named(as: caller) {
+                try await $0.namedVersions(startingWith: model + "@", limit: 1, consistency: $1)
             }
-            if !alike.isEmpty { return alike }
+            if !first.isEmpty { return model }
         }
         throw Refusal(.notFound, code: "NAME_UNKNOWN", "There is no model '\(name)', or your token may not read it.")
     }
 
+    /// The tags of one page, and one more if there are more.
+    private func tags(of model: String, for visit: Visit, as caller: Store) async throws -> [String] {
+        let (count, prefix) = (try Self.pageSize(for: visit), model + "@")
+        var tags: [String] = []
+        while tags.count <= count {
+            let limit = min(count - tags.count, NamedVersion.pageMax - 1) + 1
+            let from = prefix + (tags.last ?? visit.query["last"] ?? "") + "\0"
+            let page = try await catalog.named(as: caller) {
+                try await $0.namedVersions(startingWith: prefix, from: from, limit: limit, consistency: $1)
+            }
+            tags += page.map(\.word)
+            if page.count < limit { break }
+        }
+        return tags
+    }
+
     /// For ollama, a tag that names no version may name a quantisation of the latest one.
-    private func manifest(tagged tag: String, in versions: [ModelVersion], as caller: Store, for visit: Visit)
+    private func manifest(tagged tag: String, of name: String, as caller: Store, for visit: Visit)
         async throws -> (part: OCIImage.Part, model: Model)?
     {
         let isOllama = visit.headers.first(name: "user-agent")?.hasPrefix("ollama/") == true
-        let named = versions.byWord[tag]
-        guard let version = named ?? (isOllama ? versions.newest : nil) else { return nil }
+        let named = try await visit.inTime { try await catalog.version(of: name, tag, as: caller) }
+        let version =
+            named == nil && isOllama
+            ? try await visit.inTime { try await catalog.version(of: name, nil, as: caller) } : named
+        guard let version else { return nil }
         let model = try await visit.inTime { try await catalog.open(version, as: caller) }
-        guard isOllama else { return (try await images.image(of: model, logger: visit.logger).manifest, model) }
+        guard isOllama else { return (try await images.image(of: model, as: caller).manifest, model) }
         let files = OllamaFiles(model.files)
-        let weights = named == nil ? files.weights(quantised: tag) : try files.usualWeights()
-        return weights.map { (files.image(of: $0).manifest, model) }
+        for file in named == nil ? files.weights(quantised: tag) : files.usualWeights {
+            let job = try kinds.job(ModelReference(name: name, version: file.sha256)) { outcome in
+                if case .success = outcome { Limits.cardTime } else { .zero }
+            } work: {
+                let head = try model.bytes(of: file.path, in: 0..<min(file.bytes, Limits.peekedBytesMax))
+                return OllamaFiles.isModel(try await ByteSource(head).collect())
+            }
+            if try await job.value() == true { return (files.image(of: file).manifest, model) }
+        }
+        guard named != nil else { return nil }
+        throw Refusal(
+            .unprocessableEntity, code: "UNSUPPORTED",
+            "This version has no model in one GGUF file, and ollama needs that. Convert or merge the weights with "
+                + "the tools of llama.cpp, and push the result.")
     }
 
     private static func digest(_ text: String) throws -> String {
@@ -151,18 +181,26 @@ struct OCIDoor: Sendable {
         }
     }
 
-    /// The part of a list that `n` and `last` ask for, with a link to the rest.
-    private static func page(of all: some Sequence<String>, for visit: Visit) throws -> (
-        words: [String], headers: HTTPHeaders
-    ) {
+    private static func pageSize(for visit: Visit) throws -> Int {
         guard let count = visit.query["n"].map({ Int($0) }) ?? Int.max, count >= 0 else {
             throw Refusal(
                 .badRequest, code: "PAGINATION_NUMBER_INVALID", "n must be a whole number that is not negative.")
         }
+        return count
+    }
+
+    /// The part of a list that `n` and `last` ask for, with a link to the rest.
+    private static func page(of all: some Sequence<String>, for visit: Visit) throws -> (
+        words: [String], headers: HTTPHeaders
+    ) {
+        let count = try pageSize(for: visit)
         let after = visit.query["last"] ?? ""
         let rest = all.filter { $0 > after }.sorted()
         let words = Array(rest.prefix(count))
         guard rest.count > count, let last = words.last else { return (words, [:]) }
-        return (words, ["Link": "<\(visit.rawPath)?n=\(count)&last=\(last.percentEncoded())>; rel=\"next\""])
+        return (
+            words,
+            ["Link": "<\(visit.pathPrefix)\(visit.rawPath)?n=\(count)&last=\(last.percentEncoded())>; rel=\"next\""]
+        )
     }
 }

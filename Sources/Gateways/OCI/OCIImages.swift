@@ -1,5 +1,4 @@
 internal import Holdfast
-internal import Logging
 internal import NIOHTTP1
 
 extension Limits {
@@ -19,23 +18,35 @@ actor OCIImages {
     }
 
     private let catalog: Catalog
-    private let hashes: LayerHashes
+    /// The digests of layers, by the model and the root. The cluster keeps them, and this saves asking it.
+    private let hashes = SharedWork<ModelReference, [String]?>()
     /// By the root of the version.
     private var contents: [String: Contents] = [:]
     private var digestCount = 0
 
-    init(catalog: Catalog, directory: String) {
-        (self.catalog, hashes) = (catalog, LayerHashes(directory: directory))
-    }
+    init(catalog: Catalog) { self.catalog = catalog }
 
-    /// The ordinary image of a version. The first call takes as long as reading the version.
-    func image(of model: Model, logger: Logger) async throws -> OCIImage {
+    /// The ordinary image of a version. The first call in a cluster takes as long as reading the version.
+    func image(of model: Model, as caller: Store) async throws -> OCIImage {
         let layers = try await offThePool {
             if let obstacle = OCIImage.obstacle(in: model.files) { throw obstacle }
             return TarLayer.layers(of: model.files)
         }
-        if let known = try await hashes.known(layers, of: model) { return OCIImage(layers: layers, hashes: known) }
-        return OCIImage(layers: layers, hashes: try await hashes.computed(layers, of: model, logger: logger))
+        return OCIImage(layers: layers, hashes: try await computed(of: model, as: caller))
+    }
+
+    private func computed(of model: Model, as caller: Store) async throws -> [String] {
+        let job = try hashes.job(ModelReference(name: model.version.name, version: model.version.root)) { outcome in
+            if case .success = outcome { Limits.cardTime } else { .zero }
+        } work: {
+            try await caller.layerDigests(of: model, computing: true)
+        }
+        do {
+            guard let found = try await job.value() ?? nil else { throw CancellationError() }
+            return found
+        } catch let error as HoldfastError where error.code == .overloaded {
+            throw Refusal(.tooManyRequests, code: "TOOMANYREQUESTS", error.message, headers: ["Retry-After": "10"])
+        }
     }
 
     /// The manifest or blob that has this digest in one of the versions, and that version.
@@ -46,7 +57,9 @@ actor OCIImages {
         let order = versions.reversed().filter { !$0.aliases.isEmpty } + versions.reversed().filter(\.aliases.isEmpty)
         var (visit, damage) = (visit, (any Error)?.none)
         // From cheap to dear: what is known to have it, what must be opened, and what must be hashed.
-        for round in 0..<3 {
+        // Only a client of an earlier release or of another site can know a digest that was not computed here. Its pull
+        // does not begin with a HEAD for a blob.
+        for round in 0..<(isManifest || visit.method == .GET ? 3 : 2) {
             for version in order {
                 let known = contents[version.root]
                 // This counts in every round, because another request may have filled in a version meanwhile.
@@ -54,7 +67,7 @@ actor OCIImages {
                 guard hasIt || [false, known == nil, known?.isComplete != true][round] else { continue }
                 do {
                     let model = try await visit.inTime { [catalog] in try await catalog.open(version, as: caller) }
-                    let made = try await images(of: model, hashing: round == 2, visit.logger)
+                    let made = try await images(of: model, hashing: round == 2, as: caller)
                     let parts = made.flatMap { isManifest ? [$0.manifest] : $0.blobs }
                     if let part = parts.first(where: { $0.digest == digest }) { return (part, model) }
                 } catch  where [.badGateway, .notFound].contains(Refusal(error).status) {
@@ -69,7 +82,7 @@ actor OCIImages {
     }
 
     /// All images of a version. Without `hashing`, the ordinary one is among them only if its layers are hashed.
-    private func images(of model: Model, hashing: Bool, _ logger: Logger) async throws -> [OCIImage] {
+    private func images(of model: Model, hashing: Bool, as caller: Store) async throws -> [OCIImage] {
         var (images, layers) = try await offThePool {
             let ollama = OllamaFiles(model.files)
             let canBeImage = OCIImage.obstacle(in: model.files) == nil
@@ -77,8 +90,9 @@ actor OCIImages {
         }
         var isComplete = true
         if let layers {
-            var found = try await hashes.known(layers, of: model)
-            if found == nil, hashing { found = try await hashes.computed(layers, of: model, logger: logger) }
+            let found =
+                hashing
+                ? try await computed(of: model, as: caller) : try await caller.layerDigests(of: model, computing: false)
             if let found { images.append(OCIImage(layers: layers, hashes: found)) }
             isComplete = found != nil
         }

@@ -1,9 +1,9 @@
 internal import Holdfast
-internal import NIOHTTP1
+internal import NIOCore
 
 /// The files of a version that ollama can use.
 struct OllamaFiles: Sendable {
-    /// The GGUF files that are a whole model each.
+    /// The GGUF files that may be a whole model each.
     let weights: [ModelFile]
     /// What goes with any of them.
     private let extras: [(role: String, file: ModelFile)]
@@ -13,10 +13,10 @@ struct OllamaFiles: Sendable {
 
     init(_ files: [ModelFile]) {
         let all = files.filter { $0.bytes > 0 && ($0.content == .gguf || $0.path.lowercased().hasSuffix(".gguf")) }
-        func isProjector(_ file: ModelFile) -> Bool { Self.words(of: file).contains("mmproj") }
+        func isProjector(_ file: ModelFile) -> Bool { Self.words(of: file.path).contains("mmproj") }
         // One of several parts ends like `-00001-of-00003.gguf`.
         func isPart(_ file: ModelFile) -> Bool {
-            let end = Self.words(of: file).suffix(3).map { UInt($0) == nil ? String($0) : "\($0.count)" }
+            let end = Self.words(of: file.path).suffix(3).map { UInt($0) == nil ? String($0) : "\($0.count)" }
             return end == ["5", "of", "5"]
         }
         weights = all.filter { !isProjector($0) && !isPart($0) }
@@ -30,26 +30,28 @@ struct OllamaFiles: Sendable {
     /// The image with one of `weights`.
     func image(of file: ModelFile) -> OCIImage { OCIImage(forOllama: [("model", file)] + extras) }
 
-    /// The weights whose name ends in this quantisation, such as `Q8_0`.
-    func weights(quantised word: String) -> ModelFile? {
-        guard word.first?.isLetter == true else { return nil }
-        return weights.first { Self.words(of: $0).last == word.lowercased()[...] }
+    /// The weights whose name ends in this quantisation, such as `Q8_0` or `UD-Q4_K_XL`. The shortest names come first.
+    func weights(quantised tag: String) -> [ModelFile] {
+        guard tag.first?.isLetter == true else { return [] }
+        let wanted = Self.words(of: tag)
+        return weights.filter { Self.words(of: $0.path).suffix(max(wanted.count, 1)) == wanted[...] }
+            .sorted { Self.words(of: $0.path).count < Self.words(of: $1.path).count }
     }
 
-    /// The weights that a client gets which names no quantisation.
-    func usualWeights() throws -> ModelFile {
-        guard let found = weights(quantised: Self.usual) ?? weights.min(by: { $0.bytes < $1.bytes }) else {
-            throw Refusal(
-                .unprocessableEntity, code: "UNSUPPORTED",
-                "This version has no model in one GGUF file, and ollama needs that. Convert or merge the weights with "
-                    + "the tools of llama.cpp, and push the result.")
-        }
-        return found
+    /// The weights for a client that names no quantisation, the best choice first.
+    var usualWeights: [ModelFile] { weights(quantised: Self.usual) + weights.sorted { $0.bytes < $1.bytes } }
+
+    /// Whether the start of a GGUF file is that of a model, and not of an importance matrix, an adapter or a projector.
+    /// Older files have no `general.type`.
+    static func isModel(_ head: ByteBuffer) -> Bool {
+        func text(_ text: String) -> [UInt8] { [UInt8(text.utf8.count), 0, 0, 0, 0, 0, 0, 0] + text.utf8 }
+        let (bytes, key) = (Array(buffer: head), text("general.type") + [8, 0, 0, 0])
+        return bytes.firstRange(of: key).map { bytes[$0.upperBound...].starts(with: text("model")) } ?? true
     }
 
     /// The words of a file's name, in small letters and without `gguf`.
-    private static func words(of file: ModelFile) -> [Substring] {
-        let name = file.path.lowercased().split(separator: "/").last ?? ""
+    private static func words(of path: String) -> [Substring] {
+        let name = path.lowercased().split(separator: "/").last ?? ""
         return name.split { $0 == "-" || $0 == "." }.filter { $0 != "gguf" }
     }
 }

@@ -42,25 +42,32 @@ struct S3Listing: Sendable {
     func answer(from catalog: Catalog, as caller: Store) async throws -> WebResponse {
         let end = ContinuousClock.now + Limits.pageTime
         var page = S3Page(prefix: prefix, delimiter: query["delimiter"] ?? "", after: after, entriesMax: keysMax)
-        for (folder, version) in keysMax == 0 ? [] : try await folders(from: catalog, as: caller) {
-            if page.isTruncated { break }
-            if ContinuousClock.now > end { page.takeNoMore() }
-            guard version.files > 0, page.needsFiles(of: folder) else { continue }
-            let files = try await catalog.open(version, as: caller).files
-            page.add(files, of: folder, milliseconds: version.publishedMilliseconds / 1_000 * 1_000)
+        let (delimiter, limit) = (query["delimiter"] ?? "", min(keysMax + 2, NamedVersion.pageMax))
+        var from: String? = keysMax == 0 ? nil : S3Key(after)?.folder ?? after
+        while let start = from.take() {
+            let folders = try await folders(from: start, limit: limit, delimiter: delimiter, catalog, caller)
+            for (folder, version) in folders where !page.isTruncated {
+                if ContinuousClock.now > end { page.takeNoMore() }
+                guard version.files > 0, page.needsFiles(of: folder) else { continue }
+                let files = try await catalog.open(version, as: caller).files
+                page.add(files, of: folder, milliseconds: version.publishedMilliseconds / 1_000 * 1_000)
+            }
+            if folders.count == limit, !page.isTruncated { from = folders.last.map { $0.0 + "\0" } }
         }
         return document(page).response()
     }
 
-    /// The folders that may hold keys with the prefix, in order. The cluster is asked no more than the prefix needs.
-    private func folders(from catalog: Catalog, as caller: Store) async throws -> [(String, ModelVersion)] {
+    /// The next folders that may hold keys with the prefix, in order.
+    private func folders(from: String, limit: Int, delimiter: String, _ catalog: Catalog, _ caller: Store) async throws
+        -> [(String, ModelVersion)]
+    {
         if let key = S3Key(prefix) {
             return try await catalog.version(of: key.name, key.word, as: caller).map { [(key.folder, $0)] } ?? []
         }
-        let name = prefix.utf8.firstIndex(of: UInt8(ascii: "@")).map { String(prefix[..<$0]) }
-        return Dictionary(grouping: try await catalog.versions(of: name, as: caller), by: \.name)
-            .flatMap { name, versions in versions.byWord.map { ("\(name)@\($0.key)/", $0.value) } }
-            .sorted { $0.0 < $1.0 }
+        return try await catalog.named(as: caller) {
+            try await $0.namedVersions(
+                startingWith: prefix, from: from, limit: limit, ending: "/", delimiter: delimiter, consistency: $1)
+        }.map { ($0.text + "/", $0.version) }
     }
 
     private func document(_ page: S3Page) -> S3Document {
@@ -99,17 +106,5 @@ struct S3Listing: Sendable {
             document.group("CommonPrefixes") { $0.add("Prefix", shown(entry.text), isKey: true) }
         }
         return document
-    }
-}
-
-extension [ModelVersion] {
-    /// The sorted versions of one model, by every word that names one: its version, an alias or `latest`.
-    var byWord: [String: ModelVersion] {
-        var found: [String: ModelVersion] = [:]
-        found["latest"] = newest
-        for version in self {
-            for word in [version.version] + version.aliases { found[word] = version }
-        }
-        return found
     }
 }

@@ -11,19 +11,44 @@ struct Author: Sendable {
     let id: ID
     /// Acts as the token.
     let store: Store
+    /// What the name means; nil if the token may not pull it.
+    let home: ModelHome?
 
+    /// The model, in its own letter case.
     var name: String { id.name }
 
     /// The caller of a request. It has shown a good token, and may not have any right to the model.
-    init(of visit: Visit, to name: String) async throws {
-        store = try await visit.inTime { try await visit.writer() }
+    ///
+    /// - Parameter isExact: no other spelling of the name is meant.
+    init(of visit: Visit, to name: String, in uploads: HubUploads, isExact: Bool = false) async throws {
+        let store = try await visit.inTime { try await visit.writer() }
         guard Names.isModel(name), let token = try visit.token() else {
             throw Refusal(
                 .badRequest,
                 "That is not a model name. Write NAME or ORG/NAME with up to \(Names.modelBytesMax) letters, digits, '.', '_' and '-'."
             )
         }
-        id = ID(token: token.id, name: name)
+        let home = try await visit.inTime { try await uploads.catalog.home(of: name, as: store) }
+        if let home, home.wasPushed, home.name == nil, !isExact {
+            let reason =
+                home.pushed.isEmpty
+                ? "\(name) differs only in letter case from another model. Choose another name."
+                : Refusal.ambiguous(name, home).message
+            throw Refusal(.badRequest, reason)
+        }
+        let made = await uploads.newRepositories.spelling(of: ID(token: token.id, name: name))
+        let known = home?.name.flatMap { $0.lowercased() == name.lowercased() ? $0 : nil } ?? made
+        (self.store, self.home, id) = (store, home, ID(token: token.id, name: isExact ? name : known ?? name))
+    }
+
+    /// Throws for a model of the upstream. A commit would change it for everybody, and end its fetching.
+    func requireNotFetched(head: ModelVersion? = nil) async throws {
+        guard home?.wasPushed == false && home?.fetched != nil || head?.isFetched == true else { return }
+        let user = try await store.ownToken()?.name ?? "USER"
+        throw Refusal(
+            .badRequest,
+            "\(name) was fetched from an upstream hub, so an upload cannot change it. Upload to a name of your own, "
+                + "such as \(user)/\(name.split(separator: "/").last ?? "").")
     }
 
     /// Asks the cluster for rights before the work begins. The cluster checks them again at each step.

@@ -3,9 +3,12 @@ internal import Holdfast
 
 /// A branch of a model: an alias. Without such an alias, `main` is `latest`.
 ///
-/// A commit to `main` makes no alias, so Hub clients go on seeing what `holdfast model push` publishes.
+/// A commit to `main` makes no alias, so Hub clients go on seeing what `holdfast model push` publishes. A commit to
+/// another branch has a label, for which `latest` passes over it.
 struct Branch: Sendable {
-    static let main = "main"
+    static let main = Resolver.main
+    /// `v1.0` and this and a number sort behind `v1.0`, and before `v1.0-fp16`, `v1.0.1` and `v1.1`.
+    static let versionInfix = "-0.hub."
 
     /// Where a branch stands.
     struct Head: Sendable {
@@ -34,11 +37,15 @@ struct Branch: Sendable {
     var isMain: Bool { name == Self.main }
 
     /// The version that has the branch's name, as an alias or as its own.
-    func named() async throws -> ModelVersion? { try await catalog.version(of: author.name, name, as: author.store) }
+    func named() async throws -> ModelVersion? { try await version(name) }
+
+    private func version(_ word: String?) async throws -> ModelVersion? {
+        try await catalog.version(of: author.name, word, as: author.store).flatMap { $0.name == author.name ? $0 : nil }
+    }
 
     func head() async throws -> Head {
         // In this order, because a commit to another branch sets `main` before it changes `latest`.
-        let latest = try await catalog.version(of: author.name, nil, as: author.store)
+        let latest = try await version(nil)
         guard let version = try await named() else {
             return Head(version: isMain ? latest : nil, isAlias: false, latest: latest)
         }
@@ -48,7 +55,7 @@ struct Branch: Sendable {
         return Head(version: version, isAlias: true, latest: latest)
     }
 
-    /// The files at a head.
+    /// The files at a head, without their tensors.
     func open(_ head: Head) async throws -> Model? {
         guard let version = head.version else { return nil }
         return try await catalog.open(version, as: author.store)
@@ -86,7 +93,22 @@ struct Branch: Sendable {
         }
     }
 
-    /// Makes `main` an alias of what it reads now, before a version that does not belong to it becomes `latest`.
+    /// Whether a version is a whole number: at most 18 digits, without leading zeros.
+    static func isNumber(_ word: String) -> Bool { word.count <= 18 && UInt64(word).map { "\($0)" } == word }
+
+    /// A name for a version that sorts just behind this one; nil if it would be too long.
+    static func freeWord(after word: String, of author: Author) async throws -> String? {
+        let parts = word.split(separator: versionInfix)
+        let last = parts.count == 2 ? UInt32(parts[1]).map { Int($0) } : nil
+        for number in (last ?? 0)... {
+            let next = "\(last == nil ? word : String(parts[0]))\(versionInfix)\(number + 1)"
+            guard Names.isWord(next) else { break }
+            if try await author.store.version(next, of: author.name) == nil { return next }
+        }
+        return nil
+    }
+
+    /// Makes `main` an alias of what it reads now. Below feature version 5, a version of another branch becomes `latest`.
     static func pinMain(of author: Author, in catalog: Catalog) async throws {
         let main = try Branch(Self.main, of: author, in: catalog)
         guard try await main.named() == nil else { return }

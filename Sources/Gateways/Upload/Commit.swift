@@ -83,8 +83,9 @@ struct Commit: Sendable {
         for (step, change) in changes.enumerated() {
             switch change {
             case .put(let file): files[ArraySlice(file.path.utf8)] = (file, step)
-            case .deleteFile(let path): if files.removeValue(forKey: ArraySlice(path.utf8)) == nil { missing = path }
-            case .deleteFolder(let path):
+            case .deleteFile(let path) where files.removeValue(forKey: ArraySlice(path.utf8)) != nil: break
+            // As at the Hub, a folder may be named without its slash.
+            case .deleteFile(let path), .deleteFolder(let path):
                 folders[ArraySlice(path.utf8)] = step
                 if base.below(path + "/").isEmpty { missing = path }
             }
@@ -124,10 +125,23 @@ struct Commit: Sendable {
         }
     }
 
+    /// Throws for the path of a new file that would leave the model's folder on Windows. Hub clients refuse to download
+    /// a model that has one.
+    static func check(newPath path: String) throws {
+        try check(path: path)
+        let parts = path.utf8.split(omittingEmptySubsequences: false, whereSeparator: "/\\".utf8.contains)
+        let hasDrive = path.utf8.first?.isLetter == true && path.utf8.dropFirst().first == UInt8(ascii: ":")
+        guard hasDrive || parts[0].isEmpty || parts.contains(where: { $0.elementsEqual("..".utf8) }) else { return }
+        throw Refusal(
+            .unprocessableEntity,
+            "'\(String(path.unicodeScalars.prefix(200)))' is not a path within a model on Windows. Use '/' between its parts, "
+                + "and neither '..' nor a drive.")
+    }
+
     private static func change(_ line: Line) throws -> Change {
         var path = line.value.path ?? ""
         if line.key == "deletedFolder", path.utf8.last == .slash { path.unicodeScalars.removeLast() }
-        try check(path: path)
+        if line.key.hasPrefix("deleted") { try check(path: path) } else { try check(newPath: path) }
         switch line.key {
         case "deletedFile": return .deleteFile(path)
         case "deletedFolder": return .deleteFolder(path)

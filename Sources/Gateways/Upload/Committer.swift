@@ -1,3 +1,4 @@
+internal import Primitives
 internal import Holdfast
 internal import Logging
 
@@ -11,6 +12,9 @@ internal import Logging
 /// The cluster checks the head in the step that moves it: the publish for `latest`, and the move for an alias. So commits
 /// through several gateways keep each other's files.
 struct Committer {
+    /// The label with the name of the token that has committed a version.
+    static let authorLabel = "hf-author"
+
     let commit: Commit
     let branch: Branch
     let spool: Spool
@@ -20,6 +24,8 @@ struct Committer {
     private var hasPublished = false
 
     private var author: Author { branch.author }
+    /// Whether `latest` passes over this commit.
+    private var isApart: Bool { !branch.isMain && author.home?.keepsBranchesApart == true }
 
     init(_ commit: Commit, to branch: Branch, spool: Spool, logger: Logger) {
         (self.commit, self.branch, self.spool, self.logger) = (commit, branch, spool, logger)
@@ -43,6 +49,7 @@ struct Committer {
     /// Nil if another commit came first.
     private mutating func attempt() async throws -> ModelVersion? {
         let head = try await branch.head()
+        try await author.requireNotFetched(head: head.version)
         let base = try await branch.open(head)
         let outcome = try await offThePool { [commit] in commit.applied(to: base?.files ?? []) }
         let hashes = Set(outcome.files.map(\.sha256))
@@ -58,12 +65,12 @@ struct Committer {
         }
 
         let sources = try await sources(of: outcome.files, in: base)
-        if !branch.isMain, head.latest != nil { try await Branch.pinMain(of: author, in: branch.catalog) }
+        if !branch.isMain, !isApart, head.latest != nil { try await Branch.pinMain(of: author, in: branch.catalog) }
         let bytes = outcome.files.reduce(0) { $0 + min($1.bytes ?? 0, Limits.uploadedFileBytesMax) }
         guard let result = try await publish(sources, at: head, bytes: bytes) else { return nil }
         hasPublished = true
         // Without an alias, readers of `main` may have seen the version.
-        let isLeftover = !result.isUnchanged && (head.isAlias || (!branch.isMain && head.latest != nil))
+        let isLeftover = !result.isUnchanged && (head.isAlias || isApart || (!branch.isMain && head.latest != nil))
         if isLeftover { leftovers.append(result.model) }
         // A task of its own, so that a lost connection does not stop between the two steps.
         guard try await Task(operation: { [branch] in try await branch.move(from: head, to: result.model) }).value
@@ -80,7 +87,9 @@ struct Committer {
         if let parent = commit.parent, !present.hasPrefix(parent) {
             throw Refusal(
                 .preconditionFailed,
-                "A commit has happened since \(parent). The branch \(branch.name) is at \(present).")
+                // Clients look for the first two sentences.
+                "The branch was updated since you opened this page. Please refresh and try again. A commit has happened "
+                    + "since \(parent). The branch \(branch.name) is at \(present).")
         }
         if let path = outcome.missing {
             // Clients look for these words.
@@ -111,12 +120,23 @@ struct Committer {
     /// Nil if `latest` has moved.
     private func publish(_ files: [FileSource], at head: Branch.Head, bytes: UInt64) async throws -> PushResult? {
         var options = PushOptions(message: commit.message)
-        if head.latest == nil || (branch.isMain && !head.isAlias) {
+        options.labels[Self.authorLabel] = try await author.store.ownToken()?.name
+        if isApart { options.labels[Resolver.refLabel] = Resolver.branchPrefix + branch.name }
+        if isApart || head.version?.version != head.latest?.version {
+            options.labels[Resolver.parentLabel] = head.version?.version ?? ""
+        }
+        if !isApart, head.latest == nil || (branch.isMain && !head.isAlias) {
             options.ifLatest = head.latest.map { .names($0.version) } ?? .absent
+        }
+        // A whole number would sort above every later push with a name such as v1.1.
+        if !isApart, let latest = head.latest?.version, !Branch.isNumber(latest) {
+            options.version = try await Branch.freeWord(after: latest, of: author)
         }
         do throws(HoldfastError) {
             return try await store(for: bytes).push(files, as: author.name, options: options)
         } catch {
+            // Another commit has taken the name.
+            if error.code == .alreadyExists, options.version != nil { return nil }
             if error.code == .preconditionFailed, options.ifLatest != nil,
                 try await branch.head().latest?.version != head.latest?.version
             {
@@ -150,10 +170,15 @@ struct Committer {
                 search(try await branch.catalog.open(version, as: author.store))
             }
         }
+        // Without its tensors, a copy would read all bytes of a file.
+        var holders: [String: Model] = [:]
+        for (model, _) in stored.values where holders[model.version.version] == nil {
+            holders[model.version.version] = try await author.store.open(model.version)
+        }
         return try files.map { file in
             if let content = file.content { return FileSource(path: file.path, content: content) }
             if let (model, old) = stored[file.sha256], old.bytes == file.bytes ?? old.bytes {
-                return FileSource(path: file.path, copying: old.path, of: model)
+                return FileSource(path: file.path, copying: old.path, of: holders[model.version.version] ?? model)
             }
             guard let sent = spooled[file.sha256], sent.bytes == file.bytes ?? sent.bytes else {
                 throw Refusal(

@@ -18,6 +18,7 @@ extension HubUploads {
         let author = try await author(of: visit, to: asked.id, type: asked.type)
         let hasVersions = try await visit.inTime {
             try await author.require("push", "pull")
+            try await author.requireNotFetched()
             return try await !catalog.versions(of: author.name, as: author.store).isEmpty
         }
         let url = Self.url(of: author.name, visit)
@@ -28,12 +29,35 @@ extension HubUploads {
     /// The versions can be undeleted for a day.
     func deleteRepository(_ visit: Visit) async throws -> WebResponse {
         let asked = try await read(Repository.self, visit)
-        let author = try await author(of: visit, to: asked.id, type: asked.type)
+        let author = try await author(of: visit, to: asked.id, type: asked.type, isExact: true)
         if try await !versions(of: author, visit).isEmpty {
             try await author.store.deleteModel(ModelReference(name: author.name), force: true)
         }
         await newRepositories.remove(of: author.name)
         return WebResponse(.ok)
+    }
+
+    /// Every model is private, and has no other setting.
+    func changeSettings(of name: String, _ visit: Visit) async throws -> WebResponse {
+        enum Value: Decodable, Equatable {
+            case flag(Bool), text(String)
+
+            init(from decoder: any Decoder) throws {
+                let value = try decoder.singleValueContainer()
+                self = try (try? value.decode(Bool.self)).map(Self.flag) ?? .text(value.decode(String.self))
+            }
+        }
+        let author = try await Author(of: visit, to: name, in: self)
+        _ = try await versions(of: author, visit)
+        try await author.require("push")
+        let fixed: [String: Value] = ["private": .flag(true), "visibility": .text("private"), "gated": .flag(false)]
+        guard try await visit.json([String: Value].self).allSatisfy({ fixed[$0] == $1 }) else {
+            throw Refusal(
+                .badRequest,
+                "Every model in Holdfast is private, and has no other setting. Tokens decide who may read it: holdfast access --help"
+            )
+        }
+        return try .json(["private": true])
     }
 
     /// Copies all versions and aliases, and only then deletes the old ones. It moves no bytes.
@@ -43,8 +67,9 @@ extension HubUploads {
             var type: String?
         }
         let asked = try await read(Move.self, visit)
-        let old = try await author(of: visit, to: asked.fromRepo, type: asked.type)
-        let new = try await author(of: visit, to: asked.toRepo, type: asked.type)
+        let old = try await author(of: visit, to: asked.fromRepo, type: asked.type, isExact: true)
+        let isRespelling = asked.fromRepo.lowercased() == asked.toRepo.lowercased()
+        let new = try await author(of: visit, to: asked.toRepo, type: asked.type, isExact: isRespelling)
         try await queue.inTurn(of: old.name) { try await move(old, to: new, visit.renewed()) }
         return WebResponse(.ok)
     }
@@ -54,7 +79,13 @@ extension HubUploads {
         let versions = try await versions(of: old, visit).sorted { $0.revision < $1.revision }
         try await old.require("delete")
         try await new.require("push", "pull")
-        guard try await catalog.versions(of: new.name, as: new.store).isEmpty else { throw Self.exists(new.name) }
+        try await old.requireNotFetched(head: versions.first(where: \.isFetched))
+        try await new.requireNotFetched()
+        guard try await catalog.versions(of: new.name, as: new.store).isEmpty,
+            await !newRepositories.has(Branch.main, of: new.id)
+        else {
+            throw Self.exists("A model repository called \(new.name)")
+        }
         if versions.contains(where: { !$0.aliases.isEmpty }) {
             try await old.require("alias")
             try await new.require("alias")
@@ -76,36 +107,43 @@ extension HubUploads {
 
     func createBranch(_ word: String, of name: String, _ visit: Visit) async throws -> WebResponse {
         struct Question: Decodable { var startingPoint: String? }
-        let author = try await Author(of: visit, to: name)
+        let author = try await Author(of: visit, to: name, in: self)
         let branch = try Branch(word, of: author, in: catalog)
         let isEmpty = try await versions(of: author, visit).isEmpty
         let body = try await visit.request.body.collect(upTo: Limits.jsonBytesMax)
         let start = body.readableBytes == 0 ? nil : try Visit.decode(Question.self, from: body).startingPoint
+        let exists = Self.exists("Reference \(Resolver.branchPrefix)\(branch.name)")
         if isEmpty {
             try await author.require("alias")
-            guard try await newRepositories.add(branch.name, to: author.id) else { throw Self.exists(branch.name) }
+            guard try await newRepositories.add(branch.name, to: author.id) else { throw exists }
             return WebResponse(.ok)
         }
-        guard !branch.isMain, try await branch.named() == nil else { throw Self.exists(branch.name) }
-        let version = try await version(at: start ?? Branch.main, of: author)
-        guard try await branch.move(from: Branch.Head(isAlias: false), to: version) else {
-            throw Self.exists(branch.name)
+        guard !branch.isMain, try await branch.named() == nil else { throw exists }
+        // While `main` is empty, any branch begins with its first commit.
+        if start ?? Branch.main == Branch.main, case .empty = try await meaning(of: Branch.main, to: author) {
+            try await author.require("alias")
+            return WebResponse(.ok)
         }
+        let version = try await version(at: start ?? Branch.main, of: author)
+        guard try await branch.move(from: Branch.Head(isAlias: false), to: version) else { throw exists }
         return WebResponse(.ok)
     }
 
     /// Its versions stay.
     func deleteBranch(_ word: String, of name: String, _ visit: Visit) async throws -> WebResponse {
-        let author = try await Author(of: visit, to: name)
+        let author = try await Author(of: visit, to: name, in: self)
         let branch = try Branch(word, of: author, in: catalog)
         _ = try await versions(of: author, visit)
-        guard !branch.isMain else { throw Refusal(.badRequest, "The branch main cannot be deleted.") }
-        if try await branch.head().isAlias {
-            try await author.store.deleteAlias(branch.name, of: name)
-        } else if await !newRepositories.has(branch.name, of: author.id) {
-            throw Refusal.noRevision(branch.name, of: name)
+        guard !branch.isMain else {
+            throw Refusal(.badRequest, "Cannot delete refs/heads/main: every model has that branch.")
         }
-        await newRepositories.remove([branch.name], of: name)
+        if try await branch.named()?.aliases.contains(branch.name) == true {
+            try await author.store.deleteAlias(branch.name, of: author.name)
+        } else if await !newRepositories.has(branch.name, of: author.id) {
+            throw Refusal(
+                .notFound, code: "RevisionNotFound", "Invalid rev id: \(author.name) has no branch '\(branch.name)'.")
+        }
+        await newRepositories.remove([branch.name], of: author.name)
         return WebResponse(.ok)
     }
 
@@ -117,8 +155,11 @@ extension HubUploads {
             var tag: String
             var message: String?
         }
-        let author = try await Author(of: visit, to: name)
+        let author = try await Author(of: visit, to: name, in: self)
         let asked = try await visit.json(Question.self)
+        try await author.requireNotFetched()
+        let versions = try await versions(of: author, visit)
+        let source = try await version(at: revision, of: author)
         guard Names.isWord(asked.tag), !Catalog.isCommit(asked.tag), ![Branch.main, "latest"].contains(asked.tag)
         else {
             throw Refusal(
@@ -126,34 +167,48 @@ extension HubUploads {
                 "That cannot be the name of a tag. Use up to 64 letters, digits, '.', '_' and '-', but no commit ID, "
                     + "and neither 'main' nor 'latest'.")
         }
-        let versions = try await versions(of: author, visit)
-        let source = try await version(at: revision, of: author)
-        guard !versions.contains(where: { $0.version == asked.tag || $0.aliases.contains(asked.tag) }) else {
+        guard !versions.contains(where: { [$0.version, $0.tag].contains(asked.tag) || $0.aliases.contains(asked.tag) })
+        else {
             throw Self.exists(asked.tag)
         }
         try await author.require("push")
-        // The tag may become `latest`, unless that is a whole number and the tag is none.
-        if let latest = versions.newest, latest.root != source.root,
-            Self.isNumber(asked.tag) || !Self.isNumber(latest.version)
+        // Below feature version 5, the tag may become `latest`, unless that is a whole number and the tag is none.
+        if author.home?.keepsBranchesApart != true, let latest = versions.latest, latest.root != source.root,
+            Branch.isNumber(asked.tag) || !Branch.isNumber(latest.version)
         {
             try await Branch.pinMain(of: author, in: catalog)
         }
         let message = asked.message.map { Commit.message($0) } ?? source.message
-        try await copy(source, as: asked.tag, message: message, to: author)
+        // A version never changes. So a tag that moves gets a version of another name, which only Hub clients know by the tag.
+        var word = asked.tag
+        if let old = try await author.store.version(word, of: author.name), old.isDeleted,
+            old.root != source.root || old.freedAfterMilliseconds == nil
+        {
+            word = try await Branch.freeWord(after: word, of: author) ?? word
+        }
+        let labels = [Resolver.refLabel: Resolver.tagPrefix + asked.tag, Resolver.parentLabel: source.version]
+        try await copy(source, as: word, message: message, labels: labels, to: author)
         return WebResponse(.ok)
     }
 
     /// Deletes the version, unless that would change a branch. It can be undeleted for a day.
-    func deleteTag(_ tag: String, of name: String, _ visit: Visit) async throws -> WebResponse {
-        let author = try await Author(of: visit, to: name)
-        let versions = try await versions(of: author, visit)
-        guard let version = versions.first(where: { $0.version == tag }) else {
+    func deleteTag(_ tag: String, of asked: String, _ visit: Visit) async throws -> WebResponse {
+        let author = try await Author(of: visit, to: asked, in: self)
+        let (name, versions) = (author.name, try await versions(of: author, visit))
+        guard let version = versions.first(where: { [$0.version, $0.tag].contains(tag) }) else {
             throw Refusal.noRevision(tag, of: name)
         }
         try await author.require("delete")
-        let others = versions.filter { $0.version != tag }
-        let isMain = !versions.contains { $0.aliases.contains(Branch.main) } && versions.newest?.version == tag
-        let branches = version.aliases + (isMain && others.newest?.root != version.root ? [Branch.main] : [])
+        try await author.requireNotFetched(head: version)
+        // Only a name that leaves room for an ending can be used again.
+        guard Names.isWord(tag + Branch.versionInfix + "999") else {
+            throw Refusal(
+                .badRequest,
+                "This tag is too long to be made again. Delete it with: holdfast model delete \(version.reference)")
+        }
+        let others = versions.filter { $0.version != version.version }
+        let isMain = !versions.contains { $0.aliases.contains(Branch.main) } && versions.latest == version
+        let branches = version.aliases + (isMain && others.latest?.root != version.root ? [Branch.main] : [])
         if let branch = branches.first {
             // A branch that began at the tag can stand at the commit that was tagged.
             guard let twin = others.first(where: { $0.root == version.root }) else {
@@ -163,7 +218,8 @@ extension HubUploads {
                         + "holdfast model delete \(version.reference)")
             }
             for branch in branches {
-                let condition: ModelAlias.Condition = version.aliases.contains(branch) ? .names(tag) : .absent
+                let condition: ModelAlias.Condition =
+                    version.aliases.contains(branch) ? .names(version.version) : .absent
                 try await author.store.setAlias(branch, of: name, to: twin.version, if: condition)
             }
         }
@@ -179,11 +235,13 @@ extension HubUploads {
         return try await visit.json(type)
     }
 
-    private func author(of visit: Visit, to repository: String, type: String?) async throws -> Author {
+    private func author(of visit: Visit, to repository: String, type: String?, isExact: Bool = false) async throws
+        -> Author
+    {
         guard type ?? "model" == "model" else {
             throw Refusal(.badRequest, "Holdfast has repositories of models only. Leave the repository's type out.")
         }
-        return try await Author(of: visit, to: Self.name(of: repository))
+        return try await Author(of: visit, to: Self.name(of: repository), in: self, isExact: isExact)
     }
 
     /// Empty for a new repository. Throws for one that is missing or hidden.
@@ -196,10 +254,21 @@ extension HubUploads {
     }
 
     private func version(at revision: String, of author: Author) async throws -> ModelVersion {
-        guard let version = try await catalog.version(of: author.name, atHub: revision, as: author.store) else {
-            throw Refusal.noRevision(revision, of: author.name)
+        let commit: String?
+        switch try await meaning(of: revision, to: author) {
+        case .version(let found) where !found.isPartial: return found
+        case .version(let listing): commit = listing.fetchedCommit
+        case .upstream(let kept): commit = kept.first?.fetchedCommit
+        case .empty, .nothing: commit = nil
         }
-        return version
+        guard let commit,
+            let whole = try await FetchedModel(name: author.name, store: author.store, catalog: catalog).whole(commit)
+        else { throw Refusal.noRevision(revision, of: author.name) }
+        return whole
+    }
+
+    private func meaning(of revision: String, to author: Author) async throws -> History.Meaning {
+        try await catalog.history(of: author.name, as: author.store)?.meaning(of: revision) ?? .nothing
     }
 
     /// Whether a model has versions of all these names.
@@ -213,7 +282,8 @@ extension HubUploads {
         do {
             for version in versions {
                 let reference = ModelReference(name: target.name, version: version.version)
-                try await copy(version, as: version.version, message: version.message, to: target)
+                try await copy(
+                    version, as: version.version, message: version.message, labels: version.labels, to: target)
                 copies.append(reference)
                 if version.retired { try await target.store.retire(reference) }
                 for alias in version.aliases {
@@ -233,11 +303,13 @@ extension HubUploads {
     }
 
     /// The name of a deleted version can be used again only for the same content, by undeleting it.
-    private func copy(_ source: ModelVersion, as word: String, message: String, to target: Author) async throws {
+    private func copy(
+        _ source: ModelVersion, as word: String, message: String, labels: [String: String], to target: Author
+    ) async throws {
         let reference = ModelReference(name: target.name, version: word)
         let store = target.store.withTimeout(milliseconds: 30_000)
         do throws(HoldfastError) {
-            _ = try await store.copy(source.reference, to: reference, message: message)
+            _ = try await store.copy(source.reference, to: reference, message: message, labels: labels)
         } catch {
             guard error.code == .alreadyExists else { throw error }
             let taken = try await store.models(named: target.name, includingDeleted: true).first { $0.version == word }
@@ -251,8 +323,5 @@ extension HubUploads {
         }
     }
 
-    /// Whether a version is a whole number: at most 18 digits, without leading zeros.
-    private static func isNumber(_ word: String) -> Bool { word.count <= 18 && UInt64(word).map { "\($0)" } == word }
-
-    private static func exists(_ what: String) -> Refusal { Refusal(.conflict, "\(what) exists already.") }
+    private static func exists(_ what: String) -> Refusal { Refusal(.conflict, "\(what) already exists.") }
 }

@@ -32,7 +32,7 @@ extension HubUploads {
         let (files, newBytes) = try await offThePool { [patterns] in
             var (rules, newBytes) = (try IgnoreRules(patterns ?? []), UInt64(0))
             let files = try asked.files.map { file in
-                try Commit.check(path: file.path)
+                try Commit.check(newPath: file.path)
                 let old = base?.files.file(at: file.path)
                 // As in git, the patterns do not count for a file that the branch has.
                 let isIgnored = try old == nil && rules.ignores(file.path)
@@ -73,7 +73,7 @@ extension HubUploads {
             let transfer = "basic"
             var objects: [Entry]
         }
-        _ = try await Author(of: visit, to: name)
+        _ = try await Author(of: visit, to: name, in: self)
         let asked = try await visit.json(Question.self)
         guard asked.operation == "upload", asked.objects.allSatisfy(\.oid.isHash) else {
             throw Refusal(.unprocessableEntity, "Git LFS is only for uploads here, and each oid must be a SHA-256.")

@@ -28,10 +28,7 @@ struct HubUploads: Sendable {
         case (.DELETE, ["api", "repos", "delete"]), (.POST, ["api", "repos", "delete"]):
             return try await deleteRepository(visit)
         case (.POST, ["api", "repos", "move"]): return try await moveRepository(visit)
-        case (.POST, ["api", "validate-yaml"]):
-            _ = try await visit.inTime { try await visit.reader() }
-            _ = try await visit.request.body.collect(upTo: Limits.jsonBytesMax)
-            return try .json(["errors": [String](), "warnings": []])
+        case (.POST, ["api", "validate-yaml"]): return try await checkCard(visit)
         default: break
         }
         if method == .POST, path.suffix(4) == ["info", "lfs", "objects", "batch"] {
@@ -50,6 +47,7 @@ struct HubUploads: Sendable {
         case (.POST, "preupload"): return try await preupload(visit, to: try await branch(word, of: name, visit))
         case (.GET, "xet-write-token"): return try await beginXet(visit, to: try await branch(word, of: name, visit))
         case (.POST, "commit"): return try await commit(visit, to: try await branch(word, of: name, visit))
+        case (.PUT, "settings"): return try await changeSettings(of: name, visit)
         case (.POST, "branch"): return try await createBranch(word, of: name, visit)
         case (.DELETE, "branch"): return try await deleteBranch(word, of: name, visit)
         case (.POST, "tag"): return try await createTag(at: word, of: name, visit)
@@ -62,7 +60,10 @@ struct HubUploads: Sendable {
     func isNew(_ name: String, for visit: Visit) async -> Bool {
         // The door refuses a mistyped token before it asks.
         guard let token = try? visit.token() else { return false }
-        return await newRepositories.has(Branch.main, of: Author.ID(token: token.id, name: name))
+        guard let made = await newRepositories.spelling(of: Author.ID(token: token.id, name: name)) else {
+            return false
+        }
+        return await newRepositories.has(Branch.main, of: Author.ID(token: token.id, name: made))
     }
 
     /// The address of a repository. Clients of version 2 refuse one without an organisation, so `_` stands for none.
@@ -77,7 +78,7 @@ struct HubUploads: Sendable {
 
     /// A branch to which the caller may commit, and its head.
     func branch(_ revision: String, of name: String, _ visit: Visit) async throws -> (Branch, Branch.Head) {
-        let author = try await Author(of: visit, to: name)
+        let author = try await Author(of: visit, to: name, in: self)
         guard !visit.query.isOn("create_pr") else {
             throw Refusal(.badRequest, "Holdfast has no pull requests. Commit to a branch instead.")
         }
@@ -86,12 +87,26 @@ struct HubUploads: Sendable {
             // A commit keeps the files that it does not name, so it must be able to read them.
             try await author.require("push", "pull")
             let head = try await branch.head()
+            try await author.requireNotFetched(head: head.version)
             if head.version == nil, head.latest != nil, await !newRepositories.has(branch.name, of: author.id) {
                 throw Refusal.noRevision(branch.name, of: name)
             }
             if head.isAlias || !branch.isMain { try await author.require("alias") }
             return (branch, head)
         }
+    }
+
+    /// Checks the little that needs no schema. A push takes any card.
+    private func checkCard(_ visit: Visit) async throws -> WebResponse {
+        struct Question: Decodable { var content: String? }
+        _ = try await visit.inTime { try await visit.reader() }
+        let card = try await visit.json(Question.self).content ?? ""
+        let fields = try await offThePool { ModelCard.frontMatter(of: card) }
+        let warnings = fields == nil ? [["message": "The card has no metadata between two lines of '---'."]] : []
+        // The entries of a list have fields, so each has a colon.
+        let isBad = fields?["model-index"]?.first.map { !$0.contains(":") } == true
+        let errors = isBad ? [["message": "'model-index' must be a list of models and their results."]] : []
+        return try .json(["errors": errors, "warnings": warnings], status: isBad ? .badRequest : .ok)
     }
 
     private func commit(_ visit: Visit, to target: (branch: Branch, head: Branch.Head)) async throws -> WebResponse {

@@ -17,6 +17,13 @@ actor NewRepositories {
         return repository.branches.contains(branch) && repository.made.duration(to: .now) < Limits.spoolAgeMax
     }
 
+    /// The name under which this token has made the repository, in any letter case.
+    func spelling(of id: Author.ID) -> String? {
+        repositories[id] != nil
+            ? id.name
+            : repositories.keys.first { $0.token == id.token && $0.name.lowercased() == id.name.lowercased() }?.name
+    }
+
     /// Returns false if the repository is there already.
     func add(_ id: Author.ID) -> Bool {
         guard !has(Branch.main, of: id) else { return false }

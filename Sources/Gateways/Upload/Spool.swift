@@ -255,8 +255,9 @@ actor Spool {
 extension Refusal {
     static var noSession: Refusal {
         Refusal(
-            .unauthorized,
-            "This upload is not known here. It has ended, or it began at another node or before a restart. Upload again."
+            .unauthorized, code: "UnknownUpload",
+            "This upload is not known here. It has ended, or it began at another process or before a restart. Upload again. "
+                + "A proxy must send all requests of an upload to one node or gateway."
         )
     }
 

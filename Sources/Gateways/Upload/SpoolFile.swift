@@ -9,22 +9,23 @@ func offThePool<Value: Sendable>(_ work: @escaping @Sendable () throws -> Value)
     try await NIOThreadPool.singleton.runIfActive(work)
 }
 
-/// A file without a name. Its bytes go when nobody holds it any more, also after a crash. All its calls block.
+/// A scratch file. Without a name, its bytes go when nobody holds it any more, also after a crash. All its calls block.
 final class SpoolFile: Sendable {
     private let descriptor: Int32
 
-    init(in directory: String) throws {
+    /// - Parameter name: opens or makes the file of this name, which stays.
+    init(in directory: String, keptAs name: String? = nil) throws {
         do {
             try FileManager.default.createDirectory(
                 atPath: directory, withIntermediateDirectories: true, attributes: [.posixPermissions: 0o700])
         } catch {
             throw Refusal(.insufficientStorage, "The gateway cannot make its directory: \(systemReason(for: error)).")
         }
-        let path = "\(directory)/upload-\(String.randomKey())"
-        let opened = open(path, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
+        let path = "\(directory)/\(name ?? "upload-" + .randomKey())"
+        let opened = open(path, O_RDWR | O_CREAT | O_CLOEXEC | (name == nil ? O_EXCL : O_NOFOLLOW), 0o600)
         guard opened >= 0 else { throw Self.failure(errno) }
         descriptor = opened
-        guard unlink(path) == 0 else { throw Self.failure(errno) }
+        guard name != nil || unlink(path) == 0 else { throw Self.failure(errno) }
     }
 
     deinit {
@@ -60,6 +61,12 @@ final class SpoolFile: Sendable {
             return count
         }
         return bytes
+    }
+
+    func size() throws -> UInt64 {
+        var facts = stat()
+        guard fstat(descriptor, &facts) == 0 else { throw Self.failure(errno) }
+        return UInt64(facts.st_size)
     }
 
     func truncate(to bytes: UInt64) throws {

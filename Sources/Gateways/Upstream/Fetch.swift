@@ -11,37 +11,39 @@ internal import NIOHTTP1
 /// 1. The spool has the file's last byte only if the hash is right.
 /// 2. No reader gets the last byte of its range from the spool. It reads that from the cluster, with its own rights.
 /// 3. The download begins when the cluster has agreed to take the file, and no reader can delay or end it.
-/// 4. The spool ends with the fetch, whatever the readers do.
+/// 4. A reader holds some bytes back, and sends them one by one while nothing else comes. So its client does not give up.
 final class Fetch: Sendable {
     private struct State {
         var isWanted = false
-        var spool: SpoolFile?
+        var spool: PartFile?
         var spooled: UInt64 = 0
-        /// Counts the steps of the download and of the push.
-        var steps = 0
+        /// The first bytes of ranges that the download has not reached, by where they begin. Empty while they are fetched.
+        var leads: [UInt64: ByteBuffer] = [:]
+        /// Readers have got no byte from here on.
+        var given: UInt64 = 0
         var outcome: Result<Void, any Error>?
     }
 
+    private let source: UpstreamFile
+    /// Hears up to where readers may have got wrong bytes.
+    private let doubt: @Sendable (UInt64) -> Void
     private let state = Watched(State())
 
+    init(_ source: UpstreamFile, doubt: @escaping @Sendable (UInt64) -> Void) {
+        (self.source, self.doubt) = (source, doubt)
+    }
+
     /// Downloads the file, and has `model` keep it. The readers wait on until `end`.
-    func run(
-        _ source: UpstreamFile, of listing: Listing, isLost: Bool, into model: FetchedModel,
-        spoolingIn directory: String
-    )
-        async throws
-    {
-        try await withThrowingTaskGroup(of: Bool.self) { [state] group in
+    func run(of listing: Listing, isLost: Bool, into model: FetchedModel, spoolingIn directory: String) async throws {
+        try await withThrowingTaskGroup(of: Bool.self) { [state, source] group in
             group.addTask {
                 _ = try await state.wait { $0.isWanted }
-                try await self.download(source, to: directory)
+                try await self.download(to: directory)
                 return false
             }
             group.addTask {
                 do {
-                    try await model.keep(
-                        source.file, of: listing, isLost: isLost, progress: { _ in state.update { $0.steps += 1 } }
-                    ) {
+                    try await model.keep(source.file, of: listing, isLost: isLost, progress: { _ in }) {
                         state.update { $0.isWanted = true }
                         return Spooled(state: state, rest: 0..<source.file.bytes)
                     }
@@ -56,63 +58,151 @@ final class Fetch: Sendable {
         }
     }
 
-    private func download(_ source: UpstreamFile, to directory: String) async throws {
-        let spool = try await offThePool { try SpoolFile(in: directory) }
-        state.update { $0.spool = spool }
-        for try await piece in source {
-            let offset = state.value.spooled
-            try await offThePool {
-                // Other fetches and uploads take room meanwhile.
-                do {
-                    try spool.require(free: source.file.bytes - offset)
-                } catch let refusal as Refusal where refusal.status == .insufficientStorage {
-                    throw Refusal(
-                        .insufficientStorage,
-                        "The gateway's disk has no room for '\(source.file.path)' while it is fetched. Make room in "
-                            + "'\(directory)', or use: holdfast model import hf://\(source.name)")
-                }
-                try spool.write(piece, at: offset)
-            }
-            state.update { ($0.spooled, $0.steps) = (offset + UInt64(piece.readableBytes), $0.steps + 1) }
+    private func download(to directory: String) async throws {
+        var source = source
+        source.part = try await PartFile(of: source.file, in: directory, isNeeded: true)
+        state.update { $0.spool = source.part }
+        do {
+            for try await piece in source { state.update { $0.spooled += UInt64(piece.readableBytes) } }
+        } catch let refusal as Refusal where refusal.status == .insufficientStorage {
+            source.part?.remove()
+            throw Refusal(
+                .insufficientStorage,
+                "The gateway's disk has no room for '\(source.file.path)' while it is fetched. Make room in "
+                    + "'\(directory)', or use: holdfast model import hf://\(source.name)")
         }
     }
 
     /// Tells the readers how it went.
-    func end(_ outcome: Result<Void, any Error>) { state.update { ($0.outcome, $0.spool) = (outcome, nil) } }
-
-    /// Reads a range. `kept` opens what is left of it once the cluster has the file.
-    func read(_ range: Range<UInt64>, kept: @escaping @Sendable (Range<UInt64>) async throws -> ByteSource)
-        -> ByteSource
-    {
-        var (rest, fromCluster) = (range, ByteSource?.none)
-        return ByteSource(next: { [self] in
-            if fromCluster == nil {
-                if let piece = try await piece(of: rest, hasBegun: rest != range) {
-                    rest = rest.dropFirst(piece.readableBytes)
-                    return piece
-                }
-                fromCluster = try await kept(rest)
-            }
-            return try await fromCluster?.next()
-        })
+    func end(_ outcome: Result<Void, any Error>) {
+        var isWrong = false
+        if case .failure(let error) = outcome {
+            isWrong = (error as? HoldfastError)?.details[UpstreamFile.wrongDetail] != nil
+        }
+        state.update { state in
+            if isWrong, state.given > 0 { doubt(state.given) }
+            (state.outcome, state.spool) = (outcome.mapError { Refusal(fetching: $0) }, nil)
+        }
     }
 
-    /// The first bytes of a range, but not its last one (invariant 2); nil once the file is kept.
-    private func piece(of rest: Range<UInt64>, hasBegun: Bool) async throws -> ByteBuffer? {
-        let (start, held) = (rest.lowerBound, rest.upperBound - min(rest.upperBound, Limits.heldBytes))
-        while true {
-            let before = state.value.steps
-            let now = try await state.wait(until: .now() + TimeAmount(Limits.heldByteTime)) {
-                $0.outcome != nil || min($0.spooled, held) > start
+    // MARK: Readers
+
+    /// Reads a range. Its first piece is empty if the answer should begin before there are bytes.
+    ///
+    /// - Parameters:
+    ///   - headBy: until then, a fetch that shows no sign of life can still end with a status.
+    ///   - kept: opens what is left of the range once the cluster has the file.
+    func read(
+        _ range: Range<UInt64>, headBy: NIODeadline,
+        kept: @escaping @Sendable (Range<UInt64>) async throws -> ByteSource
+    ) -> ByteSource {
+        var reader = Reader(fetch: self, rest: range, headBy: headBy, kept: kept)
+        return ByteSource(next: { try await reader.next() })
+    }
+
+    private struct Reader {
+        let fetch: Fetch
+        /// What has not been taken from the spool or the cluster.
+        var rest: Range<UInt64>
+        /// Nil once the answer has begun.
+        var headBy: NIODeadline?
+        let kept: @Sendable (Range<UInt64>) async throws -> ByteSource
+        let begun = NIODeadline.now()
+        var fromCluster: ByteSource?
+        /// The first bytes of `rest`, which were sent from a lead, and must turn out to be right.
+        var early = ByteBuffer()
+
+        mutating func next() async throws -> ByteBuffer? {
+            while true {
+                var piece: ByteBuffer?
+                do {
+                    if fromCluster == nil {
+                        switch try await step() {
+                        case .spooled(let bytes): piece = bytes
+                        case .waiting(let bytes): return bytes
+                        case .kept: fromCluster = try await kept(rest)
+                        }
+                    }
+                    if let fromCluster { piece = try await fromCluster.next() }
+                    guard var piece else { return nil }
+                    let count = min(early.readableBytes, piece.readableBytes)
+                    guard
+                        piece.getSlice(at: piece.readerIndex, length: count)
+                            == early.getSlice(at: early.readerIndex, length: count)
+                    else { throw fetch.source.wrong("content") }
+                    (rest, headBy) = (rest.dropFirst(piece.readableBytes), nil)
+                    early.moveReaderIndex(forwardBy: count)
+                    piece.moveReaderIndex(forwardBy: count)
+                    if piece.readableBytes > 0 { return piece }
+                } catch {
+                    if early.readableBytes > 0, !Task.isCancelled { fetch.doubt(fetch.state.value.given) }
+                    throw error
+                }
             }
-            if let outcome = now.outcome {
-                try outcome.get()
-                return nil
+        }
+
+        private enum Step { case spooled(ByteBuffer), waiting(ByteBuffer), kept }
+
+        /// Keeps (2) and (4).
+        private mutating func step() async throws -> Step {
+            let (start, end, sent) = (rest.lowerBound, rest.upperBound, early.readableBytes)
+            let due = NIODeadline.now() + TimeAmount(Limits.heldByteTime)
+            while true {
+                let now = try await fetch.state.wait(
+                    until: min(.now() + TimeAmount(Limits.readerTick), headBy ?? .distantFuture)
+                ) {
+                    $0.outcome != nil || min($0.spooled, end) > start + Limits.heldBytes
+                }
+                if let outcome = now.outcome {
+                    try outcome.get()
+                    return .kept
+                }
+                let free = max(min(now.spooled, end), Limits.heldBytes) - Limits.heldBytes
+                let next = start + UInt64(sent)
+                let isDue = headBy == nil && .now() >= due && next + 1 < end
+                if let spool = now.spool, free > start || isDue && now.spooled > next {
+                    let wanted = start..<(free > start ? free : next + 1)
+                    guard fetch.give(through: wanted.upperBound) else { continue }
+                    return .spooled(try await spool.piece(of: wanted))
+                }
+                // Once all bytes are there, the cluster's verdict is near, and a refusal should get its status.
+                if let deadline = headBy, .now() >= deadline || (1..<fetch.source.file.bytes).contains(now.spooled) {
+                    headBy = nil
+                    return .waiting(ByteBuffer())
+                }
+                if isDue, let byte = now.leads[start]?.getSlice(at: sent, length: 1), fetch.give(through: next + 1) {
+                    early.writeImmutableBuffer(byte)
+                    return .waiting(byte)
+                }
+                if .now() >= begun + TimeAmount(Limits.leadTime), start > now.spooled || !now.isWanted, rest.count > 1 {
+                    fetch.lead(rest.dropLast().prefix(Int(Limits.heldBytes)))
+                }
             }
-            guard let spool = now.spool, now.spooled > start else { continue }
-            if held > start { return try await spool.piece(of: start..<min(now.spooled, held)) }
-            // A first byte rules out a status that tells of an outage, so it needs a fetch that is alive.
-            if rest.count > 1, hasBegun || now.steps > before { return try await spool.piece(of: start..<start + 1) }
+        }
+    }
+
+    /// Notes that a reader is about to send bytes. False if the fetch is over.
+    private func give(through end: UInt64) -> Bool {
+        state.update { state in
+            state.given = max(state.given, end)
+            return state.outcome == nil
+        }
+    }
+
+    /// Fetches the first bytes for a reader that the download will not reach soon.
+    private func lead(_ range: Range<UInt64>) {
+        let isNew = state.update { state in
+            guard state.leads[range.lowerBound] == nil, state.leads.count < Limits.leadsMax else { return false }
+            state.leads[range.lowerBound] = ByteBuffer()
+            return true
+        }
+        guard isNew else { return }
+        // If this fails, the reader only waits in silence. The download itself reports what is wrong with the upstream.
+        _ = Task { [source, state] in
+            var lead = UpstreamRange(range, of: source)
+            while let piece = try await lead.next() {
+                state.update { _ = $0.leads[range.lowerBound]?.writeImmutableBuffer(piece) }
+            }
         }
     }
 
@@ -130,12 +220,5 @@ final class Fetch: Sendable {
             rest = rest.dropFirst(piece.readableBytes)
             return piece
         }
-    }
-}
-
-extension SpoolFile {
-    /// The first bytes of a range that was written.
-    fileprivate func piece(of range: Range<UInt64>) async throws -> ByteBuffer {
-        try await offThePool { try self.read(min(range.count, Limits.upstreamPieceBytes), at: range.lowerBound) }
     }
 }

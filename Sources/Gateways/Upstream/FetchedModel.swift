@@ -9,6 +9,7 @@ internal import NIOCore
 ///     partial-list-COMMIT    the listing of a commit, labelled with the revision that named it
 ///     partial-file-KEY       one file, for all commits that have it
 ///     COMMIT                 the whole commit, once every file is there
+///     partial-name           under another name of the upstream's model: a pointer to this one
 ///
 /// The name of a deleted version cannot be used again, so each of these is followed by `NAME.2`, `NAME.3` and so on.
 /// A listing also gets its next name when another branch comes to name its commit.
@@ -20,8 +21,7 @@ struct FetchedModel: Sendable {
         var path: String?
     }
 
-    private static let listPrefix = ModelVersion.partialPrefix + "list-"
-    private static let revisionLabel = "hf-revision"
+    private static let listPrefix = FetchedVersion.listingPrefix
 
     let name: String
     let store: Store
@@ -29,17 +29,11 @@ struct FetchedModel: Sendable {
 
     // MARK: Reading
 
-    /// All whole versions and listings that the model ever had. If one of them is not fetched, the name was pushed.
-    func history() async throws -> [ModelVersion] {
+    /// The partial versions that keep single files.
+    func keptFiles() async throws -> [ModelVersion] {
         try await catalog.read(as: store) {
-            try await $0.everyVersion(of: name, partialPrefix: Self.listPrefix, consistency: $1)
-        }
-    }
-
-    /// Among `history`, the listing of the commit that a branch or a tag named last.
-    static func listing(at revision: String, in history: [ModelVersion]) -> ModelVersion? {
-        history.filter { $0.isPartial && !$0.isDeleted && $0.labels[revisionLabel] == revision }
-            .max { $0.revision < $1.revision }
+            try await $0.everyVersion(of: name, partialPrefix: FetchedVersion.filePrefix, consistency: $1)
+        }.filter { $0.isPartial && !$0.isDeleted }
     }
 
     /// The version that keeps the listing of a commit.
@@ -48,8 +42,10 @@ struct FetchedModel: Sendable {
     /// The whole version of a commit.
     func whole(_ commit: String) async throws -> ModelVersion? { try await find(commit).kept }
 
-    /// Reads the listing that a version keeps. If the cluster has lost its bytes, `upstream` gives them again.
-    func read(_ version: ModelVersion, mendingFrom upstream: Upstream? = nil) async throws -> Listing {
+    /// Reads the listing that a version keeps. If the cluster has lost its bytes, the upstream gives them again.
+    func read(_ version: ModelVersion, mendingFrom source: (upstream: Upstream, name: String)? = nil) async throws
+        -> Listing
+    {
         do {
             guard version.bytes <= Limits.listingBytesMax else { throw Listing.Fault(what: "is too large") }
             let json = try await catalog.open(version, as: store).data(of: Listing.path)
@@ -60,9 +56,9 @@ struct FetchedModel: Sendable {
                 "A listing cannot be used, because it \(fault.what). Delete it with: holdfast model delete \(version.reference)"
             )
         } catch  where Refusal(error).isLoss {
-            guard let upstream, let sha = version.fetchedCommit else { throw error }
-            let listing = try await upstream.listing(
-                of: name, at: .init(sha: sha, lastModified: version.labels["hf-date"]))
+            guard let source, let fetched = version.fetched else { throw error }
+            let listing = try await source.upstream.listing(
+                of: .init(name: source.name, sha: fetched.commit, lastModified: fetched.date))
             let json = try await offThePool { Array(buffer: try listing.encoded()) }
             _ = try await publish([FileSource(path: Listing.path, content: json)], Self.options(again: version))
             return listing
@@ -73,6 +69,13 @@ struct FetchedModel: Sendable {
     func place(of file: HubSnapshot.File, in commit: String) async throws -> Place? {
         if let part = try await find(Self.stem(of: file)).kept { return Place(version: part) }
         return try await whole(commit).map { Place(version: $0, path: file.path) }
+    }
+
+    /// A range of a file of a commit; nil if the cluster lacks the file.
+    func kept(_ file: HubSnapshot.File, of commit: String, in range: Range<UInt64>) async throws -> ByteSource? {
+        guard let place = try await place(of: file, in: commit) else { return nil }
+        let (holder, path) = try await open(file, at: place)
+        return ByteSource(try holder.bytes(of: path, in: range))
     }
 
     /// Opens the version at a place, and checks that it holds the file.
@@ -95,7 +98,8 @@ struct FetchedModel: Sendable {
             if place.path == nil {
                 // A push of the version onto itself asks for each chunk, and reads only those that are missing.
                 _ = try await publish(
-                    [FileSource(path: path, copying: path, of: model)], Self.options(again: place.version))
+                    [FileSource(path: path, copying: path, of: try await store.open(place.version))],
+                    Self.options(again: place.version))
             } else {
                 for try await _ in try model.bytes(of: path, in: 0..<file.bytes) {}
             }
@@ -109,7 +113,7 @@ struct FetchedModel: Sendable {
     static func stem(of file: HubSnapshot.File) -> String {
         let ending = file.path.lastIndex(of: ".").map { file.path[$0...].lowercased() } ?? ""
         let key = ByteBuffer(string: "\(file.etag) \(file.bytes) \(ending)").sha256
-        return ModelVersion.partialPrefix + "file-" + key.prefix(40)
+        return FetchedVersion.filePrefix + key.prefix(40)
     }
 
     /// The first fetched version of this stem that is not deleted, or else the first free name.
@@ -128,25 +132,43 @@ struct FetchedModel: Sendable {
 
     // MARK: Keeping
 
-    /// Asks the upstream what a revision names, and sees to it that the cluster knows this and has the listing.
-    func look(at revision: String, in upstream: Upstream, history: [ModelVersion]) async throws -> ModelVersion {
-        let commit = try await upstream.commit(of: name, at: revision)
-        if let known = Self.listing(at: revision, in: history), known.fetchedCommit == commit.sha { return known }
+    /// Sees to it that the cluster knows what a revision names, and has the listing.
+    func keep(_ seen: Sighting, from upstream: Upstream) async throws -> ModelVersion {
+        let commit = seen.commit
+        if let known = seen.listing(among: try await catalog.everyVersion(of: name, as: store)) { return known }
         let listing =
-            if let kept = try await listing(of: commit.sha) { try await read(kept, mendingFrom: upstream) } else {
-                try await upstream.listing(of: name, at: commit)
+            if let kept = try await listing(of: commit.sha) {
+                try await read(kept, mendingFrom: (upstream, commit.name))
+            } else {
+                try await upstream.listing(of: commit)
             }
         let json = try await offThePool { Array(buffer: try listing.encoded()) }
+        // The upstream may have taken long, and another gateway may know more by now.
+        let history = try await catalog.everyVersion(of: name, as: store)
+        if let known = seen.listing(among: history) { return known }
         let stem = Self.listPrefix + commit.sha
         var number = history.count { $0.version.hasPrefix(stem) }
         while true {
             number += 1
-            var options = options(Self.word(stem, number), "The files of \(revision) at \(upstream)", listing)
-            options.labels[Self.revisionLabel] = revision
+            var options = options(Self.word(stem, number), "The files of \(seen.revision) at \(upstream)", listing)
+            options.labels.merge(commit.card.labels) { $1 }
+            options.labels[FetchedVersion.revisionLabel] = seen.revision
+            options.labels[FetchedVersion.upstreamNameLabel] = commit.name
             // Another gateway may have taken the name, also for another revision.
             let kept = try await publish([FileSource(path: Listing.path, content: json)], options)?.model
-            if let kept, kept.labels[Self.revisionLabel] == revision { return kept }
+            if let kept, kept.fetched?.revision == seen.revision { return kept }
         }
+    }
+
+    /// Lets this name mean the model that has this listing.
+    func point(at listing: ModelVersion) async throws {
+        var labels = ModelVersion.labels(
+            fetching: name, commit: listing.fetchedCommit ?? "", date: listing.fetched?.date ?? "")
+        labels[FetchedVersion.sameAsLabel] = listing.name
+        let options = PushOptions(
+            version: try await find(FetchedVersion.pointerName).name, message: "Another name of \(listing.name)",
+            labels: labels)
+        _ = try await publish([FileSource(path: "name.txt", content: Array(listing.name.utf8))], options)
     }
 
     /// Keeps a file, unless the cluster has it. `open` is called only once the cluster has agreed to take the bytes.
@@ -184,10 +206,13 @@ struct FetchedModel: Sendable {
 
     /// Publishes the whole commit. No bytes are moved. `places` has those of all files that are not empty.
     func publishWhole(_ listing: Listing, from places: [Int: Place]) async throws -> PushResult {
-        var sources: [FileSource] = []
+        var (sources, holders) = ([FileSource](), [String: Model]())
         for (index, file) in listing.files.enumerated() {
             if let place = places[index] {
-                let (model, path) = try await open(file, at: place)
+                let (_, path) = try await open(file, at: place)
+                let model =
+                    if let known = holders[place.version.version] { known } else { try await store.open(place.version) }
+                holders[place.version.version] = model
                 sources.append(FileSource(path: file.path, copying: path, of: model))
             } else {
                 sources.append(FileSource(path: file.path, content: []))

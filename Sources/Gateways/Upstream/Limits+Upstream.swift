@@ -1,14 +1,25 @@
 extension Limits {
     /// The upstream may be silent for so long. It is less than `answerTime`, so that the client learns the reason.
     static let upstreamSilence = Duration.seconds(7)
-    /// The same for an import, for which no client waits. A mirror may first have to fetch the file itself.
-    static let importSilence = Duration.seconds(30)
+    /// The same for an import, and for a download that has begun. A mirror may first have to fetch the file itself.
+    static let longSilence = Duration.seconds(60)
+    /// These wait so long if the upstream asks for it. The Hub counts requests in windows of five minutes.
+    static let namedWait = Duration.seconds(600)
+    /// The upstream is left alone for an hour at most, whatever it asks for.
+    static let namedWaitSecondsMax = 3_600
+    /// One request asks for so many bytes of a file, and so many such ranges are under way or wait in memory.
+    static let rangeBytes: UInt64 = 8 << 20
+    static let rangesMax = 4
+    /// An import keeps what has arrived of a file that is larger than this.
+    static let partFileBytesMin: UInt64 = 1 << 20
+    /// What has arrived stays for a day. If the disk is full, it goes after ten minutes.
+    static let (partFileSecondsMax, partFileIdleSeconds) = (86_400, 600)
     /// Fewer bytes than this do not end a silence, so single bytes cannot hold a fetch for ever.
     static let upstreamProgressBytesMin = 1 << 10
     /// So many bytes are read from a spool at a time.
     static let upstreamPieceBytes = 1 << 20
     static let redirectsMax = 8
-    /// How often the download of one file goes on after it broke off.
+    /// How often the download of one range goes on after it broke off.
     static let resumesMax = 100
 
     /// The Hub recommends at most 100,000 files for a repository, and lists 1,000 on a page.
@@ -18,16 +29,26 @@ extension Limits {
     static let listingBytesMax = 64 << 20
     /// 16 TiB. The sizes of a listing can so be added without an overflow.
     static let listedFileBytesMax: UInt64 = 1 << 44
-    /// The longest name of a branch or a tag. It is kept in a label.
-    static let upstreamRevisionBytesMax = 128
+    /// The longest value of a label, which keeps the name of a branch or a tag.
+    static let labelBytesMax = 128
 
     /// If the cluster knows what a branch named before, the upstream gets this time to say what it names now.
     static let branchTime = Duration.seconds(3)
+    /// After the upstream has failed, a gateway serves what is kept for so long before it asks again.
+    static let outageTime = Duration.seconds(30)
+    /// With nothing kept, a request waits so long for the upstream. It is less than `answerTime`.
+    static let lookTime = Duration.seconds(8)
+    /// Without the upstream, so many commits of a branch are compared.
+    static let comparedCommitsMax = 16
+    /// So many answers of the upstream are remembered, and so many files whose readers got wrong bytes.
+    static let rememberedJobsMax = 10_000
+    /// For so long, nobody may resume a download that has got wrong bytes.
+    static let doubtTime = Duration.seconds(86_400)
     /// So many branches are looked up at a time, and so many files are fetched or wait for it.
     static let upstreamJobsMax = 256
     /// So many files are fetched at a time: half of the uploads that a token may have open.
     static let fetchesMax = 64
-    /// A large file waits while so many are fetched, because its push takes up to 64 MiB. A Hub client asks for 8.
+    /// A large file waits while so many are fetched, because its push and its ranges take up to 96 MiB. A Hub client asks for 8.
     static let largeFetchesMax = 16
     static let smallFetchBytesMax: UInt64 = 4 << 20
     /// An import fetches so many files at a time.
@@ -36,6 +57,11 @@ extension Limits {
     static let heldBytes: UInt64 = 4 << 10
     /// Meanwhile it gets one of them after each such time, but never the last. Clients give up after 10 s of silence.
     static let heldByteTime = Duration.seconds(3)
+    /// A reader that waits looks so often at what it can send.
+    static let readerTick = Duration.seconds(1)
+    /// A reader that has had no byte for so long gets its first ones by a request of its own. One fetch makes so many.
+    static let leadTime = Duration.seconds(5)
+    static let leadsMax = 64
     /// The readers of a commit's last file wait so long for its whole version.
     static let wholeVersionTime = Duration.seconds(3)
     /// After the cluster has refused a whole version, a gateway waits so long before it offers that again.

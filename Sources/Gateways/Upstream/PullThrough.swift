@@ -4,7 +4,7 @@ internal import NIOCore
 internal import NIOHTTP1
 internal import Synchronization
 
-/// Serves what was fetched from an upstream hub, and fetches what is missing if it has an upstream.
+/// Serves the commits that were fetched from an upstream hub, and fetches what is missing if it has an upstream.
 ///
 /// Invariants:
 /// 1. Nothing is asked of the upstream before the caller's own store has just said that the name was never pushed. A
@@ -12,15 +12,10 @@ internal import Synchronization
 /// 2. The caller's store reads, and the gateway's store writes.
 /// 3. A client learns of a commit only when the cluster has its listing. So any gateway can answer its next request.
 /// 4. The work for the upstream belongs to no request. Requests join it, and may leave.
+/// 5. Whoever cannot fetch names no commit that lacks what an earlier commit of the branch had.
 final class PullThrough: Sendable {
-    /// A question to the upstream about one revision.
-    private struct Look: Sendable {
-        let begun = NIODeadline.now()
-        let outcome = Watched<Result<ModelVersion, any Error>?>(nil)
-    }
-
     /// A listing that was read, and how far this gateway has got with its whole version.
-    private final class Known: Sendable {
+    final class Known: Sendable {
         let listing: Listing
         let search = Mutex((missing: 0, pausedUntil: ContinuousClock.now))
 
@@ -28,18 +23,20 @@ final class PullThrough: Sendable {
     }
 
     private struct State {
-        /// By the model and the revision.
-        var looks: [ModelReference: Look] = [:]
         /// By the model and `FetchedModel.stem`.
         var fetches: [ModelReference: Fetch] = [:]
         /// By the model and the root of the listing's version.
         var listings: [ModelReference: Known] = [:]
+        /// By the hash of a file: up to where its readers may have got wrong bytes.
+        var doubts: [String: (end: UInt64, until: ContinuousClock.Instant)] = [:]
     }
 
-    private let store: Store
-    private let upstream: Upstream?
+    let store: Store
+    let upstream: Upstream?
+    let catalog: Catalog
+    /// The work of `PullThrough+Branches`.
+    let branches = BranchWork()
     private let directory: String
-    private let catalog: Catalog
     private let logger: Logger
     private let state = Mutex(State())
     private let runningFetches = Watched(0)
@@ -49,99 +46,49 @@ final class PullThrough: Sendable {
         (self.upstream, self.directory, self.catalog, self.logger) = (upstream, directory, catalog, logger)
     }
 
-    /// The files of a revision. Nil leaves the answer to the model's own versions: the name was pushed or is hidden, the
-    /// revision is one of their names, or nothing is known of the model.
-    func snapshot(of name: String, at revision: String, for caller: Store) async throws -> HubSnapshot? {
-        let model = FetchedModel(name: name, store: caller, catalog: catalog)
-        let version: ModelVersion?
-        do {
-            version = try await listing(of: model, at: revision)
-        } catch let error as HoldfastError where error.code == .permissionDenied {
-            return nil
-        }
-        guard let version else { return nil }
+    /// The files of the commit whose listing this version keeps.
+    ///
+    /// - Parameter headBy: when the answer to a download must begin.
+    func snapshot(of version: ModelVersion, in history: History, for caller: Store, headBy: NIODeadline) async throws
+        -> HubSnapshot
+    {
+        let model = FetchedModel(name: version.name, store: caller, catalog: catalog)
         let known: Known
-        do { known = try await read(version, of: model) } catch { throw Refusal(reading: error) }
-        return HubSnapshot(
-            commit: known.listing.commit, milliseconds: known.listing.milliseconds, files: known.listing.files,
-            open: { [self] in open($0, in: $1, of: model, known) }, message: Upstream.message)
+        do { known = try await read(version, in: history, for: caller) } catch { throw Refusal(reading: error) }
+        let commit = known.listing.commit
+        var snapshot = HubSnapshot(
+            commit: commit, milliseconds: known.listing.milliseconds, files: known.listing.files,
+            open: { [self] in open($0, in: $1, of: model, known, history, headBy) }, message: Upstream.message)
+        snapshot.card = ModelCard(labels: version.labels)
+        snapshot.openKept = { try await model.kept($0, of: commit, in: $1) }
+        return snapshot
+    }
+
+    /// Throws for a client that resumes a download which may have got wrong bytes. It would take them for right ones.
+    func checkResuming(_ file: HubSnapshot.File, with range: String?) throws {
+        guard let range, range.hasSuffix("-"), let start = UInt64(range.dropFirst("bytes=".count).dropLast()),
+            start > 0,
+            let doubt = state.withLock({ $0.doubts[file.etag] }), start <= doubt.end, .now < doubt.until
+        else { return }
+        throw Refusal(
+            .preconditionFailed,
+            "An earlier download of '\(file.path)' has got wrong bytes from the upstream, so it cannot be resumed. "
+                + "Download the file again from its start, such as with force_download=True.")
     }
 
     // MARK: Listings
 
-    /// The version that keeps the listing of a revision. Only the caller's own calls throw a `HoldfastError`.
-    private func listing(of model: FetchedModel, at revision: String) async throws -> ModelVersion? {
-        // A pin holds even after somebody has pushed the name.
-        if Catalog.isCommit(revision), let kept = try await model.listing(of: revision) { return kept }
-        let history: [ModelVersion]
-        do {
-            history = try await model.history()
-        } catch let error as HoldfastError where error.code == .incompatible && upstream == nil {
-            // A cluster with members of an older release has fetched nothing.
-            return nil
-        }
-        guard !history.wasPushed else { return nil }
-        let wholes = history.filter { $0.isFetched && !$0.isDeleted }
-        let word = String(revision.trimmingPrefix("refs/heads/").trimmingPrefix("refs/tags/"))
-        if wholes.contains(where: {
-            ["latest", $0.version, String($0.root.prefix(40))].contains(word) || $0.aliases.contains(word)
-        }) {
-            return nil
-        }
-        let kept = FetchedModel.listing(at: revision, in: history)
-        guard let upstream, Upstream.isRevision(revision) else {
-            guard kept == nil, wholes.isEmpty, history.contains(where: { !$0.isDeleted }) else { return kept }
-            throw Refusal.noRevision(revision, of: model.name)
-        }
-        do {
-            let look = try look(at: revision, of: model.name, in: upstream, history: history)
-            let deadline = kept.map { _ in look.begun + TimeAmount(Limits.branchTime) }
-            return try await look.outcome.wait(until: deadline) { $0 != nil }?.get() ?? kept
-        } catch {
-            // A model also outlives its removal at the upstream.
-            guard let kept else { throw Refusal(fetching: error) }
-            return kept
-        }
-    }
-
-    private func look(at revision: String, of name: String, in upstream: Upstream, history: [ModelVersion]) throws
-        -> Look
-    {
-        let (key, look) = (ModelReference(name: name, version: revision), Look())
-        let running = try state.withLock { state -> Look? in
-            if let running = state.looks[key] { return running }
-            guard state.looks.count < Limits.upstreamJobsMax else { throw Self.busy }
-            state.looks[key] = look
-            return nil
-        }
-        if let running { return running }
-        Task {
-            let model = FetchedModel(name: name, store: store, catalog: catalog)
-            let outcome = await attempt(key) { try await model.look(at: revision, in: upstream, history: history) }
-            state.withLock { $0.looks[key] = nil }
-            look.outcome.update { $0 = outcome }
-            // Other commits may have brought all its files, or a gateway has died after the last one.
-            guard case .success(let version) = outcome,
-                !history.contains(where: { $0.isFetched && !$0.isDeleted && $0.fetchedCommit == version.fetchedCommit }
-                ),
-                case .success(let known) = await attempt(key, { try await read(version, of: model) })
-            else { return }
-            await complete(known, of: model)
-        }
-        return look
-    }
-
-    private func read(_ version: ModelVersion, of model: FetchedModel) async throws -> Known {
-        let key = ModelReference(name: model.name, version: version.root)
+    func read(_ version: ModelVersion, in history: History, for caller: Store) async throws -> Known {
+        let key = ModelReference(name: version.name, version: version.root)
         if let known = state.withLock({ $0.listings[key] }) { return known }
         let listing: Listing
         do {
-            listing = try await model.read(version)
+            listing = try await FetchedModel(name: version.name, store: caller, catalog: catalog).read(version)
         } catch  where Refusal(error).isLoss {
             // Keeps (1) and (2).
-            guard let upstream, try await !model.history().wasPushed else { throw error }
-            listing = try await FetchedModel(name: model.name, store: store, catalog: catalog).read(
-                version, mendingFrom: upstream)
+            guard let upstream, !history.wasPushed else { throw error }
+            listing = try await FetchedModel(name: version.name, store: store, catalog: catalog).read(
+                version, mendingFrom: (upstream, try await history.upstreamName(catalog, store)))
         }
         let known = Known(listing)
         state.withLock { state in
@@ -159,13 +106,25 @@ final class PullThrough: Sendable {
 
     /// If the cluster turns out to have lost bytes of the file, this fetches it again and goes on where it was.
     private func open(
-        _ file: HubSnapshot.File, in range: Range<UInt64>, of model: FetchedModel, _ known: Known
+        _ file: HubSnapshot.File, in range: Range<UInt64>, of model: FetchedModel, _ known: Known, _ history: History,
+        _ headBy: NIODeadline
     ) -> ByteSource {
+        let commit = known.listing.commit
         var (rest, source, isLost) = (range, ByteSource?.none, false)
         return ByteSource(next: { [self] in
             while true {
                 do {
-                    if source == nil { source = try await bytes(of: file, in: rest, of: model, known, isLost: isLost) }
+                    if source == nil, !isLost { source = try await model.kept(file, of: commit, in: rest) }
+                    if source == nil {
+                        let wanted = try await origin(of: file, in: commit, history, for: model.store)
+                        source = try fetch(wanted, known, into: model.name, isLost: isLost).read(rest, headBy: headBy) {
+                            guard let kept = try await model.kept(file, of: commit, in: $0) else {
+                                throw Refusal(
+                                    .serviceUnavailable, "'\(file.path)' was deleted while it was fetched. Try again.")
+                            }
+                            return kept
+                        }
+                    }
                     let piece = try await source?.next()
                     rest = rest.dropFirst(piece?.readableBytes ?? 0)
                     return piece
@@ -176,47 +135,50 @@ final class PullThrough: Sendable {
         })
     }
 
-    private func bytes(
-        of file: HubSnapshot.File, in range: Range<UInt64>, of model: FetchedModel, _ known: Known, isLost: Bool
-    ) async throws -> ByteSource {
-        @Sendable func kept(_ range: Range<UInt64>) async throws -> ByteSource? {
-            guard let place = try await model.place(of: file, in: known.listing.commit) else { return nil }
-            let (holder, path) = try await model.open(file, at: place)
-            return ByteSource(try holder.bytes(of: path, in: range))
-        }
-        if !isLost, let source = try await kept(range) { return source }
-        let lacking = "The cluster has not fetched '\(file.path)' of \(model.name)"
+    /// Where a file can be fetched. Keeps (1).
+    private func origin(of file: HubSnapshot.File, in commit: String, _ history: History, for caller: Store)
+        async throws
+        -> UpstreamFile
+    {
+        let lacking = "The cluster has not fetched '\(file.path)' of \(history.asked)"
         guard let upstream else {
-            throw Refusal(.serviceUnavailable, "\(lacking). Fetch it with: holdfast model import hf://\(model.name)")
+            throw Refusal(.serviceUnavailable, "\(lacking). Fetch it with: holdfast model import hf://\(history.asked)")
         }
-        guard try await !model.history().wasPushed else {
+        guard !history.wasPushed, try await catalog.home(of: history.asked, as: caller)?.wasPushed == false else {
             throw Refusal(.serviceUnavailable, "\(lacking), and fetches nothing for a name that somebody has pushed.")
         }
-        let source = UpstreamFile(upstream: upstream, name: model.name, commit: known.listing.commit, file: file)
-        return try fetch(source, known, isLost: isLost).read(range) { rest in
-            guard let source = try await kept(rest) else {
-                throw Refusal(.serviceUnavailable, "'\(file.path)' was deleted while it was fetched. Try again.")
-            }
-            return source
+        let name = try await history.upstreamName(catalog, store)
+        do { try upstream.requireAllowed(name) } catch {
+            throw Refusal(.serviceUnavailable, "\(lacking). \(error.message)")
         }
+        return UpstreamFile(upstream: upstream, name: name, commit: commit, file: file)
     }
 
-    private func fetch(_ source: UpstreamFile, _ known: Known, isLost: Bool) throws -> Fetch {
-        let (key, fetch) = (ModelReference(name: source.name, version: FetchedModel.stem(of: source.file)), Fetch())
+    private func fetch(_ source: UpstreamFile, _ known: Known, into name: String, isLost: Bool) throws -> Fetch {
+        let key = ModelReference(name: name, version: FetchedModel.stem(of: source.file))
+        let fetch = Fetch(source) { [self] end in
+            state.withLock { state in
+                if state.doubts.count >= Limits.rememberedJobsMax { state.doubts.remove(at: state.doubts.startIndex) }
+                state.doubts[source.file.etag] = (
+                    max(end, state.doubts[source.file.etag]?.end ?? 0), .now + Limits.doubtTime
+                )
+            }
+        }
         let running = try state.withLock { state -> Fetch? in
             if let running = state.fetches[key] { return running }
-            guard state.fetches.count < Limits.upstreamJobsMax else { throw Self.busy }
+            guard state.fetches.count < Limits.upstreamJobsMax else { throw Refusal.busy }
             state.fetches[key] = fetch
             return nil
         }
         if let running { return running }
         Task {
             let model = FetchedModel(
-                name: source.name, store: store.withTimeout(milliseconds: Limits.pushMilliseconds), catalog: catalog)
+                name: name, store: store.withTimeout(milliseconds: Limits.pushMilliseconds), catalog: catalog)
             let outcome = await attempt(key) {
-                try await takeTurn(for: source.file)
+                try await runningFetches.take(
+                    below: source.file.bytes > Limits.smallFetchBytesMax ? Limits.largeFetchesMax : Limits.fetchesMax)
                 defer { runningFetches.update { $0 -= 1 } }
-                try await fetch.run(source, of: known.listing, isLost: isLost, into: model, spoolingIn: directory)
+                try await fetch.run(of: known.listing, isLost: isLost, into: model, spoolingIn: directory)
             }
             if case .success = outcome {
                 // Whoever has downloaded all files finds the whole version, unless making that takes long.
@@ -228,28 +190,19 @@ final class PullThrough: Sendable {
                 _ = await attempt(key) {
                     try await isDone.wait(until: .now() + TimeAmount(Limits.wholeVersionTime)) { $0 }
                 }
+            } else {
+                branches.noteFailure(of: name)
             }
             state.withLock { $0.fetches[key] = nil }
-            fetch.end(outcome.mapError { Refusal(fetching: $0) })
+            fetch.end(outcome)
         }
         return fetch
-    }
-
-    /// Waits until another fetch may run, and counts it.
-    private func takeTurn(for file: HubSnapshot.File) async throws {
-        let most = file.bytes > Limits.smallFetchBytesMax ? Limits.largeFetchesMax : Limits.fetchesMax
-        func take(_ running: inout Int) -> Bool {
-            guard running < most else { return false }
-            running += 1
-            return true
-        }
-        while !runningFetches.update(take) { _ = try await runningFetches.wait { $0 < most } }
     }
 
     /// Publishes the whole version if every file is there. Its files are served without it, so a failure is only logged.
     ///
     /// - Parameter isLost: publishes it again, because its own list of files may be lost too.
-    private func complete(_ known: Known, of model: FetchedModel, isLost: Bool = false) async {
+    func complete(_ known: Known, of model: FetchedModel, isLost: Bool = false) async {
         let (listing, search) = (known.listing, known.search.withLock { $0 })
         guard search.pausedUntil <= .now || isLost, !listing.files.isEmpty else { return }
         let outcome = await attempt(ModelReference(name: model.name, version: listing.commit)) {
@@ -264,7 +217,7 @@ final class PullThrough: Sendable {
     }
 
     /// Logs a failure, because no request may be left to hear of it.
-    private func attempt<Value>(_ what: ModelReference, _ work: () async throws -> Value) async -> Result<
+    func attempt<Value>(_ what: ModelReference, _ work: () async throws -> Value) async -> Result<
         Value, any Error
     > {
         do {
@@ -279,18 +232,6 @@ final class PullThrough: Sendable {
             return .failure(error)
         }
     }
-
-    private static var busy: Refusal {
-        Refusal(
-            .serviceUnavailable,
-            "The gateway is waiting for \(Limits.upstreamJobsMax) answers of its upstream. Try again.",
-            headers: ["Retry-After": "1"])
-    }
-}
-
-extension [ModelVersion] {
-    /// Whether somebody has pushed one of these versions.
-    var wasPushed: Bool { contains { $0.fetchedCommit == nil } }
 }
 
 extension Refusal {
@@ -299,6 +240,14 @@ extension Refusal {
         guard let error = error as? HoldfastError else { self.init(error); return }
         self.init(error)
         code = error.details[Upstream.codeDetail]
+        if let seconds = error.details[Retries.waitDetail] {
+            headers.add(name: "Retry-After", value: seconds)
+            // Hub clients wait only for this status, and read the time from this header.
+            if error.details[Retries.busyDetail] == "429" {
+                status = .tooManyRequests
+                headers.add(name: "RateLimit", value: "\"upstream\";r=0;t=\(seconds)")
+            }
+        }
         switch error.code {
         case .notFound where code == nil, .alreadyExists: status = .serviceUnavailable
         // The caller's token and request are in order.

@@ -33,21 +33,40 @@ extension Upstream {
         where isWanted: (String) -> Bool = { _ in true },
         progress: (@Sendable (TransferProgress) -> Void)? = nil
     ) async throws(HoldfastError) -> Fetched {
-        try await importing(name, at: revision) { upstream in
-            let model = FetchedModel(name: name, store: store, catalog: Catalog())
-            let history = try await model.history()
+        let revision = Resolver.word(of: revision)
+        return try await importing(name, at: revision) { upstream in
+            guard Names.isModel(name) else {
+                throw HoldfastError(
+                    .invalidArgument, "No model here can be called \(name). Give it another name with --as.")
+            }
+            let catalog = Catalog()
+            guard let history = try await catalog.history(of: name, as: store, forFetching: true) else {
+                throw HoldfastError(.permissionDenied, "An import needs the rights to pull and to push \(name).")
+            }
             guard !history.wasPushed else {
+                let pushed = history.home.pushed.first ?? name
                 throw HoldfastError(
                     .preconditionFailed,
-                    "Somebody has pushed \(name), so it is not fetched. To push the upstream's files as a new version, "
-                        + "add --as \(name)")
+                    "Somebody has pushed \(pushed), so it is not fetched. To push the upstream's files as a new version, "
+                        + "add --as \(pushed)")
             }
-            let pinned = Catalog.isCommit(revision) ? try await model.listing(of: revision) : nil
+            let source = try await history.upstreamName(catalog, store)
+            var pinned: ModelVersion?
+            if Catalog.isCommit(revision), case .version(let found) = history.meaning(of: revision), found.isPartial {
+                pinned = found
+            }
             let version =
-                if let pinned { pinned } else { try await model.look(at: revision, in: upstream, history: history) }
-            let listing = try await model.read(version, mendingFrom: upstream)
+                if let pinned { pinned } else {
+                    try await Sighting(
+                        commit: try await upstream.commit(of: source, at: revision), revision: revision,
+                        askedAt: history.home.revision
+                    ).keep(for: history, from: upstream, catalog, reader: store, writer: store, keepsSpelling: true)
+                }
+            let model = FetchedModel(name: version.name, store: store, catalog: catalog)
+            let listing = try await model.read(version, mendingFrom: (upstream, source))
             let wanted = try Self.files(of: name, in: listing, where: isWanted)
-            let newBytes = try await upstream.keep(wanted, of: listing, in: model, progress: progress)
+            let newBytes = try await upstream.keep(
+                wanted, of: listing, named: version.fetched?.upstreamName ?? source, in: model, progress: progress)
             let (places, missing) = try await model.places(in: listing)
             var whole = missing == nil ? try await model.publishWhole(listing, from: places) : nil
             whole?.newBytes = newBytes
@@ -65,10 +84,12 @@ extension Upstream {
         of name: String, at revision: String = "main", where isWanted: (String) -> Bool = { _ in true }
     ) async throws(HoldfastError) -> (commit: String, files: [FileSource]) {
         try await importing(name, at: revision) { upstream in
-            let listing = try await upstream.listing(of: name, at: try await upstream.commit(of: name, at: revision))
+            let commit = try await upstream.commit(of: name, at: revision)
+            let listing = try await upstream.listing(of: commit)
             let sources = try Self.files(of: name, in: listing, where: isWanted).map { file in
                 FileSource(path: file.path, bytes: file.bytes, sha256: file.sha256) {
-                    UpstreamFile(upstream: upstream, name: name, commit: listing.commit, file: file)
+                    await UpstreamFile(upstream: upstream, name: commit.name, commit: commit.sha, file: file)
+                        .resumable()
                 }
             }
             return (listing.commit, sources)
@@ -79,13 +100,13 @@ extension Upstream {
     private func importing<Value>(
         _ name: String, at revision: String, _ work: (Upstream) async throws -> Value
     ) async throws(HoldfastError) -> Value {
-        guard Names.isModel(name), Self.isRevision(revision) else {
+        guard Self.isRepository(name), Self.isRevision(revision) else {
             throw HoldfastError(
                 .invalidArgument,
                 "'\(name)@\(revision)' names no model of a Hub. Write hf://ORG/NAME or hf://ORG/NAME@REVISION.")
         }
         var upstream = self
-        upstream.patience = Limits.importSilence
+        upstream.chosenPatience = .long(timeout)
         do {
             return try await work(upstream)
         } catch {
@@ -104,7 +125,7 @@ extension Upstream {
 
     /// Fetches those files that the cluster lacks, and returns their new bytes.
     private func keep(
-        _ files: [HubSnapshot.File], of listing: Listing, in model: FetchedModel,
+        _ files: [HubSnapshot.File], of listing: Listing, named name: String, in model: FetchedModel,
         progress: (@Sendable (TransferProgress) -> Void)?
     ) async throws -> UInt64 {
         var stems: Set<String> = []
@@ -123,7 +144,7 @@ extension Upstream {
                     return try await model.keep(
                         file, of: listing, isLost: place != nil, progress: { meter.note($0.doneBytes, of: index) }
                     ) {
-                        UpstreamFile(upstream: self, name: model.name, commit: listing.commit, file: file)
+                        await UpstreamFile(upstream: self, name: name, commit: listing.commit, file: file).resumable()
                     }
                 }
             }

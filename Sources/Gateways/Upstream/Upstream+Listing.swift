@@ -7,14 +7,27 @@ internal import NIOHTTP1
 
 extension Upstream {
     /// What the Hub says about a revision.
-    struct Commit: Decodable, Sendable {
+    struct Commit: Sendable {
+        /// What the Hub calls the model.
+        var name: String
         var sha: String
         var lastModified: String?
+        var card = ModelCard()
+    }
+
+    /// Whether a repository of the Hub can have this name. The rules are those of `huggingface_hub`.
+    static func isRepository(_ name: String) -> Bool {
+        let parts = name.utf8.split(separator: .slash, omittingEmptySubsequences: false)
+        return parts.count <= 2
+            && parts.allSatisfy { part in
+                (1...96).contains(part.count) && part.allSatisfy { $0.isLetterOrDigit || "._-".utf8.contains($0) }
+                    && !".-".utf8.contains { $0 == part.first }
+            }
     }
 
     /// Whether a branch, a tag or a commit of the upstream can have this name.
     static func isRevision(_ text: String) -> Bool {
-        text.utf8.count <= Limits.upstreamRevisionBytesMax && text.utf8.allSatisfy { $0 > 0x20 }
+        text.utf8.count <= Limits.labelBytesMax && text.utf8.allSatisfy { $0 > 0x20 }
             && text.utf8.split(separator: .slash, omittingEmptySubsequences: false).allSatisfy {
                 !"..".utf8.starts(with: $0)
             }
@@ -22,18 +35,45 @@ extension Upstream {
 
     /// The commit that a branch, a tag or a commit names now.
     func commit(of name: String, at revision: String) async throws -> Commit {
-        let answer = try await get(address("/api/models/\(name)/revision/\(revision.percentEncoded())"))
-        guard answer.head.status == .ok else { throw refusal(answer.head, of: name, at: revision) }
-        var room = Limits.listingBytesMax
-        let commit = try await read(Commit.self, from: answer, &room)
-        guard Catalog.isCommit(commit.sha), !Catalog.isCommit(revision) || commit.sha == revision else {
+        struct Answer: Decodable {
+            var sha: String
+            var id, lastModified, pipelineTag, libraryName: String?
+            var tags: [String]?
+
+            enum CodingKeys: String, CodingKey {
+                case sha, id, lastModified, pipelineTag = "pipeline_tag", libraryName = "library_name", tags
+            }
+        }
+        let found = try await read(Answer.self, of: name, "revision/\(revision.percentEncoded())", at: revision)
+        guard Catalog.isCommit(found.sha), !Catalog.isCommit(revision) || found.sha == revision else {
             throw fault("names no commit of \(name), or a wrong one")
         }
-        return commit
+        let own = found.id.flatMap { Self.isRepository($0) && $0.utf8.count <= Limits.labelBytesMax ? $0 : nil } ?? name
+        try requireAllowed(own)
+        return Commit(
+            name: own, sha: found.sha, lastModified: found.lastModified,
+            card: ModelCard(task: found.pipelineTag, library: found.libraryName, tags: found.tags ?? []))
+    }
+
+    /// The branches and tags of a model.
+    func refs(of name: String, withPullRequests: Bool) async throws -> HubRefs {
+        try await read(HubRefs.self, of: name, withPullRequests ? "refs?include_prs=1" : "refs", at: Resolver.main)
+    }
+
+    private func read<Value: Decodable & Sendable>(
+        _ type: Value.Type, of name: String, _ route: String, at revision: String
+    ) async throws -> Value {
+        try requireAllowed(name)
+        let answer = try await ask(at: address("/api/models/\(name)/\(route)"))
+        guard answer.head.status == .ok else { throw refusal(answer.head, of: name, at: revision) }
+        var room = Limits.listingBytesMax
+        return try await read(type, from: answer, &room)
     }
 
     /// All files of a commit.
-    func listing(of name: String, at commit: Commit) async throws -> Listing {
+    func listing(of commit: Commit) async throws -> Listing {
+        let name = commit.name
+        try requireAllowed(name)
         let tree = "/api/models/\(name)/tree/\(commit.sha)"
         var (page, room) = (address(tree + "?recursive=true&expand=false"), Limits.listingBytesMax)
         var entries: [Listing.Entry] = []
@@ -42,7 +82,7 @@ extension Upstream {
             guard seen.insert(page).inserted, seen.count <= Limits.listingPagesMax else {
                 throw fault("lists the files of \(name) on pages that do not end")
             }
-            let answer = try await get(page)
+            let answer = try await ask(at: page)
             guard answer.head.status == .ok else { throw refusal(answer.head, of: name) }
             entries += try await read([Listing.Entry].self, from: answer, &room)
             guard let link = UpstreamAddress.nextLink(in: answer.head.headers["Link"]) else { break }
@@ -67,13 +107,11 @@ extension Upstream {
     private func read<Value: Decodable & Sendable>(
         _ type: Value.Type, from answer: UpstreamAnswer, _ room: inout Int
     ) async throws -> Value {
-        var json = ByteBuffer()
-        while let piece = try await answer.next() {
-            room -= piece.readableBytes
-            guard room >= 0 else { throw fault("sends a list of more than \(Limits.listingBytesMax >> 20) MiB") }
-            json.writeImmutableBuffer(piece)
+        guard let json = try await answer.collect(upTo: room) else {
+            throw fault("sends a list of more than \(Limits.listingBytesMax >> 20) MiB")
         }
-        let value = try await offThePool { [json] in try? Visit.decode(type, from: json) }
+        room -= json.readableBytes
+        let value = try await offThePool { try? Visit.decode(type, from: json) }
         guard let value else { throw fault("does not send the JSON of a model") }
         return value
     }

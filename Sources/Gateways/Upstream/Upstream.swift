@@ -1,5 +1,6 @@
 internal import Dialling
 internal import FoundationEssentials
+internal import Glibc
 public import Holdfast
 internal import NIOCore
 internal import NIOHTTP1
@@ -15,12 +16,25 @@ public struct Upstream: Sendable, CustomStringConvertible {
     /// The detail of an error that holds the Hub's `X-Error-Code`.
     static let codeDetail = "hubCode"
 
+    /// How long it may be silent or busy before a request fails. Nil takes 7 s in a gateway, and a minute in an import.
+    /// A gateway takes no less than 7 s, and a minute once a download has begun.
+    public var timeout: Duration?
+    /// If there are any, only names that match one of these patterns are asked for. `*` matches any text, and letter
+    /// case is ignored.
+    public var allowedNames: [String] = []
+    /// A gateway remembers for so long what a branch names.
+    public var refreshInterval = Duration.seconds(60)
+    /// Where an import keeps what has arrived of a large file, so that the next one goes on there. Nil for nowhere.
+    public var spoolDirectory: String?
+
     /// The URL, without a slash at its end.
     let base: UpstreamAddress
-    /// How long it may be silent.
-    var patience = Limits.upstreamSilence
+    /// Nil for that of a client that waits.
+    var chosenPatience: Patience?
     private let client = HTTPClient()
-    private let token: String?
+    private var token: String?
+    /// Until when the upstream wants to be left alone, and the status with which it has said so.
+    private var pause = Watched((until: ContinuousClock.now, status: HTTPResponseStatus.ok))
     private let trust: Authorities
     private let environment: [String: String]
 
@@ -65,24 +79,96 @@ public struct Upstream: Sendable, CustomStringConvertible {
     /// The address of a path below the URL.
     func address(_ path: String) -> UpstreamAddress { UpstreamAddress(origin: base.origin, target: base.target + path) }
 
-    /// Sends a GET and follows redirects. The answer has any status but that of a redirect.
-    func get(_ address: UpstreamAddress, from offset: UInt64 = 0) async throws(HoldfastError) -> UpstreamAnswer {
-        var address = address
+    var patience: Patience { chosenPatience ?? .brief(timeout) }
+
+    /// The same with the patience for a download that has begun.
+    var havingBegun: Upstream {
+        guard !patience.outlastsOutages else { return self }
+        var patient = self
+        patient.chosenPatience = .long(timeout.flatMap { $0 > Limits.longSilence ? $0 : nil })
+        return patient
+    }
+
+    /// The same for a caller that has another answer at hand.
+    var withoutRetries: Upstream {
+        var hasty = self
+        hasty.chosenPatience = Patience(
+            silence: patience.silence, retries: .zero, namedWait: .zero, outlastsOutages: false)
+        return hasty
+    }
+
+    /// The same without its token. The Hub counts such requests apart.
+    var anonymous: Upstream {
+        var anonymous = self
+        (anonymous.token, anonymous.pause) = (nil, Watched((.now, .ok)))
+        return anonymous
+    }
+
+    /// Throws unless `allowedNames` has this name.
+    func requireAllowed(_ name: String) throws(HoldfastError) {
+        func matches(_ pattern: String) -> Bool { fnmatch(pattern.lowercased(), name.lowercased(), 0) == 0 }
+        guard !allowedNames.isEmpty, !allowedNames.contains(where: matches) else { return }
+        throw HoldfastError(
+            .notFound, "This gateway does not fetch \(name). Its operator can add the name to --upstream-allow.",
+            details: [Self.codeDetail: "RepoNotFound"])
+    }
+
+    /// Sends a request once, and follows redirects. Throws if the upstream is busy, or has asked for a pause.
+    func send(
+        _ method: HTTPMethod = .GET, to address: UpstreamAddress, headers extra: HTTPHeaders = [:],
+        body: ByteBuffer = ByteBuffer(), followsRedirects: Bool = true
+    ) async throws(HoldfastError) -> UpstreamAnswer {
+        let (until, status) = pause.value
+        if case let left = until - .now, left > .zero { throw busy(status, for: Int(left.components.seconds) + 1) }
+        var (address, redirects) = (address, HTTPHeaders())
         for _ in 0...Limits.redirectsMax {
             var headers: HTTPHeaders = [
                 "Host": address.origin.authority, "User-Agent": "holdfast", "Accept-Encoding": "identity",
             ]
             if let token, address.origin == base.origin { headers.add(name: "Authorization", value: "Bearer \(token)") }
-            if offset > 0 { headers.add(name: "Range", value: "bytes=\(offset)-") }
-            let answer = try await UpstreamAnswer(
-                to: address, headers: headers, by: try route(to: address.origin), of: client, patience: patience)
-            guard [301, 302, 303, 307, 308].contains(answer.head.status.code) else { return answer }
+            headers.add(contentsOf: extra)
+            var answer = try await UpstreamAnswer(
+                method, to: address, headers: headers, body: body, by: try route(to: address.origin), of: client,
+                patience: patience.silence)
+            if case let status = answer.head.status, status == .tooManyRequests || status == .serviceUnavailable {
+                let seconds = Retries.seconds(namedIn: answer.head)
+                if let seconds { pause.update { $0 = (max($0.until, .now + .seconds(seconds)), status) } }
+                throw busy(status, for: seconds)
+            }
+            answer.redirects = redirects
+            guard followsRedirects, [301, 302, 303, 307, 308].contains(answer.head.status.code) else { return answer }
             guard let next = answer.head.headers.first(name: "Location").flatMap(address.following),
                 next.origin.usesTLS || next.isLoopback && base.isLoopback
             else { throw fault("redirects to an address that is not valid, or not https://") }
+            redirects.add(contentsOf: answer.head.headers)
             address = next
         }
         throw fault("redirects more than \(Limits.redirectsMax) times")
+    }
+
+    /// Sends a request until the upstream is not busy, as far as the patience goes.
+    func ask(
+        _ method: HTTPMethod = .GET, at address: UpstreamAddress, headers: HTTPHeaders = [:],
+        body: ByteBuffer = ByteBuffer()
+    ) async throws -> UpstreamAnswer {
+        var (retries, patience) = (Retries(), patience)
+        // A wrong address must fail at once.
+        patience.outlastsOutages = false
+        while true {
+            do throws(HoldfastError) {
+                return try await send(method, to: address, headers: headers, body: body)
+            } catch {
+                try await retries.wait(after: error, with: patience)
+            }
+        }
+    }
+
+    private func busy(_ status: HTTPResponseStatus, for seconds: Int?) -> HoldfastError {
+        var details = [Retries.busyDetail: "\(status.code)"]
+        details[Retries.waitDetail] = seconds.map { "\($0)" }
+        let advice = seconds.map { "Try again in \($0) s." } ?? "Try again later."
+        return HoldfastError(
+            .unavailable, "The upstream \(self) is busy, and answers \(status.code). \(advice)", details: details)
     }
 
     /// The error for an answer that a Hub must not give.
@@ -122,8 +208,9 @@ public struct Upstream: Sendable, CustomStringConvertible {
         let isDenied = status == 401 || status == 403
         let advice = isDenied ? "Check what HOLDFAST_UPSTREAM_TOKEN may read." : "Try again later."
         return HoldfastError(
-            isDenied ? .permissionDenied : .unavailable, "The upstream \(self) answers \(status) for \(name). \(advice)"
-        )
+            isDenied ? .permissionDenied : .unavailable,
+            "The upstream \(self) answers \(status) for \(name). \(advice)",
+            details: status >= 500 || status == 408 ? [Retries.passingDetail: "true"] : [:])
     }
 
     private func route(to origin: HTTPOrigin) throws(HoldfastError) -> Route {

@@ -3,44 +3,68 @@ internal import Holdfast
 internal import NIOCore
 internal import NIOHTTP1
 
-/// The answer to one GET. Its failures name the upstream, and say what to do.
+/// The answer to one request. Its failures name the upstream, and say what to do.
 struct UpstreamAnswer: Sendable {
-    private let stream: HTTPStream
+    let head: HTTPResponseHead
+    /// Where it came from.
+    let address: UpstreamAddress
+    /// The headers of the redirects that led there.
+    var redirects = HTTPHeaders()
+    private let body: @Sendable () async throws(HTTPFailure) -> ByteBuffer?
     private let server: String
 
-    var head: HTTPResponseHead { stream.head }
-
-    /// Sends the request, and waits for the head of the answer.
-    init(to address: UpstreamAddress, headers: HTTPHeaders, by route: Route, of client: HTTPClient, patience: Duration)
-        async throws(HoldfastError)
-    {
+    /// Sends the request, and waits for the head of the answer. Only the answer to a GET comes in pieces.
+    init(
+        _ method: HTTPMethod, to address: UpstreamAddress, headers: HTTPHeaders, body: ByteBuffer, by route: Route,
+        of client: HTTPClient, patience: Duration
+    ) async throws(HoldfastError) {
         let server = "The upstream \(address.origin)" + (route.proxy.map { ", behind the proxy \($0.origin)," } ?? "")
         let request = HTTPRequest(
-            head: HTTPRequestHead(version: .http1_1, method: .GET, uri: address.target, headers: headers),
+            head: HTTPRequestHead(version: .http1_1, method: method, uri: address.target, headers: headers), body: body,
             patience: HTTPPatience(
-                connecting: patience, silence: patience, progressBytesMin: Limits.upstreamProgressBytesMin))
+                connecting: patience, silence: patience, progressBytesMin: Limits.upstreamProgressBytesMin),
+            answerBytesMax: method == .POST ? Limits.listingBytesMax : .max)
         do {
-            stream = try await client.stream(request, by: route)
+            if method == .GET {
+                let stream = try await client.stream(request, by: route)
+                head = stream.head
+                self.body = { () async throws(HTTPFailure) in try await stream.next() }
+            } else {
+                let answer = try await client.send(request, by: route)
+                let whole = Watched<ByteBuffer?>(answer.body)
+                head = answer.head
+                self.body = { whole.update { $0.take() } }
+            }
         } catch {
             throw Self.error(error.cause, of: server)
         }
-        self.server = server
+        (self.address, self.server) = (address, server)
     }
 
     /// The next piece of the body; nil at its end. Only one task may read at a time.
     func next() async throws(HoldfastError) -> ByteBuffer? {
         do {
-            return try await stream.next()
+            return try await body()
         } catch {
             throw Self.error(error.cause, of: server)
         }
+    }
+
+    /// The whole body; nil if it has more than so many bytes.
+    func collect(upTo bytes: Int) async throws(HoldfastError) -> ByteBuffer? {
+        var whole = ByteBuffer()
+        while let piece = try await next() {
+            guard piece.readableBytes <= bytes - whole.readableBytes else { return nil }
+            whole.writeImmutableBuffer(piece)
+        }
+        return whole
     }
 
     private static func error(_ cause: HTTPFailure.Cause, of server: String) -> HoldfastError {
         let message =
             switch cause {
             case .cancelled: "The fetch was cancelled."
-            case .silent: "\(server) does not answer. Check the network, and try again."
+            case .silent: "\(server) does not answer. Check the network, or allow it more time with --timeout."
             case .broken, .tooLarge: "\(server) has broken off its answer. Try again."
             case .unreachable(let reason): "\(server) cannot be reached: \(reason). Check the address and the network."
             case .noTunnel(let status):
@@ -48,6 +72,8 @@ struct UpstreamAnswer: Sendable {
             case .untrusted:
                 "\(server) has no certificate for its name that this machine trusts. Let SSL_CERT_FILE name its authority."
             }
-        return HoldfastError(cause == .silent ? .deadlineExceeded : .unavailable, message)
+        return HoldfastError(
+            cause == .silent ? .deadlineExceeded : .unavailable, message,
+            details: cause == .cancelled || cause == .untrusted ? [:] : [Retries.passingDetail: "true"])
     }
 }

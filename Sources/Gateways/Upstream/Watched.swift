@@ -58,3 +58,15 @@ final class Watched<Value: Sendable>: Sendable {
         return value
     }
 }
+
+extension Watched<Int> {
+    /// Waits until the count is below a limit, and adds one.
+    func take(below most: Int) async throws {
+        func take(_ count: inout Int) -> Bool {
+            guard count < most else { return false }
+            count += 1
+            return true
+        }
+        while !update(take) { _ = try await wait { $0 < most } }
+    }
+}

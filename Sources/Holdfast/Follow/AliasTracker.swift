@@ -15,7 +15,8 @@ struct AliasTracker {
     private static let timeoutMilliseconds = 4_000
     private static let pauses = Duration.milliseconds(50) ... .seconds(4)
 
-    let model: String
+    /// The name that was asked for. While a goal is read and watched, it is the model that this name means.
+    private(set) var model: String
     let alias: String
     let options: Follower.Options
     let switcher: Switcher
@@ -30,10 +31,18 @@ struct AliasTracker {
             let history = store.router.history
             var readAt: NIODeadline?
             do throws(HoldfastError) {
-                let goal = try await read(from: store, after: switcher.revision, in: history)
+                var tracker = self
+                var goal = try await read(from: store, after: switcher.revision, in: history)
+                if goal.wanted == nil,
+                    let home = try await store.home(of: model, consistency: .atLeast(goal.revision)).name,
+                    home != model
+                {
+                    tracker.model = home
+                    goal = try await tracker.read(from: store, after: switcher.revision, in: history)
+                }
                 readAt = .now()
                 await switcher.pursue(goal)
-                try await goal.mayBeStale ? watchBriefly(store, from: goal) : watch(store, from: goal)
+                try await goal.mayBeStale ? tracker.watchBriefly(store, from: goal) : tracker.watch(store, from: goal)
                 pause.reset()
             } catch {
                 if Task.isCancelled { break }

@@ -34,6 +34,7 @@ final class NodeParts: Sendable {
     /// See `Provisions`.
     let hasProvisions = Atomic(false)
     let spares = SpareNotes()
+    let layers = LayerHashing()
     let conditionLog = Mutex(ConditionLog())
     /// The kinds of condition that the last regular look found.
     let loggedConditions = Mutex<Set<String>>([])

@@ -1,4 +1,4 @@
-internal import ReplicaCore
+package import Primitives
 
 extension ModelVersion {
     /// How the name of a partial version begins.
@@ -7,8 +7,8 @@ extension ModelVersion {
     /// Whether it is a whole commit of an upstream hub, which a gateway or an import has fetched.
     public var isFetched: Bool { fetched?.isPartial == false }
 
-    /// Whether it holds only one file from an upstream hub, or the list of a commit's files. It is never `latest`, and
-    /// `Store.models` leaves it out.
+    /// Whether it holds only one file from an upstream hub, the list of a commit's files, or another name of a model.
+    /// It is never `latest`, and `Store.models` leaves it out.
     public var isPartial: Bool { fetched?.isPartial == true }
 
     /// The upstream's commit for which it was fetched; nil if it was pushed.
@@ -16,10 +16,11 @@ extension ModelVersion {
 
     /// The labels that mark a version as fetched. Its name must begin with the commit, or with `partialPrefix`.
     ///
-    /// - Parameter date: the time of the commit as in RFC 3339, in UTC. It decides which commit is `latest`.
+    /// - Parameter date: the time of the commit as in RFC 3339, in UTC. Among commits without a listing,
+    ///   it decides which is `latest`.
     public static func labels(fetching name: String, commit: String, date: String) -> [String: String] {
         [FetchedVersion.nameLabel: name, FetchedVersion.commitLabel: commit, FetchedVersion.dateLabel: date]
     }
 
-    var fetched: FetchedVersion? { FetchedVersion(name: name, version: version, labels: labels) }
+    package var fetched: FetchedVersion? { FetchedVersion(name: name, version: version, labels: labels) }
 }

@@ -26,12 +26,3 @@ extension ModelVersion {
     /// Marks that cannot be read say nothing, like those of a version that nobody has looked at.
     private var fileMarks: FileMarks { marks.flatMap { try? FileMarks(decoding: $0.bytes) } ?? FileMarks() }
 }
-
-extension [ModelVersion] {
-    /// What `latest` names among the versions of one model: the highest that is neither deleted nor retired.
-    package var latest: ModelVersion? {
-        let visible = filter { !$0.isDeleted && !$0.retired }
-        return visible.filter { $0.fetched == nil }.max { ModelName.precedes($0.version, $1.version) }
-            ?? FetchedVersion.newest(of: visible) { ($0.fetched, $0.revision) }
-    }
-}

@@ -21,11 +21,12 @@ extension ModelImport {
         // After `holdfast env`, the variable names this cluster.
         let isOwn = environment["HF_TOKEN"].flatMap { Token(presented: $0) } != nil
         let mirror = environment["HF_ENDPOINT"].flatMap { isOwn || $0.isEmpty ? nil : $0 }
-        let hub = try Upstream(
-            url: upstream ?? mirror ?? "https://huggingface.co", token: environment["HOLDFAST_UPSTREAM_TOKEN"])
+        var hub = try Upstream(url: upstream ?? mirror ?? "https://huggingface.co", for: global)
+        let cache = environment["XDG_CACHE_HOME"].flatMap { $0.hasPrefix("/") ? $0 : nil }
+        hub.spoolDirectory = (cache ?? (environment["HOME"] ?? NSHomeDirectory()) + "/.cache") + "/holdfast/fetches"
         let patterns = try FileSelection(include: selection.include, exclude: selection.exclude)
         let reference = try target.map(ModelReference.init(parsing:))
-        try await global.withStore(creating: true) { store in
+        try await global.withStore(creating: true) { [hub] store in
             for address in names {
                 let parts = address.dropFirst(Self.scheme.count).split(
                     separator: "@", maxSplits: 1, omittingEmptySubsequences: false)

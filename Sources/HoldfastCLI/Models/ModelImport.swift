@@ -13,7 +13,8 @@ struct ModelImport: AsyncParsableCommand {
             cache stays as it is.
 
             Only hf://ORG/NAME[@REVISION] is downloaded, with the token in HOLDFAST_UPSTREAM_TOKEN. Its version is \
-            the Hub's commit, and every gateway serves it.
+            the Hub's commit, and every gateway serves it. It waits for a busy or silent Hub for --timeout, or else a \
+            minute. After a failure, the next import goes on where this one has stopped.
 
             Example:
               holdfast model import

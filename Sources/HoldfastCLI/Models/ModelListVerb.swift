@@ -1,3 +1,4 @@
+internal import Primitives
 internal import ArgumentParser
 internal import Foundation
 internal import Holdfast
@@ -43,11 +44,11 @@ struct ModelListVerb: AsyncParsableCommand {
     func run() async throws {
         let reference = try model.map { try ModelArgument.reference($0, version: version) }
         let labels = try NoteOptions.labels(label)
-        let (all, models, own, unfinished) = try await global.withStore { store in
+        let (all, models, own, unfinished, doubts) = try await global.withStore { store in
             let stored = try await store.storedVersions(of: reference?.name, consistency: read.consistency)
             var all = stored.filter { $0.isPartial == partial }
             if let word = reference?.version {
-                let wanted = word == "latest" && !all.contains { $0.version == word } ? all.latest?.version : word
+                let wanted = word == "latest" && !all.contains { $0.version == word } ? stored.latest?.version : word
                 all = all.filter { $0.version == wanted || $0.aliases.contains(word) || $0.fetchedCommit == word }
             }
             let models = all.filter { model in
@@ -55,8 +56,10 @@ struct ModelListVerb: AsyncParsableCommand {
                     && labels.allSatisfy { model.labels[$0] == $1 }
             }
             let own = try await store.ownBytes(of: models, consistency: read.consistency)
-            return (all, models, own, partial || deleted || global.json ? [] : Self.unfinished(in: stored))
+            let noted = partial || deleted || global.json ? [] : stored
+            return (all, models, own, Self.unfinished(in: noted), noted.doubtfulNames.map(\.text))
         }
+        for doubt in doubts { StandardError.line("Note: \(doubt)") }
         if !unfinished.isEmpty {
             let more = unfinished.count > 1 ? " and \(Report.count(unfinished.count - 1, "other model"))" : ""
             StandardError.line(
@@ -98,7 +101,7 @@ struct ModelListVerb: AsyncParsableCommand {
     private static func unfinished(in versions: [ModelVersion]) -> [String] {
         func commits(where fits: (ModelVersion) -> Bool) -> Set<ModelReference> {
             Set(
-                versions.filter { !$0.isDeleted && fits($0) }.map {
+                versions.filter { !$0.isDeleted && fits($0) && $0.fetched?.sameAs == nil }.map {
                     ModelReference(name: $0.name, version: $0.fetchedCommit)
                 })
         }

@@ -1,3 +1,4 @@
+internal import Primitives
 internal import ArgumentParser
 internal import Foundation
 internal import Gateways
@@ -16,7 +17,8 @@ struct GatewayCommand: AsyncParsableCommand {
             it with Ctrl-C or SIGTERM.
 
             With --upstream, the gateway fetches models that nobody pushed, and keeps them in the store. Set \
-            HOLDFAST_UPSTREAM_TOKEN for gated models. Uploads wait in TMPDIR, or else in /var/tmp.
+            HOLDFAST_UPSTREAM_TOKEN for gated models, and --timeout for a mirror that is silent for over 7 s. \
+            Reads of public data sets pass through. Uploads wait in TMPDIR, or else in /var/tmp.
 
             Example:
               holdfast gateway --listen 127.0.0.1:7080
@@ -26,6 +28,14 @@ struct GatewayCommand: AsyncParsableCommand {
     var listen = "127.0.0.1:7080"
     @Option(help: ArgumentHelp("A hub to fetch from, such as https://huggingface.co.", valueName: "url"))
     var upstream: String?
+    @Option(
+        help: ArgumentHelp(
+            "Fetch only names that match, such as 'meta-llama/*'. Repeat it for more.", valueName: "pattern"))
+    var upstreamAllow: [String] = []
+    @Option(
+        help: ArgumentHelp(
+            "Remember what a branch of the upstream names for so long (default: 60).", valueName: "seconds"))
+    var upstreamRefresh: String?
     @OptionGroup(title: "Global options")
     var global: GlobalOptions
 
@@ -36,8 +46,7 @@ struct GatewayCommand: AsyncParsableCommand {
     func run() async throws {
         let hasPort = listen.contains(":") && !listen.hasSuffix("]")
         let address = try Endpoint.check(hasPort ? listen : listen + ":7080", portZero: true)
-        let token = ProcessInfo.processInfo.environment["HOLDFAST_UPSTREAM_TOKEN"].flatMap { $0.isEmpty ? nil : $0 }
-        let upstream = try upstream.map { try Upstream(url: $0, token: token) }
+        let upstream = try makeUpstream()
         let log = DaemonLog()
         defer {
             log.close()
@@ -60,6 +69,28 @@ struct GatewayCommand: AsyncParsableCommand {
                 throw error
             }
         }
+    }
+
+    private func makeUpstream() throws -> Upstream? {
+        guard let url = upstream else {
+            if upstreamAllow.isEmpty, upstreamRefresh == nil { return nil }
+            throw Failure.usage("--upstream-allow and --upstream-refresh need --upstream URL.")
+        }
+        var upstream = try Upstream(url: url, for: global)
+        upstream.allowedNames = upstreamAllow.flatMap { $0.split { $0 == "," || $0.isWhitespace } }.map(String.init)
+        // An empty variable in a script must not open the gateway to every name.
+        guard upstream.allowedNames.count >= upstreamAllow.count,
+            upstream.allowedNames.allSatisfy({
+                $0.utf8.allSatisfy { $0.isLetterOrDigit || "._-/*".utf8.contains($0) } && !$0.hasSuffix("/")
+            })
+        else { throw Failure.usage("--upstream-allow takes a name or a pattern with '*', such as 'meta-llama/*'.") }
+        if let text = upstreamRefresh {
+            guard let seconds = Units.secondsOrSpan(in: text), (0...1e9).contains(seconds) else {
+                throw Failure.usage("--upstream-refresh takes a number of seconds, or a time such as 5m.")
+            }
+            upstream.refreshInterval = .seconds(seconds)
+        }
+        return upstream
     }
 
     /// Answers until the task is cancelled, or a local store fails.
@@ -100,6 +131,16 @@ struct GatewayCommand: AsyncParsableCommand {
             try await Task.sleep(for: pause)
             pause = contactPauses.later
         }
+    }
+}
+
+extension Upstream {
+    /// With the token of the environment, and the timeout that the user has named.
+    init(url: String, for global: GlobalOptions) throws {
+        let environment = ProcessInfo.processInfo.environment
+        try self.init(url: url, token: environment["HOLDFAST_UPSTREAM_TOKEN"])
+        let isNamed = global.timeout != nil || !environment["HOLDFAST_TIMEOUT", default: ""].isEmpty
+        if isNamed { timeout = .milliseconds(try global.timeoutMilliseconds()) }
     }
 }
 

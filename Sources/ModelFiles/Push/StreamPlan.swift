@@ -82,7 +82,9 @@ package final class StreamPlan: Sendable {
             let index = try model.index(ofFile: original)
             let old = model.manifest.files[index]
             var file = File(path: path, bytes: old.bytes, sha256: old.sha256, origin: try model.bytes(of: original))
-            if [SafetensorsHeader.isNamed, GGUFHeader.isNamed].allSatisfy({ $0(path) == $0(old.path) }) {
+            if model.listsTensors,
+                [SafetensorsHeader.isNamed, GGUFHeader.isNamed].allSatisfy({ $0(path) == $0(old.path) })
+            {
                 file.layout = FileLayout(path: path, copying: index, of: model.manifest)
             }
             return (file, true)

@@ -8,6 +8,8 @@ struct HeaderTables: Sendable {
     /// The files that should have tensors, and have no table.
     private(set) var unlisted: [Model.UnlistedFile] = []
 
+    init(tensors: [Manifest.Tensor]) { self.tensors = tensors }
+
     /// Reads nothing for a usual model.
     static func read(
         _ manifest: Manifest, _ files: [ModelFile], from chunks: VerifiedChunks

@@ -15,6 +15,8 @@ public struct Model: Sendable {
     /// The files that should have tensors, but whose tensors Holdfast cannot list. They are stored whole.
     public let unlistedFiles: [UnlistedFile]
     package let manifest: Manifest
+    /// False if it was opened for its files alone. Its manifest then lacks the tensors.
+    let listsTensors: Bool
     /// Where each of `tensors` lies.
     let entries: [Manifest.Tensor]
     package private(set) var chunks: VerifiedChunks
@@ -30,12 +32,17 @@ public struct Model: Sendable {
     }
 
     /// Reads what is in a published version.
-    package static func load(_ version: ModelVersion, from source: any ChunkSource) async throws(HoldfastError) -> Model
+    package static func load(_ version: ModelVersion, from source: any ChunkSource, withTensors: Bool = true)
+        async throws(HoldfastError) -> Model
     {
         let chunks = VerifiedChunks(source.source(for: version))
         do throws(HoldfastError) {
-            let manifest = try await chunks.manifest(of: version)
+            var manifest = try await chunks.manifest(of: version)
             let files = try version.described(manifest)
+            guard withTensors else {
+                manifest.tensors = []
+                return Model(version, manifest, files, nil, chunks)
+            }
             return Model(version, manifest, files, try await HeaderTables.read(manifest, files, from: chunks), chunks)
         } catch {
             throw ChunkFault.reading(version, error)
@@ -51,9 +58,11 @@ public struct Model: Sendable {
     }
 
     private init(
-        _ version: ModelVersion, _ manifest: Manifest, _ files: [ModelFile], _ tables: HeaderTables,
+        _ version: ModelVersion, _ manifest: Manifest, _ files: [ModelFile], _ tables: HeaderTables?,
         _ chunks: VerifiedChunks
     ) {
+        listsTensors = tables != nil
+        let tables = tables ?? HeaderTables(tensors: [])
         self.version = version
         self.manifest = manifest
         self.chunks = chunks

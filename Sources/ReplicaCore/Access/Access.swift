@@ -73,7 +73,7 @@ extension Command {
         case .site(.freeze), .site(.force), .site(.limit), .site(.pace), .site(.dropOrphans): .cluster(.sites)
         case .site(.rewind): .cluster(.sites)
         case .automation: .cluster(.members)
-        case .audit: .members
+        case .audit, .layerDigests: .members
         case .backup(let command): command.access
         case .bucket(_, let command): command.access
         case .complete, .lineage, .uploadExpire, .raiseFeatures, .site, .free: .members

@@ -32,6 +32,7 @@ extension Command: Coded {
         static let automation: UInt8 = 72
         static let uploadAddWithBases: UInt8 = 73
         static let bucket: UInt8 = 80
+        static let layerDigests: UInt8 = 96
     }
 
     /// Whether a command that begins with this byte writes users' keys.
@@ -130,6 +131,9 @@ extension Command: Coded {
         case .automation(let reason):
             writer.byte(Tag.automation)
             writer.optionalText(reason)
+        case .layerDigests(let layers):
+            writer.byte(Tag.layerDigests)
+            layers.encode(into: &writer)
         case .bucket(let number, let command):
             writer.byte(Tag.bucket)
             writer.varint(number)
@@ -183,6 +187,7 @@ extension Command: Coded {
         case Tag.audit: return .audit(try .decode(from: &reader))
         case Tag.backup: return .backup(try .decode(from: &reader))
         case Tag.automation: return .automation(pausedFor: try reader.optionalText())
+        case Tag.layerDigests: return .layerDigests(try .decode(from: &reader))
         case Tag.bucket: return .bucket(try reader.varint(), try .decode(from: &reader))
         case Tag.site: return .site(try SiteCommand.decode(from: &reader))
         case let tag: throw .unknownTag(what: codedName, tag)

@@ -75,6 +75,8 @@ package enum Command: Sendable, Hashable {
     case automation(pausedFor: String?)
     /// About the bucket with this `BucketRecord.number`, or with 0 about a new one. It needs `FeatureVersion.fourth`.
     case bucket(UInt64, BucketCommand)
+    /// It needs `FeatureVersion.fifth`.
+    case layerDigests(LayerDigests)
 }
 
 extension Command {
@@ -94,7 +96,7 @@ extension Command {
         case .put, .delete, .transaction, .compact, .openSession, .closeSession, .uploadBegin, .uploadAdd, .uploadAbort,
             .deletion, .free, .alias:
             nil
-        case .access(.found), .audit, .backup, .automation: .leader
+        case .access(.found), .audit, .backup, .automation, .layerDigests: .leader
         case .bucket(_, let command): command.author
         case .policy(.endorse): .leader
         case .policy: nil

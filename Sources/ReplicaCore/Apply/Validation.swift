@@ -44,7 +44,7 @@ extension Command {
         case .trust: return nil
         case .lineage(let lineage):
             return lineage == .zero ? Refusal(.invalidArgument, "A cluster ID must not be zero.") : nil
-        case .audit: return nil
+        case .audit, .layerDigests: return nil
         case .backup(let command): return command.refusal
         case .bucket(_, let command): return command.refusal
         case .automation(let reason):

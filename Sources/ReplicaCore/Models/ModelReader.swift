@@ -49,23 +49,28 @@ package enum ModelReader {
         }
     }
 
-    /// The highest version that is neither deleted nor retired; nil if there is none, or if `bytesMax` of versions do
-    /// not show which. A version that was pushed ranks above all that were fetched.
+    /// What `Resolver.latest` names; nil if there is no such version, or if `bytesMax` of versions do not show which.
     static func latest<Rows: RowReader & ~Copyable>(
         of name: String, bytesMax: Int, at point: ReadPoint, rows: borrowing Rows
     ) throws(RowError) -> StoredVersion? {
         let features = try featureVersion(rows: rows)
-        // A standby may get retired versions while some of its members do not know them.
-        let (order, isFourth) = (VersionOrder(featureVersion: features), features >= FeatureVersion.fourth)
+        let order = VersionOrder(featureVersion: features)
         // Whole numbers rank above all others, and so do their keys: usually the first one found is the answer.
         for limit: UInt64 in [1, 64, 0] {
             let query = RangeQuery(.prefix(ModelName.keys(of: name)), space: .system, limit: limit, order: .descending)
             let page = try History.read(query, at: point, bytesMax: bytesMax, rows: rows)
-            let visible = try page.kvs.map(model)
-                .filter { $0.name == name && !$0.record.isDeleted && !(isFourth && $0.record.isRetired) }
-            let highest =
-                visible.filter { !isFourth || $0.fetched == nil }.max { order.precedes($0.version, $1.version) }
-                ?? FetchedVersion.newest(of: visible) { ($0.fetched, $0.publishedRevision) }
+            let own = try page.kvs.map(model).filter { $0.name == name }
+            // Commands resolve `latest`, so a member ignores what the others may not know.
+            let known = own.map { version in
+                var known = version.resolvable
+                if features < FeatureVersion.fourth { (known.fetched, known.isRetired) = (nil, false) }
+                if features < FeatureVersion.fifth { known.ref = nil }
+                if features < FeatureVersion.fifth, known.fetched?.isPartial == true {
+                    (known.fetched, known.isDeleted) = (nil, true)
+                }
+                return known
+            }
+            let highest = Resolver.latest(among: known, precedes: order.precedes).map { own[$0] }
             if !page.more || highest.flatMap({ ModelName.wholeNumber($0.version) }) != nil { return highest }
         }
         return nil
@@ -285,7 +290,7 @@ package enum ModelReader {
         return try model(kv)
     }
 
-    private static func models<Rows: RowReader & ~Copyable>(
+    static func models<Rows: RowReader & ~Copyable>(
         _ keys: KeySelector,
         limit: UInt64 = 0,
         at point: ReadPoint,

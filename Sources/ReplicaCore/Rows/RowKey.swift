@@ -280,6 +280,13 @@ enum RowKey {
     /// What this site last saw in a repository of backups.
     static func backupNote(_ name: String) -> [UInt8] { [metaByte, 64] + name.utf8 }
 
+    /// The row of `LayerDigests`.
+    static func layerDigests(_ key: Digest) -> [UInt8] {
+        var row = [metaByte, 96]
+        key.append(to: &row)
+        return row
+    }
+
     /// What one revision did that the `rewind`-th command undid.
     static func orphan(rewind: UInt64, revision: UInt64) -> [UInt8] {
         var row = numbered(orphanByte, rewind)

@@ -180,7 +180,7 @@ extension Command {
             .alias:
             true
         case .bucket(_, .revive): true
-        case .audit, .automation, .bucket: false
+        case .audit, .automation, .bucket, .layerDigests: false
         case .backup(let command): command.isWrite
         case .openSession, .closeSession, .lineage, .trust, .uploadExpire, .complete, .raiseFeatures, .site: false
         }

@@ -62,7 +62,7 @@ package final class HTTPExchange: Sendable {
     // MARK: Within
 
     private func write(_ piece: ByteBuffer, of answer: HTTPAnswer) async throws {
-        guard piece.readableBytes > 0 else { return }
+        guard answer.bytes > 0 || piece.readableBytes > 0 else { return }
         try await withTaskCancellationHandler {
             try await ask { $0.write(piece, of: answer, $1) }
         } onCancel: {

@@ -99,7 +99,9 @@ struct OverviewFacts {
             text:
                 "The other site cannot serve \(SiteService.list(copies.unavailableAtOtherSite)). Its status says why.",
             command: (try? site.get()).map { "holdfast status --endpoint \($0.peer.joined(separator: ","))" })
+        let names: [Condition] = (try? holdings.get().doubtfulNames) ?? []
         return (copies.unavailable.isEmpty ? [] : [here]) + (copies.unavailableAtOtherSite.isEmpty ? [] : [there])
+            + names
     }
 
     /// Adds what `cluster status` leaves to the reader: what happens by itself, and a command where there is none.

@@ -6,6 +6,9 @@ enum OverviewRequests {
     static let holdings = Request(
         "cluster.holdings", Nothing.self, answers: Overview.Holdings.self, for: .cluster(.status))
 
+    /// `model list` names them all.
+    private static let doubtsMax = 16
+
     static var handlers: [Handler] {
         [
             .task(holdings) { (_, call) async throws(HoldfastError) in
@@ -20,11 +23,30 @@ enum OverviewRequests {
                 }
                 let names = found.versions.map(\.name).filter { rights.allows(.model(.pull, $0)) }
                 let models = Overview.Holdings.Models(names: Set(names).count, versions: names.count)
-                return Overview.Holdings(
+                var holdings = Overview.Holdings(
                     models: rights.allows(ModelRequests.list.access) ? models : nil, backups: backups,
                     maySeeBackups: rights.allows(BackupRequests.repositories.access), copies: found.summary(for: rights)
                 )
+                holdings.doubtfulNames = try await doubtfulNames(for: call)
+                return holdings
             }
         ]
+    }
+
+    /// Nil if there are none.
+    private static func doubtfulNames(for call: Call) async throws(HoldfastError) -> [Condition]? {
+        let (services, rights) = (call.parts.services, call.rights)
+        let doubts = try await services.answering { () throws(Refusal) in
+            try await services.read { rows in
+                try ModelReader.list(at: ReadPoint(AppliedState(loading: rows)), rows: rows)
+                    .filter { rights.allows(.model(.pull, $0.name)) }.map { ModelVersion($0) }.doubtfulNames
+            }
+        }
+        let conditions = (doubts.filter(\.isUrgent) + doubts.filter { !$0.isUrgent }).prefix(doubtsMax).map {
+            Condition(
+                id: $0.isUrgent ? "latest-corrected" : "names-alike", severity: $0.isUrgent ? .warning : .info,
+                text: $0.text, command: $0.command)
+        }
+        return conditions.isEmpty ? nil : conditions
     }
 }

@@ -57,9 +57,9 @@ extension Store {
         of name: String? = nil, consistency: ReadConsistency = .linearizable
     ) async throws(HoldfastError) -> [ModelAlias] {
         var aliases: [ModelAlias] = []
-        let all = try await models(named: name, consistency: consistency)
+        let all = try await withListings(of: name, consistency)
         let latest = Dictionary(grouping: all, by: \.name).compactMapValues(\.latest?.version)
-        for model in all {
+        for model in all where !model.isDeleted {
             let words = model.aliases + (latest[model.name] == model.version ? [AliasTable.latest] : [])
             aliases += words.map { ModelAlias(name: model.name, alias: $0, version: model.version) }
         }

@@ -1,3 +1,4 @@
+internal import Primitives
 internal import Logging
 internal import ReplicaCore
 
@@ -14,8 +15,10 @@ extension Store {
         _ source: ModelReference, to target: ModelReference, message: String? = nil, labels: [String: String] = [:]
     ) async throws(HoldfastError) -> PushResult {
         let model = try await resolve(source)
+        // A copy is on no branch of the source.
+        let inherited = model.labels.filter { ![Resolver.refLabel, Resolver.parentLabel].contains($0.key) }
         let notes = VersionNotes(
-            message: message ?? "Copy of \(model.reference)", labels: model.labels.merging(labels) { $1 })
+            message: message ?? "Copy of \(model.reference)", labels: inherited.merging(labels) { $1 })
         if let refusal = notes.refusal { throw HoldfastError(refusal) }
         let (manifest, root, parts) = try await VerifiedChunks(chunkSource.source(for: model)).manifestAndChunks(
             of: model)

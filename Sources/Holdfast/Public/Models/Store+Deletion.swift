@@ -1,3 +1,4 @@
+internal import Primitives
 internal import NIOCore
 internal import ReplicaCore
 
@@ -40,7 +41,8 @@ extension Store {
         if let word = reference.version {
             chosen = all.filter { $0.version == word }
             if chosen.isEmpty, !all.contains(where: { $0.fetchedCommit == word }) {
-                chosen = [try await resolve(reference)]
+                // Nothing is deleted under another spelling of the name.
+                chosen = [try await resolve(reference)].filter { $0.name == reference.name }
             }
             let commit = chosen.isEmpty ? word : chosen.first { $0.isFetched }?.fetchedCommit
             if let commit { chosen += all.parts(onlyOf: commit) }
@@ -71,7 +73,7 @@ extension Store {
     ) async throws(HoldfastError) -> ModelDeletion? {
         guard count > 0 else { throw HoldfastError(.invalidArgument, "Keep 1 version or more.") }
         let all = try await models(named: newest.name)
-        let latest = all.latest?.version
+        let latest = try await version(AliasTable.latest, of: newest.name)?.version
         let earlier = all.filter { $0.revision <= newest.revision }.sorted { $0.revision < $1.revision }
         // An import, a replay and an extraction give old versions new revisions. Their times or numbers show their age.
         var kept = Array(earlier.sorted { $0.publishedMilliseconds < $1.publishedMilliseconds }.suffix(count))
@@ -182,7 +184,8 @@ extension [ModelVersion] {
     fileprivate func parts(onlyOf commit: String) -> [ModelVersion] {
         let visible = filter { !$0.isDeleted }
         let served = Set(visible.filter(\.isFetched).compactMap(\.fetchedCommit) + [commit])
-        guard visible.compactMap(\.fetchedCommit).allSatisfy(served.contains) else { return [] }
+        guard visible.filter({ $0.fetched?.sameAs == nil }).compactMap(\.fetchedCommit).allSatisfy(served.contains)
+        else { return [] }
         return filter { $0.isPartial && $0.fetchedCommit == commit }
     }
 }

@@ -126,7 +126,7 @@ public struct ModelVersionSequence: AsyncSequence, Sendable {
                 guard let model = event.model else { continue }
                 // Only the node knows whether a fetched version is the latest. It says so at the end of the page.
                 let isHighest =
-                    model.fetchedCommit == nil
+                    model.fetchedCommit == nil && model.resolvable.ref == nil
                     && last.map { $0.isFetched || ModelName.precedes($0.version, model.version) } ?? true
                 if followed.alias == AliasTable.latest ? event.alias == nil && isHighest : event.alias == followed.alias
                 {

@@ -1,3 +1,4 @@
+internal import Primitives
 internal import NIOCore
 internal import ReplicaCore
 
@@ -98,7 +99,7 @@ extension Store {
     /// Says so if a new version is not the one that readers get by the model's name alone. A version that got the next
     /// number always is.
     func warningsIfNotLatest(_ result: PushResult) async -> [PushWarning] {
-        guard !result.isUnchanged, !result.model.isPartial else { return [] }
+        guard !result.isUnchanged, !result.model.isPartial, result.model.resolvable.ref == nil else { return [] }
         let model = result.model
         do throws(HoldfastError) {
             let question = ModelLogQuestion(name: model.name, isNewestFirst: false, resolving: AliasTable.latest)
@@ -107,7 +108,7 @@ extension Store {
             else { return [] }
             let reason =
                 model.isFetched && latest.isFetched
-                ? "its commit is newer" : "'\(model.version)' sorts before '\(latest.version)'"
+                ? "it came from the upstream's main" : "'\(model.version)' sorts before '\(latest.version)'"
             let text =
                 "\(latest.reference) stays the latest version, because \(reason). Readers get the new one only as "
                 + "\(model.reference)."
@@ -181,7 +182,8 @@ extension Store {
         _ = try await router.command(.uploadAbort(id), deadline: deadline)
     }
 
-    /// The version that a reference names now. Throws `notFound` if there is none.
+    /// The version that a reference names now. If the model of exactly this name has none, `home(of:)` says which
+    /// model is meant. Throws `notFound` if there is none.
     public func resolve(
         _ reference: ModelReference, consistency: ReadConsistency = .linearizable
     ) async throws(HoldfastError) -> ModelVersion {

@@ -49,6 +49,11 @@ extension Store {
         try await Model.load(version, from: chunkSource)
     }
 
+    /// The same for a caller that reads only files. The model lists no tensors, which may take 50 MB of memory.
+    public func openFiles(_ version: ModelVersion) async throws(HoldfastError) -> Model {
+        try await Model.load(version, from: chunkSource, withTensors: false)
+    }
+
     /// The same model, whose bytes are read with this store's token and deadline. It asks no node. So a server that
     /// shares one model among its callers must find out first whether a caller may see it, with `resolve`.
     public func reopen(_ model: Model) -> Model { model.reading(from: chunkSource) }

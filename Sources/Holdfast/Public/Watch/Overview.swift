@@ -93,6 +93,8 @@ public struct Overview: Codable, Sendable {
         public var maySeeBackups: Bool
         /// Where the versions are; nil from a release before 0.3.0.
         public var copies: Copies?
+        /// Names that may mean other weights than their readers think. `Overview.conditions` has them too.
+        var doubtfulNames: [Condition]?
     }
 
     /// The followers of the models that the caller may pull, at both sites.

@@ -35,8 +35,9 @@ public struct WebResponse: Sendable {
     /// A response whose body is made while it is sent.
     ///
     /// - Parameter writing: must write exactly `bytes`. It is not called if no body is sent. `write` waits for a slow
-    ///   caller, and works best with pieces of 256 KiB. The head goes out with the first piece. If `writing` throws
-    ///   before that, the caller gets status 503 with the error. If it throws later, the connection is cut.
+    ///   caller, and works best with pieces of 256 KiB. The head goes out with the first piece, which may be empty.
+    ///   If `writing` throws before that, the caller gets status 503 with the error. If it throws later, the connection
+    ///   is cut.
     public init(
         _ status: HTTPResponseStatus, headers: HTTPHeaders = [:], bytes: UInt64,
         writing: @escaping @Sendable (_ write: @Sendable (ByteBuffer) async throws -> Void) async throws -> Void

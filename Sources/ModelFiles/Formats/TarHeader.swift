@@ -33,7 +33,7 @@ struct TarHeader {
             buffer.writeImmutableBuffer(extra)
             buffer.writeRepeatingByte(0, count: Int(Self.padded(count) - count))
         }
-        let isFolder = path.last == .slash
+        let isFolder = path.last == UInt8(ascii: "/")
         let name = fitsName ? Array(path) : Array("LongName".utf8)
         buffer.writeBytes(
             Self.block(

@@ -1,0 +1,111 @@
+internal import Primitives
+internal import Holdfast
+internal import NIOHTTP1
+
+/// What a name means to one caller, with the versions from which the `Resolver` finds the meaning of its revisions.
+struct History: Sendable {
+    /// `Resolver.Meaning` with its versions.
+    enum Meaning {
+        case version(ModelVersion)
+        case upstream(kept: [ModelVersion])
+        case empty, nothing
+    }
+
+    /// The name as the caller has spelt it.
+    let asked: String
+    let home: ModelHome
+    /// The model that has the versions, or that would get them.
+    let name: String
+    /// Its whole versions and listings, also the deleted ones.
+    var versions: [ModelVersion]
+    var wasPushed: Bool
+    /// What was fetched under another spelling of a name that was pushed. Only its commit ID reaches it.
+    var pins: [ModelVersion] = []
+
+    /// The versions that a caller can read.
+    var visible: [ModelVersion] { versions.filter { !$0.isDeleted && !$0.isPartial } }
+
+    func meaning(of revision: String) -> Meaning {
+        switch Resolver.meaning(of: revision, among: versions.map(\.resolvable), wasPushed: wasPushed) {
+        case .version(let index): return .version(versions[index])
+        case .upstream(let kept): return .upstream(kept: kept.map { versions[$0] })
+        case .empty: return .empty
+        case .nothing:
+            guard Catalog.isCommit(revision),
+                case .version(let index) = Resolver.meaning(
+                    of: revision, among: pins.map(\.resolvable), wasPushed: true)
+            else { return .nothing }
+            return .version(pins[index])
+        }
+    }
+
+    /// Whether the cluster has all files of this fetched version's commit.
+    func hasWhole(_ version: ModelVersion) -> Bool {
+        versions.contains { $0.isFetched && !$0.isDeleted && $0.fetchedCommit == version.fetchedCommit }
+    }
+
+    /// The name to ask the upstream for. Once it has said its own name, that one counts: a stranger may take an old one.
+    func upstreamName(_ catalog: Catalog, _ store: Store) async throws -> String {
+        let named = versions.filter { !$0.isDeleted && $0.fetched?.upstreamName != nil }.max {
+            $0.revision < $1.revision
+        }
+        guard let own = named?.fetched?.upstreamName else { return asked }
+        if own.lowercased() == asked.lowercased() { return own }
+        return try await catalog.home(of: own, as: store)?.wasPushed == false ? own : asked
+    }
+}
+
+extension Catalog {
+    /// Nil for a name that the caller may not pull, or that no model can have.
+    func home(of name: String, as caller: Store) async throws -> ModelHome? {
+        guard Names.isModel(name) else { return nil }
+        do {
+            let home = try await read(as: caller) { try await $0.home(of: name, consistency: $1) }
+            return home.isHidden ? nil : home
+        } catch let error as HoldfastError where error.code == .permissionDenied {
+            return nil
+        }
+    }
+
+    /// All whole versions and listings that a model ever had.
+    func everyVersion(of name: String, as caller: Store) async throws -> [ModelVersion] {
+        try await read(as: caller) {
+            try await $0.everyVersion(of: name, partialPrefix: FetchedVersion.listingPrefix, consistency: $1)
+        }
+    }
+
+    /// Nil as for `home(of:as:)`. Throws a 409 for a name that could mean several models.
+    ///
+    /// - Parameter forFetching: throws if the cluster is too old to keep fetched files.
+    func history(of asked: String, as caller: Store, forFetching: Bool = false) async throws -> History? {
+        guard let home = try await home(of: asked, as: caller) else { return nil }
+        if home.pushed.count > 1 { throw Refusal.ambiguous(asked, home) }
+        let name = (home.wasPushed ? home.name : home.fetched) ?? asked
+        var history = History(asked: asked, home: home, name: name, versions: [], wasPushed: home.wasPushed)
+        do {
+            if home.name != nil || !home.wasPushed { history.versions = try await everyVersion(of: name, as: caller) }
+            if home.wasPushed, let fetched = home.fetched, fetched != home.name {
+                history.pins = try await everyVersion(of: fetched, as: caller).filter { $0.fetchedCommit != nil }
+            }
+        } catch let error as HoldfastError where error.code == .incompatible && (!forFetching || home.wasPushed) {
+            // A cluster with members of an older release has fetched nothing.
+            history.versions = try await versions(of: name, as: caller)
+        } catch let error as HoldfastError where error.code == .permissionDenied {
+            return nil
+        }
+        // A push under one name of a fetched model does not change what its other name means.
+        if name.lowercased() != asked.lowercased() { history.versions.removeAll { $0.fetchedCommit == nil } }
+        if history.versions.contains(where: { $0.fetchedCommit == nil }) { history.wasPushed = true }
+        return history
+    }
+}
+
+extension Refusal {
+    /// The name differs in letter case from several models.
+    static func ambiguous(_ name: String, _ home: ModelHome) -> Refusal {
+        Refusal(
+            .conflict, code: "NAME_INVALID",
+            "'\(name)' could mean \(home.pushed.joined(separator: " or ")). Type it exactly. For an image, copy the one "
+                + "that you want to a name without capitals, with 'holdfast model copy'.")
+    }
+}

@@ -1,0 +1,75 @@
+internal import Primitives
+internal import Holdfast
+internal import NIOCore
+
+// The history of a branch. That of an upstream's commit is not known.
+extension HubDoor {
+    /// The commits that led to a snapshot, newest first.
+    func commits(through snapshot: HubSnapshot, _ visit: Visit, as caller: Store) async throws -> WebResponse {
+        var commits = try await visit.inTime { try await ancestry(of: snapshot, as: caller) }.map(HubCommit.init)
+        if commits.isEmpty, snapshot.commit != HubUploads.emptyCommit {
+            commits = [HubCommit(snapshot.commit, message: snapshot.message, milliseconds: snapshot.milliseconds)]
+        }
+        let isFormatted = visit.query.all("expand[]").contains("formatted")
+        return .json(encoded: try await ByteBuffer(json: commits) { isFormatted ? $0.withHTML : $0 })
+    }
+
+    /// By the indexes of the nodes, the commits that have last changed them. One that lies far back is left out.
+    func lastCommits(of nodes: [HubSnapshot.Node], in snapshot: HubSnapshot, as caller: Store) async throws -> [Int:
+        HubCommit]
+    {
+        let line = try await ancestry(of: snapshot, as: caller)
+        var (found, open) = ([Int: HubCommit](), Array(nodes.indices))
+        for (step, version) in line.prefix(Limits.searchedCommitsMax).enumerated() where !open.isEmpty {
+            let before = step + 1 < line.count ? try await catalog.snapshot(of: line[step + 1], as: caller).files : []
+            let unchanged = try await offThePool { [open] in
+                open.filter { index in
+                    switch nodes[index] {
+                    case .file(let file): before.file(at: file.path)?.etag == file.etag
+                    case .folder(let path):
+                        before.below(path + "/").elementsEqual(snapshot.files.below(path + "/")) {
+                            ($0.path, $0.etag) == ($1.path, $1.etag)
+                        }
+                    }
+                }
+            }
+            let commit = HubCommit(version)
+            for index in Set(open).subtracting(unchanged) { found[index] = commit }
+            open = unchanged
+        }
+        return found
+    }
+
+    private func ancestry(of snapshot: HubSnapshot, as caller: Store) async throws -> [ModelVersion] {
+        guard let last = snapshot.version, !last.isFetched else { return [] }
+        return try await catalog.versions(of: last.name, as: caller).ancestry(of: last)
+    }
+}
+
+extension [ModelVersion] {
+    /// Among the versions of one model, this one and those that it follows. A tag is no commit of its own.
+    func ancestry(of last: ModelVersion) -> [ModelVersion] {
+        let byWord = Dictionary(map { ($0.version, $0) }) { $1 }
+        // A tag of release 0.2.0 has no label. It is a version with a name and the content of an earlier one.
+        var seen: Set<String> = []
+        var main = sorted { $0.revision < $1.revision }.filter { $0.resolvable.ref == nil && !$0.isFetched }
+            .filter {
+                seen.insert($0.commit).inserted || UInt64($0.version) != nil || $0.labels[Committer.authorLabel] != nil
+            }
+        var line: [ModelVersion] = []
+        var next: ModelVersion? =
+            last.resolvable.ref != nil || main.contains(where: { $0.version == last.version })
+            ? last : main.last { $0.root == last.root } ?? last
+        while let version = next {
+            if line.last?.commit == version.commit { line.removeLast() }
+            line.append(version)
+            while main.last.map({ $0.revision >= version.revision }) == true { main.removeLast() }
+            // Each step goes back in time, whatever a label says.
+            next =
+                version.labels[Resolver.parentLabel].map {
+                    byWord[$0].flatMap { $0.revision < version.revision ? $0 : nil }
+                } ?? main.last
+        }
+        return line
+    }
+}

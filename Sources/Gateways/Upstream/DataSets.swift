@@ -1,0 +1,103 @@
+internal import Primitives
+internal import Holdfast
+internal import NIOCore
+internal import NIOHTTP1
+
+/// Passes reads of public data sets on to the upstream, because `HF_ENDPOINT` turns a whole program to the gateway.
+///
+/// Invariants:
+/// 1. No token goes upstream, and nothing is kept or checked.
+/// 2. The client gets no link to the upstream, which it may not reach.
+struct DataSets: Sendable {
+    /// It has no token.
+    let upstream: Upstream
+    let catalog: Catalog
+
+    private static let reads = ["revision", "tree", "refs", "commits", "auth-check", "resolve"]
+    private static let askedHeaders = ["Range", "If-Range", "If-None-Match", "Content-Type"]
+    private static let answeredHeaders = [
+        "X-Repo-Commit", "X-Error-Code", "X-Error-Message", "Content-Range", "Accept-Ranges",
+    ]
+
+    /// Nil if the request is no read of a data set.
+    func answer(_ visit: Visit) async throws -> WebResponse? {
+        guard let address = HubAddress(dataSet: visit.path), Upstream.isRepository(address.name) else { return nil }
+        let action = address.rest.first ?? "revision"
+        guard
+            action == "paths-info"
+                ? visit.method == .POST : Self.reads.contains(action) && [.GET, .HEAD].contains(visit.method)
+        else { return nil }
+        let caller = try await visit.inTime { try await visit.reader() }
+        // A model may belong to an organisation of this name.
+        if let model = HubAddress(download: visit.path),
+            try await visit.inTime({ try await catalog.home(of: model.name, as: caller) })?.wasPushed == true
+        {
+            return nil
+        }
+        let body =
+            visit.method == .POST ? try await visit.request.body.collect(upTo: Limits.jsonBytesMax) : ByteBuffer()
+        return try await visit.inTime {
+            do {
+                try upstream.requireAllowed(address.name)
+                try await requireNotPushed(address.name, visit)
+                return try await pass(address, body: body, visit)
+            } catch {
+                throw Refusal(fetching: error)
+            }
+        }
+    }
+
+    private func requireNotPushed(_ name: String, _ visit: Visit) async throws {
+        guard Names.isModel(name), try await catalog.home(of: name, as: visit.store)?.wasPushed != false else { return }
+        throw Refusal(
+            .notFound, code: "RepoNotFound",
+            "The name \(name) does not go upstream: somebody has pushed it, or the gateway's token may not pull it.")
+    }
+
+    private func pass(_ address: HubAddress, body: ByteBuffer, _ visit: Visit) async throws -> WebResponse {
+        let isFile = address.rest.first == "resolve"
+        let route = ([isFile ? "/datasets" : "/api/datasets", address.name] + address.rest.map { $0.percentEncoded() })
+            .joined(separator: "/")
+        let query = visit.query.items.map { "\($0.name.percentEncoded())=\($0.value.percentEncoded())" }.joined(
+            separator: "&")
+        var asked = HTTPHeaders(Self.askedHeaders.flatMap { name in visit.headers[name].map { (name, $0) } })
+        if visit.method == .POST { asked.add(name: "Content-Length", value: "\(body.readableBytes)") }
+        // The slashes of a file's path may have come encoded.
+        let target =
+            isFile
+            ? "/datasets/\(address.name)/resolve/\(address.revision.percentEncoded())/\(address.path.percentEncoded(keeping: "/"))"
+            : route
+        let answer = try await upstream.ask(
+            visit.method, at: upstream.address(query.isEmpty ? target : "\(target)?\(query)"), headers: asked,
+            body: body)
+        let (head, isContent) = (answer.head, isFile && answer.head.status.code < 400)
+        func said(_ name: String) -> String? { head.headers.first(name: name) ?? answer.redirects.first(name: name) }
+        var headers = HTTPHeaders(Self.answeredHeaders.compactMap { name in said(name).map { (name, $0) } })
+        headers.add(name: "Content-Type", value: isContent ? "application/octet-stream" : "application/json")
+        headers.add(name: "X-Content-Type-Options", value: "nosniff")
+        if let etag = said("X-Linked-Etag") ?? head.headers.first(name: "ETag") {
+            headers.add(name: "ETag", value: etag)
+        }
+        if let next = UpstreamAddress.nextLink(in: head.headers["Link"]), !isFile {
+            let cursor = String(next.drop { $0 != "?" }).percentEncoded(keeping: "?&=%+")
+            headers.add(name: "Link", value: "<\(visit.origin)\(route)\(cursor)>; rel=\"next\"")
+        }
+        let length =
+            (head.headers.first(name: "Content-Length") ?? (visit.method == .HEAD ? said("X-Linked-Size") : nil))
+            .flatMap { UInt64($0) }
+        if let length, isContent || visit.method == .HEAD {
+            return WebResponse(head.status, headers: headers, bytes: length) { write in
+                while let piece = try await answer.next() { try await write(piece) }
+            }
+        }
+        guard let whole = try await answer.collect(upTo: Limits.listingBytesMax) else {
+            throw upstream.fault("sends more than \(Limits.listingBytesMax >> 20) MiB without saying the length")
+        }
+        guard !isContent else { return WebResponse(head.status, headers: headers, body: whole) }
+        // With this field, a client would download by Xet, past the gateway.
+        let json = try await offThePool {
+            Array(buffer: whole).replacing(#""xetHash":"#.utf8, with: #""_xetHash":"#.utf8)
+        }
+        return WebResponse(head.status, headers: headers, body: ByteBuffer(bytes: json))
+    }
+}

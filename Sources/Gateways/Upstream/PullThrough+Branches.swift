@@ -1,0 +1,181 @@
+internal import Primitives
+internal import Holdfast
+internal import NIOCore
+internal import NIOHTTP1
+
+// What a branch or a tag of the upstream means now. The numbers refer to the invariants of `PullThrough`.
+extension PullThrough {
+    /// The questions that run or are remembered. Each is filed under a model and a revision.
+    struct BranchWork: Sendable {
+        fileprivate let sightings = SharedWork<ModelReference, Sighting>()
+        fileprivate let listings = SharedWork<ModelReference, ModelVersion>()
+        fileprivate let refs = SharedWork<ModelReference, HubRefs>()
+        fileprivate let probes = SharedWork<String, Void>()
+        fileprivate let completions = SharedWork<ModelReference, Void>()
+        /// The models of which a file could not be fetched lately.
+        fileprivate let failures = Watched<[String: NIODeadline]>([:])
+
+        func noteFailure(of name: String) {
+            let until = NIODeadline.now() + TimeAmount(Limits.outageTime)
+            failures.update { $0 = $0.filter { .now() < $1 }.merging([name: until]) { $1 } }
+        }
+    }
+
+    /// The listing or the whole version that a revision of the upstream means; nil if nothing is known of it.
+    ///
+    /// - Parameter kept: what the revision named before, newest first.
+    func version(at revision: String, kept: [ModelVersion], in history: History, for caller: Store) async throws
+        -> ModelVersion?
+    {
+        guard let upstream, Upstream.isRevision(revision) else {
+            return try await servable(kept, in: history, for: caller)
+        }
+        let begun = NIODeadline.now()
+        let found: (listing: ModelVersion, isFresh: Bool)
+        do {
+            found = try await look(at: revision, in: upstream, history, hasKept: !kept.isEmpty, for: caller)
+        } catch {
+            // A model also outlives its removal at the upstream.
+            guard !kept.isEmpty else { throw Refusal(fetching: error) }
+            return try await servable(kept, in: history, for: caller)
+        }
+        let newest = found.listing
+        if found.isFresh, !history.hasWhole(newest) { try completeLater(newest, history) }
+        // Keeps (5). An answer from memory does not show that the upstream is still there.
+        let hasFailed = branches.failures.value[newest.name].map { begun < $0 } == true
+        if found.isFresh, !hasFailed { return newest }
+        let all = [newest] + kept.filter { $0.fetchedCommit != newest.fetchedCommit }
+        guard let safe = try await servable(all, in: history, for: caller), safe != newest else { return newest }
+        guard !hasFailed else { return safe }
+        return try await canFetch(newest, from: upstream, history, for: caller) ? newest : safe
+    }
+
+    /// The upstream's branches and tags; nil if it does not say them.
+    func refs(in history: History, withPullRequests: Bool) async throws -> HubRefs? {
+        guard let upstream, !history.wasPushed else { return nil }
+        let key = ModelReference(name: history.name.lowercased(), version: withPullRequests ? "refs/pr" : "refs")
+        let job = try branches.refs.job(key, keeping: { _ in upstream.refreshInterval }) { [self] in
+            try await attempt(key) {
+                try await upstream.withoutRetries.refs(
+                    of: history.upstreamName(catalog, store), withPullRequests: withPullRequests)
+            }.get()
+        }
+        // The job has logged its failure.
+        return try? await job.value(until: job.begun + TimeAmount(Limits.branchTime))
+    }
+
+    // MARK: Asking
+
+    /// - Returns: the listing, and whether the upstream has answered while this request waited.
+    private func look(at revision: String, in upstream: Upstream, _ history: History, hasKept: Bool, for caller: Store)
+        async throws -> (listing: ModelVersion, isFresh: Bool)
+    {
+        let begun = NIODeadline.now()
+        let key = ModelReference(name: history.name.lowercased(), version: revision)
+        let (asked, refresh) = (hasKept ? upstream.withoutRetries : upstream, upstream.refreshInterval)
+        // With nothing to serve instead, each request tries again.
+        let outage = hasKept ? min(refresh, Limits.outageTime) : .zero
+        func wait<Key, Value>(for job: SharedWork<Key, Value>.Job) async throws -> Value {
+            let deadline =
+                hasKept ? min(begun, job.begun) + TimeAmount(Limits.branchTime) : begun + TimeAmount(Limits.lookTime)
+            if let value = try await job.value(until: deadline) { return value }
+            throw Refusal(
+                .gatewayTimeout, "The upstream \(upstream) is slow, and the gateway keeps waiting for it. Try again.",
+                headers: ["Retry-After": "1"])
+        }
+        let question = try branches.sightings.job(key) { outcome in
+            guard case .failure(let error) = outcome, (error as? HoldfastError)?.code != .notFound else {
+                return refresh
+            }
+            return outage
+        } work: { [self] in
+            try await attempt(key) {
+                let commit = try await asked.commit(of: history.upstreamName(catalog, store), at: revision)
+                return Sighting(commit: commit, revision: revision, askedAt: history.home.revision)
+            }.get()
+        }
+        let seen = try await wait(for: question)
+        let isFresh = question.ended.map { $0 >= begun } == true
+        if let known = seen.listing(among: history.versions) { return (known, isFresh) }
+        let own = ModelReference(name: history.asked, version: "\(revision) \(seen.commit.sha)")
+        let keeping = try branches.listings.job(own) { outcome in
+            if case .failure = outcome { outage } else { .zero }
+        } work: { [self] in
+            let outcome = await attempt(key) {
+                try await seen.keep(
+                    for: history, from: asked, catalog, reader: caller, writer: store, keepsSpelling: false)
+            }
+            if case .failure = outcome, !hasKept { branches.sightings.forget(key) }
+            // Other commits may have brought all its files.
+            try completeLater(try outcome.get(), history)
+            return try outcome.get()
+        }
+        let listing = try await wait(for: keeping)
+        // Another caller's rights may have chosen the model.
+        if listing.name != history.name, try await catalog.home(of: history.asked, as: caller)?.fetched != listing.name
+        {
+            throw Refusal(
+                .serviceUnavailable, "\(history.asked) is being fetched. Try again.", headers: ["Retry-After": "1"])
+        }
+        return (listing, true)
+    }
+
+    /// Publishes the whole version if all files are there. A gateway may have died after the last one.
+    private func completeLater(_ listing: ModelVersion, _ history: History) throws {
+        _ = try branches.completions.job(listing.reference) { [self] in
+            let known = try await attempt(listing.reference) { try await read(listing, in: history, for: store) }.get()
+            await complete(known, of: FetchedModel(name: listing.name, store: store, catalog: catalog))
+        }
+    }
+
+    /// Whether the upstream answers for a file of this listing. That costs no call of its API.
+    private func canFetch(_ listing: ModelVersion, from upstream: Upstream, _ history: History, for caller: Store)
+        async throws -> Bool
+    {
+        let listed = try await read(listing, in: history, for: caller).listing
+        guard let file = listed.files.first else { return true }
+        let probe = try branches.probes.job(listing.name) { outcome in
+            if case .failure = outcome { min(upstream.refreshInterval, Limits.outageTime) } else { .zero }
+        } work: { [self] in
+            try await attempt(listing.reference) {
+                let name = try await history.upstreamName(catalog, store)
+                let address = UpstreamFile(upstream: upstream, name: name, commit: listed.commit, file: file).address
+                let head = try await upstream.send(.HEAD, to: address, followsRedirects: false).head
+                // A mirror may not know HEAD.
+                guard head.status.code < 400 || [405, 501].contains(head.status.code) else {
+                    throw upstream.refusal(head, of: name)
+                }
+            }.get()
+        }
+        // The job has logged its failure.
+        return (try? await probe.value(until: probe.begun + TimeAmount(Limits.branchTime))) != nil
+    }
+
+    // MARK: Without the upstream
+
+    /// Keeps (5).
+    private func servable(_ kept: [ModelVersion], in history: History, for caller: Store) async throws -> ModelVersion?
+    {
+        guard kept.count > 1, let newest = kept.first, !history.hasWhole(newest) else { return kept.first }
+        let files = try await FetchedModel(name: newest.name, store: caller, catalog: catalog).keptFiles()
+        let stems = Set(files.map { String($0.version.prefix { $0 != "." }) })
+        // A commit for which no file was fetched has nothing that the one before it lacks.
+        let used = Set(files.map(\.fetchedCommit) + [newest.fetchedCommit])
+        let partial = kept.prefix { !history.hasWhole($0) }.filter { used.contains($0.fetchedCommit) }
+        let candidates = partial.prefix(Limits.comparedCommitsMax) + kept.filter(history.hasWhole).prefix(1)
+        var holdings: [Resolver.Holding] = []
+        for version in candidates {
+            let isWhole = history.hasWhole(version)
+            let listed =
+                version.isPartial
+                ? try await read(version, in: history, for: caller).listing.files
+                : try await catalog.snapshot(of: version, as: caller).files
+            holdings.append(
+                try await offThePool {
+                    let held = listed.filter { isWhole || stems.contains(FetchedModel.stem(of: $0)) }
+                    return Resolver.Holding(kept: Dictionary(held.map { ($0.path, $0.bytes) }) { $1 }, isWhole: isWhole)
+                })
+        }
+        return Resolver.servable(among: holdings).map { Array(candidates)[$0] }
+    }
+}

@@ -1,0 +1,41 @@
+/// What the labels say of a version that was fetched from an upstream hub. They mean this from feature version 4 on.
+///
+/// Such a version is either a whole commit of the upstream, or it is *partial*: one file, the list of a commit's files,
+/// or a pointer to the model that keeps the files of this name.
+package struct FetchedVersion: Sendable {
+    /// Holds the model's own name, so that a copy under another name counts as pushed.
+    package static let nameLabel = "holdfast.fetched"
+    package static let commitLabel = "hf-commit"
+    /// The time of the commit as in RFC 3339, in UTC.
+    package static let dateLabel = "hf-date"
+    package static let revisionLabel = "hf-revision"
+    package static let upstreamNameLabel = "hf-name"
+    package static let sameAsLabel = "hf-same-as"
+
+    package static let partialPrefix = "partial-"
+    package static let listingPrefix = partialPrefix + "list-"
+    package static let filePrefix = partialPrefix + "file-"
+    package static let pointerName = partialPrefix + "name"
+
+    package let commit: String
+    package let date: String
+    package let isPartial: Bool
+    /// For a listing: the branch, tag or commit that was asked for, as `Resolver.word(of:)` spells it.
+    package let revision: String?
+    /// For a listing: what the upstream calls the model. Release 0.2.0 does not record it.
+    package let upstreamName: String?
+    /// For a pointer: the model that keeps the files.
+    package let sameAs: String?
+
+    /// Nil for a version that was pushed.
+    package init?(name: String, version: String, labels: [String: String]) {
+        guard labels[Self.nameLabel] == name, let commit = labels[Self.commitLabel] else { return nil }
+        isPartial = version.hasPrefix(Self.partialPrefix)
+        guard isPartial || version.hasPrefix(commit) else { return nil }
+        self.commit = commit
+        date = labels[Self.dateLabel] ?? ""
+        revision = version.hasPrefix(Self.listingPrefix) ? Resolver.word(of: labels[Self.revisionLabel] ?? "") : nil
+        upstreamName = labels[Self.upstreamNameLabel]
+        sameAs = version.hasPrefix(Self.pointerName) ? labels[Self.sameAsLabel] : nil
+    }
+}

@@ -1,0 +1,185 @@
+/// Decides what a name and a revision mean. Nodes, backups, gateways, followers and the command line all ask here.
+///
+/// ```
+///  name ──home──▶ model ──meaning──▶ version, or a revision to ask the upstream for
+///                          └─ latest
+/// ```
+/// Invariants:
+/// 1. A fetched commit is `latest` only if the upstream's `main` has named it, and only while nothing pushed is visible.
+/// 2. A commit to another branch than `main` is never `latest`, and neither is a tag.
+/// 3. A name that was ever pushed, in any letter case, does not mean a branch of the upstream.
+package enum Resolver {
+    package static let main = "main"
+    /// The label of a version that a Hub client has made for a branch or a tag, such as `refs/heads/dev`.
+    package static let refLabel = "holdfast.ref"
+    /// The label that names the version which a commit follows. Without it, a commit follows the previous one of `main`.
+    package static let parentLabel = "holdfast.parent"
+    package static let branchPrefix = "refs/heads/"
+    package static let tagPrefix = "refs/tags/"
+
+    /// What counts of one version.
+    package struct Version: Sendable {
+        package var word: String
+        package var fetched: FetchedVersion?
+        /// The value of `refLabel`.
+        package var ref: String?
+        /// Higher for a version that was published later.
+        package var order: UInt64
+        package var isDeleted: Bool
+        package var isRetired: Bool
+        /// Only `meaning` looks at these two.
+        package var aliases: [String] = []
+        package var root = ""
+
+        package init(
+            name: String, word: String, labels: [String: String], order: UInt64, isDeleted: Bool, isRetired: Bool
+        ) {
+            fetched = FetchedVersion(name: name, version: word, labels: labels)
+            (self.word, ref, self.order) = (word, labels[refLabel], order)
+            (self.isDeleted, self.isRetired) = (isDeleted, isRetired)
+        }
+    }
+
+    // MARK: Names
+
+    /// A model whose name differs from the one that is asked for in letter case at most.
+    package struct Spelling: Sendable {
+        package var name: String
+        /// Also if all its pushed versions are deleted.
+        package var wasPushed = false
+        /// Whether it has such versions that are not deleted.
+        package var holdsPushed = false
+        package var holdsFetched = false
+        /// The model that its pointer names.
+        package var sameAs: String?
+
+        package init(name: String) { self.name = name }
+
+        package mutating func add(_ version: Version) {
+            wasPushed = wasPushed || version.fetched == nil
+            guard !version.isDeleted else { return }
+            guard let fetched = version.fetched else { return holdsPushed = true }
+            if let target = fetched.sameAs { sameAs = target } else { holdsFetched = true }
+        }
+    }
+
+    /// The models that a name means: the pushed ones that it may mean (3), and the one that keeps what was fetched.
+    ///
+    /// - Parameter mayShare: whether this name may use what was fetched under another one.
+    package static func home(of name: String, among spellings: [Spelling], mayShare: (String) -> Bool)
+        -> (pushed: [String], fetched: String?)
+    {
+        let held = spellings.filter(\.holdsPushed)
+        let pushed = (held.isEmpty ? spellings.filter(\.wasPushed) : held).map(\.name)
+        let ordered = spellings.filter { $0.name == name } + spellings.filter { $0.name != name }
+        let holders = ordered.filter(\.holdsFetched).map(\.name) + ordered.compactMap(\.sameAs)
+        return (pushed.contains(name) ? [name] : pushed, holders.first { $0 == name || mayShare($0) })
+    }
+
+    // MARK: Revisions
+
+    /// The index of the version that `latest` names among all versions of one model, deleted listings included.
+    ///
+    /// A whole commit without any listing was put there on purpose, such as from a backup. It ranks below all that
+    /// `main` has named, by its date.
+    ///
+    /// - Parameter precedes: the order of the names of pushed versions.
+    package static func latest(among all: [Version], precedes: (String, String) -> Bool) -> Int? {
+        let visible = all.indices.filter { !all[$0].isDeleted && !all[$0].isRetired && all[$0].ref == nil }
+        let pushed = visible.filter { all[$0].fetched == nil }
+        guard pushed.isEmpty else { return pushed.max { precedes(all[$0].word, all[$1].word) } }
+        // For each listed commit, when `main` came to name it last; 0 for never.
+        var named: [String: UInt64] = [:]
+        for version in all {
+            guard let fetched = version.fetched, let revision = fetched.revision else { continue }
+            named[fetched.commit] = max(named[fetched.commit] ?? 0, revision == main ? version.order : 0)
+        }
+        return visible.compactMap { index -> (index: Int, rank: (UInt64, String, UInt64))? in
+            guard let fetched = all[index].fetched, !fetched.isPartial, named[fetched.commit] != 0 else { return nil }
+            return (index, (named[fetched.commit] ?? 0, fetched.date, all[index].order))
+        }.max { $0.rank < $1.rank }?.index
+    }
+
+    /// What a revision of the Hub means. Versions are given by their indexes.
+    package enum Meaning: Sendable, Equatable {
+        /// A version, or the listing of a commit.
+        case version(Int)
+        /// The upstream decides. `kept` has what it named before, newest first, with one version for each commit.
+        case upstream(kept: [Int])
+        /// The branch `main` before its first commit.
+        case empty
+        case nothing
+    }
+
+    /// The short spelling of a revision.
+    package static func word(of revision: String) -> String {
+        if revision == "HEAD" { return main }
+        let prefix = [branchPrefix, tagPrefix].first(where: revision.hasPrefix) ?? ""
+        let word = String(revision.dropFirst(prefix.count))
+        return Hex.isDigits(word.lowercased(), count: 40) ? word.lowercased() : word
+    }
+
+    /// What a revision means among all versions of one model.
+    ///
+    /// - Parameters:
+    ///   - all: sorted by the order of their names.
+    ///   - wasPushed: whether the name was pushed in any spelling.
+    package static func meaning(of revision: String, among all: [Version], wasPushed: Bool) -> Meaning {
+        let word = word(of: revision)
+        let present = all.indices.filter { !all[$0].isDeleted }
+        let wholes = present.filter { all[$0].fetched?.isPartial != true }
+        let listings = present.filter { all[$0].fetched?.revision != nil }.sorted { all[$0].order > all[$1].order }
+        let latest = latest(among: all) { _, _ in true }
+        func commit(digitsMin: Int) -> Int? {
+            let digits = word.lowercased()
+            guard (digitsMin...40).contains(digits.utf8.count), Hex.isDigits(digits) else { return nil }
+            let found = (listings + wholes.reversed()).filter {
+                all[$0].fetched?.commit.hasPrefix(digits) == true || all[$0].root.hasPrefix(digits)
+            }
+            return Set(found.map { all[$0].fetched?.commit ?? all[$0].root }).count == 1 ? found.first : nil
+        }
+        // A pin holds even after somebody has pushed the name.
+        if let pinned = commit(digitsMin: 40) { return .version(pinned) }
+        for name in [revision, word] {
+            let named = wholes.last { all[$0].word == name || all[$0].aliases.contains(name) }
+            if let named = named ?? wholes.last(where: { all[$0].ref == tagPrefix + name }) { return .version(named) }
+        }
+        if word == "latest" || word == main && wasPushed, let latest { return .version(latest) }
+        if let found = commit(digitsMin: 7) { return .version(found) }
+        guard !wasPushed else { return word == main && wholes.contains { all[$0].ref != nil } ? .empty : .nothing }
+        var commits: Set<String?> = []
+        let kept =
+            listings.filter { all[$0].fetched?.revision == word }
+            + [word == main ? latest : commit(digitsMin: 5)].compactMap(\.self)
+        return .upstream(kept: kept.filter { commits.insert(all[$0].fetched?.commit).inserted })
+    }
+
+    // MARK: Without the upstream
+
+    /// One commit that a branch has named.
+    package struct Holding: Sendable {
+        /// The sizes of the files that the cluster has, by their paths.
+        package var kept: [String: UInt64]
+        package var isWhole: Bool
+
+        package init(kept: [String: UInt64], isWhole: Bool) { (self.kept, self.isWhole) = (kept, isWhole) }
+
+        fileprivate func bytes(lackingIn other: Holding) -> UInt64 {
+            kept.reduce(0) { $0 + (other.kept[$1.key] == nil ? $1.value : 0) }
+        }
+    }
+
+    /// The index of the commit to serve when nothing can be fetched, among commits that are sorted newest first.
+    ///
+    /// A commit replaces an older one once it has the files that the older one had. If each has files that the other
+    /// lacks, the bytes decide, because they tell the weights from the rest. A whole commit has all its bytes to lose.
+    package static func servable(among commits: [Holding]) -> Int? {
+        guard let oldest = commits.indices.last else { return nil }
+        return commits.indices.reversed().reduce(oldest) { chosen, next in
+            let (old, new) = (commits[chosen], commits[next])
+            let gain = new.bytes(lackingIn: old)
+            let isBetter = old.isWhole ? gain > old.kept.values.reduce(0, +) : gain >= old.bytes(lackingIn: new)
+            return new.isWhole || isBetter ? next : chosen
+        }
+    }
+}

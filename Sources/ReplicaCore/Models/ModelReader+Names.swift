@@ -1,0 +1,212 @@
+package import Primitives
+
+/// One page of the names `NAME@WORD`, where a word is a version, an alias or `latest`. The names are sorted by their bytes.
+package struct NamePage: Sendable, Codable {
+    package var prefix: String
+    /// No name before this one is wanted.
+    package var from: String
+    package var limit: Int
+    /// What follows each name when it is sorted and compared.
+    package var ending: String
+    /// Of all names that are equal up to this text behind the prefix, only the first is wanted. Empty for none.
+    package var delimiter: String
+    /// Wants one name for each model: `main`, or else `latest`, or else the first. Then only the models' names are
+    /// sorted and compared.
+    package var onlyMain: Bool
+
+    package init(prefix: String, from: String, limit: Int, ending: String, delimiter: String, onlyMain: Bool) {
+        (self.prefix, self.from, self.limit) = (prefix, from, limit)
+        (self.ending, self.delimiter, self.onlyMain) = (ending, delimiter, onlyMain)
+    }
+
+    /// The first name of one model.
+    package init(firstOf name: String) {
+        self.init(prefix: "\(name)@", from: "", limit: 1, ending: "", delimiter: "", onlyMain: false)
+    }
+}
+
+// Searches among the names of models. Their cost does not grow with the number of models.
+extension ModelReader {
+    /// The models whose names differ from this one in letter case at most, also those that are deleted for good.
+    package static func spellings<Rows: RowReader & ~Copyable>(
+        of name: String, at point: ReadPoint, rows: borrowing Rows
+    ) throws(RowError) -> [Resolver.Spelling] {
+        let (upper, lower) = (Array("\(name.uppercased())@".utf8), Array("\(name.lowercased())@".utf8))
+        var (found, from) = ([Resolver.Spelling](), upper)
+        while let next = try firstName(from: from, at: point, rows: rows) {
+            if next.lowercased() == name.lowercased() { found.append(try spelling(next, at: point, rows: rows)) }
+            // Goes on at the first spelling behind the name that was found. Capitals sort first.
+            let key = Array("\(next)@".utf8)
+            let end = min(key.count, upper.count) - 1
+            let fitting = (0..<end).prefix { key[$0] == upper[$0] || key[$0] == lower[$0] }.count
+            guard let place = (0...fitting).last(where: { lower[$0] > key[$0] }) else { break }
+            from = key[..<place] + [upper[place] > key[place] ? upper[place] : lower[place]] + upper[(place + 1)...]
+        }
+        return found
+    }
+
+    /// What one model holds. It reads no further than the first pushed version, and passes over fetched files.
+    package static func spelling<Rows: RowReader & ~Copyable>(
+        _ name: String, at point: ReadPoint, rows: borrowing Rows
+    ) throws(RowError) -> Resolver.Spelling {
+        let prefix = ModelName.keys(of: name)
+        let files = prefix + FetchedVersion.filePrefix.utf8
+        var spelling = Resolver.Spelling(name: name)
+        for (var from, below) in [(files + [0xFF], prefix + [0xFF]), (prefix, files)] {
+            while !spelling.holdsPushed {
+                let page = try models(.range(from: from, below: below), limit: 64, at: point, rows: rows)
+                for version in page where version.name == name { spelling.add(version.resolvable) }
+                guard page.count == 64, let last = page.last else { break }
+                from = ModelName.key(last.name, last.version) + [0]
+            }
+        }
+        return spelling
+    }
+
+    /// The names of a page, with their versions. Deleted and partial versions have no name here.
+    package static func named<Rows: RowReader & ~Copyable>(
+        _ asked: NamePage, for rights: Rights, at point: ReadPoint, rows: borrowing Rows
+    ) throws(RowError) -> [(word: String, version: StoredVersion)] {
+        if asked.onlyMain { return try mains(asked, for: rights, at: point, rows: rows) }
+        let (prefix, ending) = (Array(asked.prefix.utf8), Array(asked.ending.utf8))
+        let (at, delimiter) = (UInt8(ascii: "@"), Array(asked.delimiter.utf8))
+        var from = prefix.lexicographicallyPrecedes(asked.from.utf8) ? Array(asked.from.utf8) : prefix
+        var found: [(word: String, version: StoredVersion)] = []
+        var batch = 8
+        while let name = try firstName(
+            from: from.firstIndex(of: at).map { Array(from[...$0]) } ?? from, at: point, rows: rows)
+        {
+            let start = Array("\(name)@".utf8)
+            guard start.starts(with: prefix) || prefix.starts(with: start) else { break }
+            let isBegun = from.starts(with: start)
+            let first = isBegun ? Array(from[start.count...]) : []
+            from = name.utf8 + [at + 1]
+            guard rights.allows(.model(.pull, name)), first.last != 0xFF || first.count > 1 else { continue }
+            batch = isBegun ? min(2 * batch, max(asked.limit, 8)) : 8
+            let page = try words(of: name, from: first, ending: ending, batch: batch, at: point, rows: rows)
+            if let next = page.next { from = start + next }
+            for entry in page.entries.prefix(asked.limit - found.count) {
+                let text = start + entry.word.utf8 + ending
+                guard text.starts(with: prefix) else { return found }
+                found.append(entry)
+                guard let end = text.end(of: delimiter, behind: prefix.count), end < text.count else { continue }
+                from = text[..<end] + [0xFF]
+                break
+            }
+            if found.count >= asked.limit { break }
+        }
+        return found
+    }
+
+    private static func mains<Rows: RowReader & ~Copyable>(
+        _ asked: NamePage, for rights: Rights, at point: ReadPoint, rows: borrowing Rows
+    ) throws(RowError) -> [(word: String, version: StoredVersion)] {
+        var (found, from) = ([(word: String, version: StoredVersion)](), max(asked.from, asked.prefix))
+        while found.count < asked.limit, let name = try model(from: from, at: point, rows: rows),
+            name.hasPrefix(asked.prefix)
+        {
+            from = name + "\0"
+            guard rights.allows(.model(.pull, name)) else { continue }
+            var main: (word: String, version: StoredVersion)?
+            for word in [Resolver.main, AliasTable.latest] where main == nil {
+                let version = try resolve(name: name, version: word, at: point, rows: rows)
+                if let version, !version.record.isDeleted { main = (word, version) }
+            }
+            if main == nil { main = try named(NamePage(firstOf: name), for: rights, at: point, rows: rows).first }
+            if let main { found.append(main) }
+        }
+        return found
+    }
+
+    /// The first model whose name does not sort before this text. `m` sorts before `m-2`, although `m@` does not.
+    private static func model<Rows: RowReader & ~Copyable>(from text: String, at point: ReadPoint, rows: borrowing Rows)
+        throws(RowError) -> String?
+    {
+        var found = try firstName(from: Array(text.utf8), at: point, rows: rows)
+        while let name = found, name < text {
+            found = try firstName(from: Array("\(name)A".utf8), at: point, rows: rows)
+        }
+        guard let found else { return nil }
+        for end in found.indices where found[end] < "@" && found[..<end] >= text {
+            let shorter = String(found[..<end])
+            if try firstName(from: Array("\(shorter)@".utf8), at: point, rows: rows) == shorter { return shorter }
+        }
+        return found
+    }
+
+    /// The first model whose `NAME@` does not sort before these bytes. The keys of the history are in that order.
+    private static func firstName<Rows: RowReader & ~Copyable>(
+        from text: [UInt8], at point: ReadPoint, rows: borrowing Rows
+    ) throws(RowError) -> String? {
+        let keys = KeySelector.range(from: ModelLog.allKeys + text, below: ModelLog.allKeys + [0xFF, 0xFF])
+        let page = try ErasedRows.with(rows) { rows throws(RowError) in
+            try History.read(
+                RangeQuery(keys, space: .system, limit: 1, keysOnly: true), at: point, bytesMax: .max, rows: rows)
+        }
+        return page.kvs.first.map {
+            String(decoding: $0.key.dropFirst(ModelLog.allKeys.count).prefix { $0 != UInt8(ascii: "@") }, as: UTF8.self)
+        }
+    }
+
+    /// The next words of a model, and where the following ones begin; nil at the end.
+    ///
+    /// The keys of versions are sorted by bytes only within a run: the whole numbers of one length, or all other versions.
+    /// So this reads `batch` of each run, and gives out what sorts before the end of every run that has more.
+    private static func words<Rows: RowReader & ~Copyable>(
+        of name: String, from: [UInt8], ending: [UInt8], batch: Int, at point: ReadPoint, rows: borrowing Rows
+    ) throws(RowError) -> (entries: [(word: String, version: StoredVersion)], next: [UInt8]?) {
+        let prefix = ModelName.keys(of: name)
+        var versions = try models(.prefix(prefix), limit: 8, at: point, rows: rows)
+        var end: [UInt8]?
+        if versions.count == 8 {
+            versions = []
+            let numbers = ModelName.wholeNumberKeys(of: name)
+            let lengths = (1...18).map { numbers + [UInt8(ascii: "a") + $0] }
+            for (start, below) in [(prefix, numbers)] + lengths.map({ ($0, $0 + [0xFF, 0xFF]) })
+            where (start + from).lexicographicallyPrecedes(below) {
+                let run = try models(
+                    .range(from: start + from, below: below), limit: UInt64(batch), at: point, rows: rows)
+                versions += run
+                guard run.count == batch, let last = run.last else { continue }
+                let reached = Array(ModelName.key(last.name, last.version).dropFirst(start.count))
+                if end.map(reached.lexicographicallyPrecedes) != false { end = reached }
+            }
+        }
+        func fits(_ word: String) -> Bool {
+            let text = word.utf8 + ending
+            return !text.lexicographicallyPrecedes(from) && end?.lexicographicallyPrecedes(text) != true
+        }
+        var found: [String: StoredVersion] = [:]
+        for version in versions where version.name == name && fits(version.version) { found[version.version] = version }
+        // With its ending, `v1` sorts behind `v1.1`, although its key is before that one's.
+        let shorter = from.indices.map { String(decoding: from[..<$0], as: UTF8.self) }.prefix(Names.wordBytesMax + 1)
+        let aliases = try aliases(of: name, at: point.revision, rows: rows).aliases.map(\.name)
+        for word in shorter + aliases + [AliasTable.latest] where fits(word) {
+            found[word] = try resolve(name: name, version: word, at: point, rows: rows)
+        }
+        let entries = found.filter { !$1.record.isDeleted && $1.fetched?.isPartial != true }
+            .map { (word: $0, version: $1, text: $0.utf8 + ending) }.sorted {
+                $0.text.lexicographicallyPrecedes($1.text)
+            }
+        return (entries.map { ($0.word, $0.version) }, end.map { $0 + [0] })
+    }
+}
+
+extension [UInt8] {
+    /// Where the first occurrence of these bytes ends that begins at `start` or later.
+    fileprivate func end(of part: [UInt8], behind start: Int) -> Int? {
+        part.isEmpty ? nil : indices.dropFirst(start).first { self[$0...].starts(with: part) }.map { $0 + part.count }
+    }
+}
+
+extension StoredVersion {
+    /// Nil for a version that was pushed.
+    package var fetched: FetchedVersion? { FetchedVersion(name: name, version: version, labels: record.notes.labels) }
+
+    /// What the `Resolver` needs to find `latest`.
+    var resolvable: Resolver.Version {
+        Resolver.Version(
+            name: name, word: version, labels: record.notes.labels, order: publishedRevision,
+            isDeleted: record.isDeleted, isRetired: record.isRetired)
+    }
+}
