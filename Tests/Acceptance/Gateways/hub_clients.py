@@ -1,5 +1,9 @@
 """Reading from the Hub with the real clients."""
 
+import json
+
+import pytest
+
 from harness.checks import expect
 from harness.doors import Gateway, node_door
 from harness.sites import Local
@@ -50,7 +54,8 @@ READS = """
     assert [model.id for model in api.list_models(author="org", search="M")] == ["org/m"]
     info = api.model_info("org/m", files_metadata=True)
     assert info.sha == commits[0].commit_id and info.last_modified == commits[0].created_at
-    assert {each.rfilename: each.lfs.size for each in info.siblings} == {name: len(wanted[name]) for name in wanted}
+    sizes = {each.rfilename: (each.size, each.lfs and each.lfs.size) for each in info.siblings}
+    assert sizes == {name: (len(data), len(data) or None) for name, data in wanted.items()}
     assert sorted(api.list_repo_files("org/m")) == sorted(wanted)
     refs = api.list_repo_refs("org/m", include_pull_requests=True)
     assert [[ref.name for ref in each] for each in (refs.branches, refs.tags)] == [["main", "old"], ["1", "2"]]
@@ -94,6 +99,21 @@ def test_hub_clients_and_transformers_read(world):
     node.acting(site.token).python("hub2", READS + TRANSFORMERS, source)
     gateway.acting(None).python("hub1", READS, source)
     node.acting(site.token).python("hub036", READS, source)
+
+
+@pytest.mark.long
+def test_a_pipeline_finds_the_task_of_a_pushed_model(world):
+    """`pipeline(model=…)` needs no task, also for a model without a card."""
+    store, files = Local(world), gpt2()
+    config = json.loads(files["config.json"]) | {"architectures": ["GPT2LMHeadModel"]}
+    store.publish("org/m@1", content=files | {
+        "config.json": json.dumps(config).encode(), "vocab.json": b'{"<|endoftext|>": 0, "a": 1}',
+        "merges.txt": b"#version: 0.2\n"})
+    Gateway(store).python("hub2", """
+        import transformers
+        made = transformers.pipeline(model="org/m")
+        assert made.task == "text-generation" and made("a", max_new_tokens=1)[0]["generated_text"].startswith("a")
+    """)
 
 
 def test_llama_cpp_runs_a_model_by_its_name(world):

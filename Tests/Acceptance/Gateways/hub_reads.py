@@ -8,6 +8,8 @@ from urllib.parse import quote
 from harness.checks import expect, same
 from harness.commands import new_token
 from harness.doors import Gateway, node_door
+from harness.hub_commits import commit as commit_to
+from harness.hub_commits import inline
 from harness.pairs import follow
 from harness.sites import Local
 from harness.waits import eventually
@@ -214,3 +216,25 @@ def test_a_gateway_reads_from_a_standby_whose_primary_is_gone(world):
     for door in (gateway, gateway.acting(token)):
         same(door.get("/m/resolve/main/f").body, b"kept", "the standby gives")
         same(code(door, "/api/models/n"), "RepoNotFound", "a missing model gets")
+
+
+def test_a_pushed_model_says_what_it_is_for(world):
+    """The front matter of README.md counts, in any usual spelling, and else config.json. Unknown facts stay out."""
+    causal = b'{"model_type": "gpt2", "architectures": ["GPT2LMHeadModel"]}'
+    plain = b"---\npipeline_tag: fill-mask\nlibrary_name: timm\ntags:\n- a\n- b\n---\n# Title\n"
+    quoted = b"---\n'pipeline_tag': \"fill-mask\" # why\nlibrary_name: 'timm'\ntags: [a, \"b\"]\n---\n"
+    nested = b"---\nmodel-index:\n  pipeline_tag: fill-mask\n---\npipeline_tag: fill-mask\n"
+    written, guessed = ("fill-mask", "timm", ["a", "b"]), ("text-generation", "transformers", [])
+    cases = {"plain": (plain, causal, written), "quoted": (quoted, causal, written),
+             "windows": (b"\xef\xbb\xbf" + plain.replace(b"\n", b"\r\n"), causal, written),
+             "half": (b"---\npipeline_tag: fill-mask\n---", causal, ("fill-mask", "transformers", [])),
+             "nested": (nested, causal, guessed), "open": (b"---\npipeline_tag: fill-mask\n", causal, guessed),
+             "empty": (b"", causal, guessed), "noise": (b"\xff\0---", b"[", (None, None, []))}
+    door = node_door(world.site())
+    for name, (card, configuration, (task, library, tags)) in cases.items():
+        commit_to(door, name, inline("README.md", card), inline("config.json", configuration))
+        info = door.get(f"/api/models/{name}").json
+        same((info.get("pipeline_tag"), info.get("library_name"), set(info["tags"])),
+             (task, library, {task, library, *tags} - {None}), f"the card '{name}'")
+    same([model["id"] for model in door.get("/api/models?pipeline_tag=fill-mask").json],
+         ["half", "plain", "quoted", "windows"], "the models for a task")

@@ -118,7 +118,7 @@ def test_branches_tags_and_repositories_are_aliases_versions_and_models(world):
     site.publish("org/m", content={"pushed": b"4"})
     same(paths(door, "org/m"), ["pushed"], "the files after a push")
 
-    # Neither a tag that becomes `latest` nor another branch changes main.
+    # Neither a tag with a high number nor another branch changes main.
     door.request("POST", f"{api}/tag/{first}", {"tag": "70"})
     commit(door, "org/m", inline("e", b"5"), branch="early")
     same((paths(door, "org/m"), paths(door, "org/m", "early")), (["pushed"], ["e"]), "the files of the branches")
@@ -129,7 +129,8 @@ def test_branches_tags_and_repositories_are_aliases_versions_and_models(world):
             ("POST", "tag/none", {"tag": "v2"}, 404), ("POST", "branch/dev", {}, 409),
             ("POST", "branch/a%2Fb", {}, 400), ("DELETE", "branch/main", None, 400),
             ("DELETE", "branch/none", None, 404), ("DELETE", "tag/dev", None, 404), ("DELETE", "tag/3", None, 409),
-            ("DELETE", "tag/v1", None, 200), ("POST", "tag/main", {"tag": "v1"}, 400),
+            ("DELETE", "tag/v1", None, 200), ("POST", "tag/main", {"tag": "v1"}, 200),
+            ("POST", "tag/dev", {"tag": "v1"}, 409), ("DELETE", "tag/v1", None, 200),
             ("POST", "tag/dev", {"tag": "v1"}, 200), ("DELETE", "branch/early", None, 200)]:
         door.request(method, f"{api}/{path}", body, status=status)
     for branch, status in [("none", 404), ("early", 404), ("v1", 400), ("latest", 400), ("main?create_pr=1", 400)]:

@@ -6,6 +6,7 @@ import io
 import os
 import random
 import re
+import struct
 import tarfile
 
 from harness.checks import expect, same
@@ -42,7 +43,7 @@ def unpacked(*layers):
 
 
 def test_a_version_is_an_image_that_never_changes(world):
-    """Layers unpack to the files and serve ranges. Tags page, names ignore capitals, and damaged digests heal."""
+    """Layers unpack to the files and serve ranges. Tags page, and names ignore capitals."""
     store = Local(world)
     store.publish("Org/M@1", content=FIXED)
     store.publish("Org/M@2", content=FIXED | {"new": b"new"})
@@ -86,12 +87,34 @@ def test_a_version_is_an_image_that_never_changes(world):
     expect(b"only for pulling" in door.request("POST", "/v2/org/m/blobs/uploads/", status=405).body, "a push")
 
     door.kill()
-    records = list(door.directory.glob("**/layers/*"))
-    expect(records, "no digest was saved")
-    for record in records:
-        record.write_bytes(b"0" * 64 + record.read_bytes()[64:])
-    again = Gateway(store, XDG_CACHE_HOME=door.directory)
-    same(again.get(f"/v2/org/m/manifests/{pinned}").body, answer.body, "the image after its digests were damaged")
+    same(Gateway(store).get(f"/v2/org/m/manifests/{pinned}").body, answer.body, "the image at a new gateway")
+
+
+def test_the_cluster_keeps_the_digests_of_an_image(world):
+    """After one request for the manifest, neither a new gateway nor a restarted node reads weights for a HEAD."""
+    site = world.site()
+    node, weights = site.nodes[0], os.urandom(3_000_000)
+    site.publish("org/m@1", content={"w.bin": weights, "config.json": b"{}"})
+    site.publish("org/m@2", content={"w.bin": weights, "config.json": b"{ }"})
+    token = new_token(site, "reader")
+    manifest = Gateway(site, HOLDFAST_TOKEN=token).get("/v2/org/m/manifests/1")
+    pinned, layer = digest(manifest.body), max(manifest.json["layers"], key=lambda layer: layer["size"])
+
+    # Without the weights on disk, whoever reads them fails.
+    node.kill()
+    chunks = [path for path, data in files_in(node.directory).items() if weights[1_000_000:1_000_064] in data]
+    expect(chunks, "no file of the node has the weights")
+    for path in chunks:
+        (node.directory / path).unlink()
+    site.start(node)
+    site.status()
+    for door in (Gateway(site, HOLDFAST_TOKEN=token), node_door(site).acting(token)):
+        for route, wanted, size in [(f"blobs/{layer['digest']}", layer["digest"], layer["size"]),
+                                    *((f"manifests/{word}", pinned, len(manifest.body)) for word in (pinned, "1"))]:
+            head = door.request("HEAD", f"/v2/org/m/{route}").headers
+            same((head["Docker-Content-Digest"], int(head["Content-Length"])), (wanted, size), route)
+        door.request("HEAD", f"/v2/org/m/blobs/{digest(b'none')}", status=404)
+    expect(layer in door.get("/v2/org/m/manifests/2").json["layers"], "another version has another layer for the file")
 
 
 def test_every_node_gives_the_same_image_to_those_who_may_read_it(world):
@@ -144,3 +167,26 @@ def test_ollama_pulls_a_gguf_model(world):
     expect(content["t-Q4_K_M.gguf"] in blobs, "ollama has not got the usual quantisation")
     door.run("conda/ollama", "pull", "--insecure", f"{door.host}/org/plain", status=1, says="GGUF", OLLAMA_HOST=host)
     server.process.terminate()
+
+
+def test_ollama_gets_only_models_and_finds_long_quantisations(world):
+    """An importance matrix or an adapter is never the model, however small it is. A tag may have several words."""
+    def other(kind):
+        key, value = (struct.pack("<Q", len(text)) + text for text in (b"general.type", kind))
+        head = b"GGUF" + struct.pack("<IQQ", 3, 0, 1) + key + struct.pack("<I", 8) + value
+        return head + bytes(-len(head) % 32)
+
+    store = Local(world)
+    content = store.publish("org/m@1", content={
+        "m-Q8_0.gguf": gguf(), "m-imatrix.gguf": other(b"imatrix"), "lora-Q4_K_M.gguf": other(b"adapter"),
+        "m-UD-Q4_K_XL.gguf": gguf(64), "m-Q4_K_XL.gguf": gguf(64)})
+    store.publish("org/matrix@1", content={"m.gguf": other(b"imatrix")})
+    door = Gateway(store)
+    for tag, name in [("latest", "Q8_0"), ("UD-Q4_K_XL", "UD-Q4_K_XL"), ("ud-q4_k_xl", "UD-Q4_K_XL"),
+                      ("Q4_K_XL", "Q4_K_XL")]:
+        layers = door.get(f"/v2/org/m/manifests/{tag}", OLLAMA).json["layers"]
+        same([layer["digest"] for layer in layers], [digest(content[f"m-{name}.gguf"])], f"the layers of {tag}")
+        expect(door.get(f"/v2/org/m/blobs/{layers[0]['digest']}").body == content[f"m-{name}.gguf"], "other bytes")
+    for tag in ("imatrix", "Q4_K_M", "UD-Q8_0"):
+        door.get(f"/v2/org/m/manifests/{tag}", OLLAMA, 404)
+    door.get("/v2/org/matrix/manifests/latest", OLLAMA, 422)

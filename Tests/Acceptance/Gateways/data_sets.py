@@ -1,0 +1,117 @@
+"""Reads of public data sets pass through a gateway to its upstream."""
+
+import collections
+import hashlib
+import json
+import os
+import shutil
+import urllib.parse
+
+from harness.checks import expect, same
+from harness.commands import new_token
+from harness.doors import Gateway, node_door
+from harness.fake_hub import Handler, Server, entry
+from harness.folders import files_in
+
+Seen = collections.namedtuple("Seen", "server path headers")
+COMMIT = "5" * 40
+FILES = {"README.md": b"rows", "data/50% é.csv": b"a,b\n1,2\n", "data/train.parquet": os.urandom(300_000), "empty": b""}
+
+
+class AnyMethod(Handler):
+    do_HEAD = do_POST = do_PUT = do_DELETE = Handler.do_GET
+
+    def reply(self, status=200, body=b"", headers=None):
+        if self.command != "HEAD":
+            return super().reply(status, body, headers)
+        return self.begin(status, {"Content-Length": len(body)} | (headers or {}))
+
+
+class DataHub:
+    """Has the data sets `org/rows` and `other/rows`. Its trees have pages, and large files lie at a second origin."""
+
+    def __init__(self, world):
+        self.api, self.files, self.seen = Server(self.answer), Server(self.answer), []
+        for server in (self.api, self.files):
+            server.RequestHandlerClass = AnyMethod
+            world.closing.callback(server.stop)
+
+    def answer(self, request):
+        self.seen.append(Seen(request.server, request.path, request.headers))
+        url = urllib.parse.urlsplit(request.path)
+        parts = [urllib.parse.unquote(part) for part in url.path.removeprefix("/api").split("/")[2:]]
+        name, action, path = "/".join(parts[:2]), "".join(parts[2:3]), "/".join(parts[4:])
+        entries = list(map(entry, FILES, FILES.values()))
+        if name not in ("org/rows", "other/rows"):
+            return request.reply(401, headers={"X-Error-Message": "Invalid username or password."})
+        if action in ("", "revision"):
+            return request.reply(body={"id": name, "sha": COMMIT, "siblings": [{"rfilename": each} for each in FILES]})
+        if action == "tree":
+            end = int(urllib.parse.parse_qs(url.query).get("cursor", [0])[0]) + 3
+            link = f'<{self.api.url}{url.path}?recursive=true&cursor={end}>; rel="next"'
+            return request.reply(200, entries[end - 3:end], {"Link": link} if end < len(entries) else {})
+        if action == "paths-info":
+            form = urllib.parse.parse_qs(request.rfile.read(int(request.headers["Content-Length"])).decode())
+            return request.reply(body=[each for each in entries if each["path"] in form["paths"]])
+        if (content := FILES.get(path)) is None:
+            return request.reply(404, headers={"X-Error-Code": "EntryNotFound", "X-Repo-Commit": COMMIT})
+        shown = entry(path, content)
+        if "lfs" in shown and request.server is self.api:
+            return request.reply(302, headers={
+                "Location": f"{self.files.url}{url.path}?signature=secret", "X-Repo-Commit": COMMIT,
+                "X-Linked-Etag": f'"{shown["lfs"]["oid"]}"', "X-Linked-Size": len(content), "X-Xet-Hash": "2" * 64})
+        headers = {"ETag": '"of-storage"'} if "lfs" in shown else {"ETag": f'"{shown["oid"]}"', "X-Repo-Commit": COMMIT}
+        if asked := request.headers["Range"]:
+            start, end = map(int, asked[6:].split("-"))
+            return request.reply(206, content[start:end + 1],
+                                 headers | {"Content-Range": f"bytes {start}-{end}/{len(content)}"})
+        return request.reply(200, content, headers)
+
+
+def test_data_sets_pass_through_without_tokens_and_are_not_kept(world):
+    """Downloads, ranges, pages and paths. No link leads past the gateway, and only allowed names go upstream."""
+    site, hub = world.site(), DataHub(world)
+    gateway = Gateway(site, "--upstream", hub.api.url, "--upstream-allow", "org/*", HOLDFAST_UPSTREAM_TOKEN="hf_gated")
+    door, copy = gateway.acting(new_token(site, "reader")), world.path("copy")
+    door.run("hub2/hf", "download", "org/rows", "--repo-type", "dataset", "--local-dir", copy)
+    shutil.rmtree(copy / ".cache")
+    expect(files_in(copy) == FILES, f"hf has downloaded other bytes or files: {list(files_in(copy))}")
+
+    large, path = FILES["data/train.parquet"], "/datasets/org/rows/resolve/main/data/train.parquet"
+    head = door.request("HEAD", path).headers
+    same([head[name] for name in ("ETag", "Content-Length", "X-Repo-Commit", "Location", "X-Xet-Hash")],
+         [f'"{hashlib.sha256(large).hexdigest()}"', str(len(large)), COMMIT, None, None], "the headers of a large file")
+    for _ in range(2):
+        hub_had = len(hub.seen)
+        part = gateway.get(path, {"Range": "bytes=7-99"}, 206)
+        same((part.body, part.headers["Content-Range"]), (large[7:100], f"bytes 7-99/{len(large)}"), "a range")
+        same([each.server for each in hub.seen[hub_had:]], [hub.api, hub.files], "the servers that were asked")
+    same(door.get(f"{path}.none", status=404).headers["X-Error-Code"], "EntryNotFound", "the code of a missing file")
+
+    first = door.get("/api/datasets/org/rows/tree/main?recursive=true")
+    link = first.headers["Link"][1:].split(">")[0]
+    expect(link.startswith(f"{door.url}/"), f"the next page is at {link}")
+    entries = first.json + door.get(link).json
+    same([each["path"] for each in entries], list(FILES), "the files on all pages")
+    found = door.request("POST", "/api/datasets/org/rows/paths-info/main", b"paths=data%2Ftrain.parquet&paths=none",
+                         {"Content-Type": "application/x-www-form-urlencoded"}).json
+    same([(each["path"], each["size"]) for each in found], [("data/train.parquet", len(large))], "the paths")
+    expect(not any("xetHash" in each for each in entries + found), "a client would download by Xet, past the gateway")
+    door.get("/api/datasets/org/private", status=401)
+
+    for each in hub.seen:
+        sent = json.dumps([each.path, each.headers.items()])
+        expect("Authorization" not in each.headers and not any(
+            token in sent for token in (door.token, site.token, "hf_gated")), f"a token went upstream with {each.path}")
+    same((site.versions(), site.metric(site.nodes[0], "chunks_accepted")), ({}, 0), "what the cluster has kept")
+    expect(not any(large[:99] in data for data in files_in(gateway.directory).values()), "the gateway has kept a file")
+
+    site.publish("org/Ours@1")
+    hub_had = len(hub.seen)
+    for refused in ("/api/datasets/other/rows", "/datasets/other/rows/resolve/main/empty"):
+        expect(b"--upstream-allow" in door.get(refused, status=404).body, f"{refused} does not name the option")
+    door.get("/api/datasets/org/ours", status=404)
+    for method, write in (("POST", "commit/main"), ("POST", "preupload/main"), ("DELETE", "branch/dev")):
+        gateway.acting(site.token).request(method, f"/api/datasets/org/rows/{write}", {}, status=404)
+    expect(b"--upstream" in node_door(site).get("/api/datasets/org/rows", status=404).body, "a node names no way")
+    same([each.path for each in hub.seen[hub_had:]], [], "the refused requests that went upstream")

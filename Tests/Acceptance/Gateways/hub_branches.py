@@ -1,0 +1,119 @@
+"""A write of a Hub client changes only the model, the branch and the files that it names."""
+
+from harness.checks import expect, same
+from harness.commands import new_token
+from harness.doors import node_door
+from harness.hub_commits import commit, inline
+
+API = "/api/models/org/m"
+
+
+def read(door, revision, path="f"): return door.get(f"/org/m/resolve/{revision}/{path}").body
+
+
+def means(site, door, content, when):
+    """`main` and `latest` have this file `f`, for the Hub and the command line."""
+    same([read(door, "main"), read(door, "latest"), site.pull("org/m")["f"]], [content] * 3, f"main and latest {when}")
+
+
+def test_an_upload_in_another_letter_case_goes_to_the_model_that_exists(world):
+    """It makes no second model, and keeps the other files."""
+    site = world.site()
+    site.publish("Acme/Tiny@1", content={"w": b"weights"})
+    door = node_door(site)
+    door.request("POST", "/api/repos/create", {"organization": "acme", "name": "tiny"}, status=409)
+    commit(door, "acme/tiny", inline("notes", b"new"))
+    same(list(site.versions()), ["Acme/Tiny@1", "Acme/Tiny@2"], "the versions")
+    same(site.pull("Acme/Tiny"), {"w": b"weights", "notes": b"new"}, "the files")
+
+
+def test_commits_do_not_upset_the_order_of_named_versions(world):
+    """A commit stands behind the version that it follows, and before the next push."""
+    site = world.site()
+    site.publish("org/m@v1.0.0", content={"f": b"old"})
+    door = node_door(site)
+    for text in (b"first", b"second"):
+        commit(door, "org/m", inline("README.md", text))
+        same(site.pull("org/m"), {"f": b"old", "README.md": text}, "the latest files")
+    site.publish("org/m@v1.1.0", content={"f": b"new"})
+    means(site, door, b"new", "after the push")
+    same(list(site.versions()), [f"org/m@v1.{rest}" for rest in ("0.0", "0.0-0.hub.1", "0.0-0.hub.2", "1.0")], "order")
+
+
+def test_other_branches_and_tags_move_neither_main_nor_latest(world):
+    """They make no alias `main` either, so a later push moves both."""
+    site = world.site()
+    for version in ("1", "2"):
+        site.publish(f"org/m@{version}", content={"f": version.encode()})
+    door = node_door(site)
+    door.request("POST", f"{API}/branch/dev", {})
+    commit(door, "org/m", inline("f", b"dev"), branch="dev")
+    means(site, door, b"2", "after a commit to a branch")
+    for revision, tag in (("1", "v9"), ("dev", "70")):
+        door.request("POST", f"{API}/tag/{revision}", {"tag": tag})
+    means(site, door, b"2", "after tags")
+    digests = {door.get(f"/v2/org/m/manifests/{tag}").headers["Docker-Content-Digest"] for tag in ("latest", "2")}
+    same(len(digests), 1, "the number of images behind latest and 2")
+    same([row["aliases"] for row in site.versions().values() if row["aliases"]], [["dev"]], "the aliases")
+    site.publish("org/m", content={"f": b"pushed"})
+    means(site, door, b"pushed", "after a push")
+    same([read(door, word) for word in ("dev", "v9", "70")], [b"dev", b"1", b"dev"], "the branch and the tags")
+
+
+def test_a_tag_moves_by_deleting_it_and_making_it_again(world):
+    """Hub clients see one tag. The version of the old tag never gets other content."""
+    site = world.site()
+    door = node_door(site)
+    for number in range(3):
+        head = commit(door, "org/m", inline("f", b"%d" % number)).json["commitOid"]
+        if number:
+            same(read(door, "best"), b"%d" % (number - 1), "the tag after a commit")
+            door.request("DELETE", f"{API}/tag/best")
+            door.get("/org/m/resolve/best/f", status=404)
+        door.request("POST", f"{API}/tag/main", {"tag": "best"})
+        same(read(door, "best"), b"%d" % number, "the tag")
+        tags = [(tag["name"], tag["targetCommit"]) for tag in door.get(f"{API}/refs").json["tags"]]
+        same([tag for tag in tags if tag[0].startswith("best")], [("best", head)], "the tags")
+    door.request("POST", f"{API}/tag/1", {"tag": "best"}, status=409)
+    same([name for name in site.versions() if "best" in name], ["org/m@best-0.hub.2"], "the versions of the tag")
+    means(site, door, b"2", "at the end")
+
+
+def test_what_the_hub_would_not_do_is_refused_before_any_change(world):
+    """Paths that leave the model's folder on Windows, and every setting but `private`."""
+    site = world.site()
+    site.publish("org/m@1", content={"f": b"1"})
+    door = node_door(site)
+    for path in ("..\\notes.txt", "a\\..\\..\\b", "a/..\\b", "\\notes.txt", "C:\\notes.txt", "c:notes.txt"):
+        commit(door, "org/m", inline("good", b"1"), inline(path, b"1"), status=422)
+    for settings in ({"private": True}, {"visibility": "private"}, {"private": True, "gated": False}):
+        door.request("PUT", f"{API}/settings", settings)
+    for settings in ({"private": False}, {"visibility": "public"}, {"private": True, "gated": "auto"}):
+        answer = door.request("PUT", f"{API}/settings", settings, status=400)
+        expect(b"is private" in answer.body, f"the refusal of {settings} does not say why: {answer.body}")
+    door.request("PUT", "/api/models/org/none/settings", {"private": True}, status=404)
+    door.acting(new_token(site, "reader")).request("PUT", f"{API}/settings", {"private": True}, status=403)
+    same(list(site.versions()), ["org/m@1"], "the versions")
+    commit(door, "org/m", inline("a..b/c..", b"1"))
+
+
+def test_a_path_names_the_commit_that_has_last_changed_it(world):
+    """For files and folders, and on each branch by its own history."""
+    site = world.site()
+    door = node_door(site)
+
+    def made(*paths, **options):
+        changes = [inline(path, repr(paths).encode()) for path in paths]
+        return commit(door, "org/m", *changes, **options).json["commitOid"]
+
+    def last(entries): return {each["path"]: each["lastCommit"]["id"] for each in entries}
+
+    first, second = made("a", "b", "d/x", "e/x"), made("b", "d/y")
+    door.request("POST", f"{API}/branch/dev", {})
+    third, apart = made("c"), made("a", branch="dev")
+    for branch, wanted in (("main", {"a": first, "c": third}), ("dev", {"a": apart})):
+        wanted |= {"b": second, "d": second, "e": first}
+        same(last(door.request("POST", f"{API}/paths-info/{branch}", {"paths": list("abcde"), "expand": True}).json),
+             wanted, f"the last commits of paths on {branch}")
+        same(last(door.get(f"{API}/tree/{branch}?expand=true").json), wanted, f"the last commits in the tree {branch}")
+    same([each["id"] for each in door.get(f"{API}/commits/dev").json], [apart, second, first], "the commits of dev")
