@@ -1,0 +1,45 @@
+import NIOHTTP1
+import Testing
+
+@testable import Gateways
+
+@Suite struct ModelCardTests {
+    @Test(arguments: [
+        "---\npipeline_tag: fill-mask\ntags:\n- a\n- b\n---\n# Title\nlibrary_name: no",
+        "\u{FEFF}\r\n--- \r\n# A note\r\n\"pipeline_tag\": 'fill-mask' # why\r\ntags: [a, \"b\"]\r\nlibrary_name:\r\n---",
+        "---\ntags:\n  - a\n\n  - 'b'\nwidget:\n  pipeline_tag: other\npipeline_tag:   fill-mask  \n---\n",
+    ])
+    func `front matter gives the same fields however it was saved`(card: String) throws {
+        let fields = try #require(ModelCard.frontMatter(of: card))
+        #expect(fields["pipeline_tag"] == ["fill-mask"] && fields["tags"] == ["a", "b"])
+        #expect(fields["library_name"]?.first == nil)
+    }
+
+    @Test(arguments: ["", "---", "# Title\n---\na: b\n---", "---\na: b"])
+    func `a card without a closed block has no front matter`(card: String) {
+        #expect(ModelCard.frontMatter(of: card) == nil)
+    }
+
+    @Test func `labels keep what fits`() {
+        let card = ModelCard(task: "fill-mask", library: "a\nb", tags: ["x,y"] + (0..<900).map { "tag\($0)" })
+        let read = ModelCard(labels: card.labels)
+        #expect(
+            read.task == card.task && read.library == nil && read.tags.count > 100
+                && card.tags.dropFirst().starts(with: read.tags))
+        #expect(card.labels.count <= 10 && card.labels.values.allSatisfy { $0.utf8.count <= 128 })
+    }
+
+    @Test func `a wait is read from either header`() {
+        func seconds(_ status: HTTPResponseStatus, _ headers: HTTPHeaders) -> Int? {
+            Retries.seconds(namedIn: HTTPResponseHead(version: .http1_1, status: status, headers: headers))
+        }
+        #expect(seconds(.tooManyRequests, ["RateLimit": "\"api\";r=0;t=55"]) == 55)
+        #expect(seconds(.serviceUnavailable, ["RateLimit": "\"api\";r=9;t=55"]) == nil)
+        #expect(
+            seconds(
+                .serviceUnavailable,
+                ["Retry-After": "Fri, 24 May 2013 00:01:00 GMT", "Date": "Fri, 24 May 2013 00:00:00 GMT"]) == 60)
+        #expect(seconds(.tooManyRequests, ["Retry-After": "99999999999"]) == 3_600)
+        #expect(seconds(.tooManyRequests, ["Retry-After": "soon"]) == nil)
+    }
+}

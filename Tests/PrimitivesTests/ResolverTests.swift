@@ -1,0 +1,121 @@
+import Testing
+
+@testable import Primitives
+
+@Suite struct ResolverTests {
+    /// The versions of one model, in the order of their publishing.
+    private struct Model {
+        var all: [Resolver.Version] = []
+
+        mutating func add(_ word: String, _ labels: [String: String] = [:], isDeleted: Bool = false) {
+            all.append(
+                Resolver.Version(
+                    name: "m", word: word, labels: labels, order: UInt64(all.count + 1), isDeleted: isDeleted,
+                    isRetired: false))
+        }
+
+        mutating func fetch(_ digit: String, as revision: String?, whole: Bool = true, isDeleted: Bool = false) {
+            let commit = String(repeating: digit, count: 40)
+            var labels = ["holdfast.fetched": "m", "hf-commit": commit, "hf-date": "200\(digit)"]
+            if whole { add(commit, labels) }
+            labels["hf-revision"] = revision
+            if revision != nil { add("partial-list-\(commit).\(all.count)", labels, isDeleted: isDeleted) }
+        }
+
+        var latest: String? { Resolver.latest(among: all, precedes: <).map { String(all[$0].word.prefix(2)) } }
+
+        /// The first digits of the commits, or the names of the versions, that a revision means.
+        func meaning(_ revision: String, wasPushed: Bool = false) -> [String] {
+            func shown(_ index: Int) -> String {
+                all[index].fetched.map { String($0.commit.prefix(2)) } ?? all[index].word
+            }
+            switch Resolver.meaning(of: revision, among: all, wasPushed: wasPushed) {
+            case .version(let index): return [shown(index)]
+            case .upstream(let kept): return ["upstream"] + kept.map(shown)
+            case .empty: return ["empty"]
+            case .nothing: return []
+            }
+        }
+    }
+
+    @Test func `only a commit that main has named is latest, whatever its date`() {
+        var model = Model()
+        model.fetch("7", as: "refs/pr/7")
+        #expect(model.latest == nil)
+        model.fetch("2", as: "main")
+        model.fetch("8", as: "dev")
+        model.fetch("3", as: "main", whole: false)
+        #expect(model.latest == "22")
+        model.fetch("1", as: "refs/heads/main")
+        #expect(model.latest == "11", "main has gone back")
+        model.fetch("7", as: "main", whole: false, isDeleted: true)
+        #expect(model.latest == "77", "the pull request was merged")
+        model.add("0.1")
+        #expect(model.latest == "0.")
+    }
+
+    @Test func `a commit without a listing is latest only while main has named no other`() {
+        var model = Model()
+        model.fetch("9", as: nil)
+        model.fetch("4", as: nil)
+        #expect(model.latest == "99" && model.meaning("main") == ["upstream", "99"])
+        model.fetch("1", as: "main")
+        #expect(model.latest == "11")
+    }
+
+    @Test func `branches and tags of Hub clients are never latest`() {
+        var model = Model()
+        model.add("1", ["holdfast.ref": "refs/heads/dev"])
+        #expect(model.latest == nil && model.meaning("main", wasPushed: true) == ["empty"])
+        model.add("2")
+        model.add("best", ["holdfast.ref": "refs/tags/best"], isDeleted: true)
+        model.add("best-0.hub.1", ["holdfast.ref": "refs/tags/best"])
+        #expect(model.latest == "2" && model.meaning("refs/tags/best", wasPushed: true) == ["best-0.hub.1"])
+    }
+
+    @Test func `every spelling of a revision means the same, and a pushed name asks no upstream`() {
+        var model = Model()
+        model.fetch("a", as: "main")
+        model.fetch("b", as: "main", whole: false)
+        for revision in ["main", "refs/heads/main", "HEAD"] {
+            #expect(model.meaning(revision) == ["upstream", "bb", "aa"])
+        }
+        for revision in [String(repeating: "B", count: 40), "bbbbbbb"] { #expect(model.meaning(revision) == ["bb"]) }
+        #expect(model.meaning("bbbbb") == ["upstream", "bb"] && model.meaning("dev") == ["upstream"])
+        model.add("1")
+        #expect(model.meaning("main", wasPushed: true) == ["1"] && model.meaning("dev", wasPushed: true).isEmpty)
+        #expect(model.meaning(String(repeating: "b", count: 40), wasPushed: true) == ["bb"], "a pin holds")
+    }
+
+    @Test func `a pushed name is at home in any case, and an exact one stands alone`() {
+        func spelling(_ name: String, _ change: (inout Resolver.Spelling) -> Void) -> Resolver.Spelling {
+            var spelling = Resolver.Spelling(name: name)
+            change(&spelling)
+            return spelling
+        }
+        let (first, second) = (
+            spelling("Ab") { ($0.wasPushed, $0.holdsPushed) = (true, true) }, spelling("AB") { $0.wasPushed = true }
+        )
+        let (fetched, pointer) = (spelling("ab") { $0.holdsFetched = true }, spelling("aB") { $0.sameAs = "org/ab" })
+        #expect(Resolver.home(of: "ab", among: [second, first, fetched]) { _ in true } == (["Ab"], "ab"))
+        #expect(Resolver.home(of: "ab", among: [second]) { _ in true } == (["AB"], nil), "a deleted name stays at home")
+        let twin = spelling("AB") { ($0.wasPushed, $0.holdsPushed) = (true, true) }
+        #expect(Resolver.home(of: "AB", among: [twin, first]) { _ in true }.pushed == ["AB"])
+        #expect(Resolver.home(of: "ab", among: [twin, first]) { _ in true }.pushed == ["AB", "Ab"])
+        #expect(Resolver.home(of: "AB", among: [pointer]) { _ in true } == ([], "org/ab"))
+        #expect(Resolver.home(of: "AB", among: [pointer, fetched]) { _ in false } == ([], nil))
+    }
+
+    @Test func `without the upstream, a commit is served once it has what the one before had`() {
+        func servable(_ commits: ([String: UInt64], isWhole: Bool)...) -> Int? {
+            Resolver.servable(among: commits.map { Resolver.Holding(kept: $0.0, isWhole: $0.isWhole) })
+        }
+        let model: [String: UInt64] = ["config": 1, "weights": 1_000]
+        #expect(servable((["config": 1], false), (model, false)) == 1)
+        #expect(servable((model, false), (model, false)) == 0)
+        #expect(servable((["config": 1, "added": 50], false), (model, false)) == 1)
+        #expect(servable((model.merging(["added": 50]) { $1 }, false), (model, true)) == 1)
+        #expect(servable((model, false), (["README": 9], true)) == 0)
+        #expect(servable((["config": 1], true), (model, true)) == 0)
+    }
+}
