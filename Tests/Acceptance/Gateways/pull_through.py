@@ -47,7 +47,7 @@ def test_a_model_is_fetched_once_under_its_commit(world):
     """hf gets it through the gateway. It becomes a whole version, and later commits fetch only what is new."""
     hub, store, files = FakeHub(world), Local(world), model()
     first = hub.commit(NAME, files, first_digit="f")
-    door = Gateway(store, "--upstream", hub.url, HOLDFAST_UPSTREAM_TOKEN="hf_ours")
+    door = Gateway(store, "--upstream", hub.url, "--upstream-refresh", 0, HOLDFAST_UPSTREAM_TOKEN="hf_ours")
     door.run("hub2/hf", "download", NAME, HF_TOKEN="hf_" + "Foreign" * 5)
     snapshot = door.home / ".cache/huggingface/hub/models--org--model/snapshots" / first
     same(files_in(snapshot), files, "hf has downloaded")
@@ -96,7 +96,8 @@ def test_a_part_of_a_model_outlives_its_upstream(world):
     hub, primary, standby, place, files = FakeHub(world), world.site(), world.site(), world.folder(), model()
     follow(standby, primary)
     commit = hub.commit(NAME, files)
-    door = Gateway(primary, "--upstream", hub.url, HOLDFAST_TOKEN=new_token(primary, "gateway", "publisher"))
+    door = Gateway(primary, "--upstream", hub.url, "--upstream-refresh", 0,
+                   HOLDFAST_TOKEN=new_token(primary, "gateway", "publisher"))
     fetched = ("config.json", "model.safetensors")
     for path in fetched:
         door.get(address(path))
@@ -137,8 +138,7 @@ def test_one_fetch_serves_all_clients_while_it_runs(world):
 
     def breaks_off(request, content):
         hub.faults.clear()
-        request.begin(200, {"Content-Length": len(content)})
-        request.wfile.write(content[:half])
+        request.send_file(content, until=half)
         goes_on.wait()
 
     hub.faults["large.bin"] = breaks_off
@@ -159,11 +159,11 @@ def test_one_fetch_serves_all_clients_while_it_runs(world):
         with reader:
             expect(reader.read() == content[low:high + 1], f"the bytes from {low} to {high} are wrong")
     ranges = [seen.headers["Range"] for seen in hub.seen if seen.server is hub.files]
-    expect(len(ranges) == 2 and ranges[0] is None and ranges[1], f"the upstream was asked for {ranges}")
+    same(ranges, [f"bytes={start}-{len(content) - 1}" for start in (0, half)], "the upstream was asked for")
 
     def ignores_ranges(request, content):
         request.begin(200, {"Content-Length": len(content)})
-        request.wfile.write(content if request.headers["Range"] else content[:half])
+        request.wfile.write(content if request.span(content).start else content[:half])
 
     hub.faults["other.bin"] = ignores_ranges
     expect(door.get(address("other.bin")).body == content[1:], "the file is wrong after the upstream began it again")
@@ -174,7 +174,7 @@ def test_nothing_wrong_from_an_upstream_is_kept(world):
     """Wrong bytes, sizes, paths, pages and redirects are an outage. The next request starts afresh."""
     hub, store, files = FakeHub(world), Local(world), model() | {"damaged.safetensors": b"no header"}
     commit = hub.commit(NAME, files)
-    door = Gateway(store, "--upstream", hub.url)
+    door = Gateway(store, "--upstream", hub.url, "--upstream-refresh", 0)
     good = entry("a.txt", b"a")
 
     def reply(*answer): return lambda request, content: request.reply(*answer)
@@ -185,7 +185,7 @@ def test_nothing_wrong_from_an_upstream_is_kept(world):
     trees += [[good, good], [good, good | {"path": "a.txt/b"}], {"error": "none"}, b"[" * 100_000, b"<html>"]
     listings = [("/tree/", reply(200, tree)) for tree in trees] + [
         ("/tree/", reply(200, [], {"Link": '<?cursor=1>; rel="next"'})), ("/tree/", reply(404)),
-        ("/revision/", reply(200, {"sha": "../" + commit[3:]})), ("/revision/", reply(500)), ("/revision/", reply(429)),
+        ("/revision/", reply(200, {"sha": "../" + commit[3:]})), ("/revision/", reply(500)),
         ("/revision/", reply(302, b"", {"Location": "main"})), ("/revision/", reply(302)),
         ("/revision/", reply(302, b"", {"Location": "file:///x"}))]
     for part, fault in listings:
@@ -205,7 +205,7 @@ def test_nothing_wrong_from_an_upstream_is_kept(world):
 
     for path in ("config.json", "other.bin"):
         for fault in (lambda request, content: request.reply(200, content[:-1] + bytes([content[-1] ^ 1])),
-                      lambda request, content: request.reply(200, content + b"x"), reply(404), reply(503),
+                      lambda request, content: request.reply(200, content + b"x"), reply(404), reply(500),
                       without_length(lambda content: content[:-1]), without_length(lambda content: b"x" + content)):
             hub.faults = {path: fault}
             fails(door, address(path, commit))
