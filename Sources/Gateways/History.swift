@@ -31,7 +31,7 @@ struct History: Sendable {
         case .upstream(let kept): return .upstream(kept: kept.map { versions[$0] })
         case .empty: return .empty
         case .nothing:
-            guard Catalog.isCommit(revision),
+            guard Catalog.isCommit(Resolver.word(of: revision)),
                 case .version(let index) = Resolver.meaning(
                     of: revision, among: pins.map(\.resolvable), wasPushed: true)
             else { return .nothing }
@@ -44,14 +44,34 @@ struct History: Sendable {
         versions.contains { $0.isFetched && !$0.isDeleted && $0.fetchedCommit == version.fetchedCommit }
     }
 
+    /// What a revision names at the upstream now.
+    func sighting(at revision: String, in upstream: Upstream, _ catalog: Catalog, _ store: Store) async throws
+        -> Sighting
+    {
+        let name = try await upstreamName(catalog, store)
+        let commit = try await upstream.commit(of: name, at: revision)
+        if let own = versions.ownName, ![name, commit.name].contains(where: { $0.lowercased() == own.lowercased() }) {
+            throw HoldfastError(
+                .preconditionFailed,
+                "\(name) was another name of \(own), and now means \(commit.name) at the upstream. To fetch that model, first "
+                    + "delete the old one: holdfast model delete \(self.name)")
+        }
+        return Sighting(commit: commit, revision: revision, askedAt: home.revision)
+    }
+
     /// The name to ask the upstream for. Once it has said its own name, that one counts: a stranger may take an old one.
     func upstreamName(_ catalog: Catalog, _ store: Store) async throws -> String {
-        let named = versions.filter { !$0.isDeleted && $0.fetched?.upstreamName != nil }.max {
-            $0.revision < $1.revision
-        }
-        guard let own = named?.fetched?.upstreamName else { return asked }
+        guard let own = versions.ownName else { return asked }
         if own.lowercased() == asked.lowercased() { return own }
         return try await catalog.home(of: own, as: store)?.wasPushed == false ? own : asked
+    }
+}
+
+extension [ModelVersion] {
+    /// What the upstream has last called the model of these versions.
+    var ownName: String? {
+        filter { !$0.isDeleted && $0.fetched?.upstreamName != nil }.max { $0.revision < $1.revision }?.fetched?
+            .upstreamName
     }
 }
 

@@ -43,7 +43,7 @@ struct HubDoor: Sendable {
         try visit.allow([.GET, .HEAD])
         let snapshot = try await snapshot(of: address.name, at: address.revision, visit, as: caller)
         guard let file = snapshot.files.file(at: address.path) else { throw Self.lacks("file", address, snapshot) }
-        try pullThrough.checkResuming(file, with: visit.headers.first(name: "Range"))
+        try await pullThrough.doubts.check(file, of: snapshot, range: visit.headers.first(name: "Range"))
         return try await .file(
             bytes: file.bytes, headers: ["X-Repo-Commit": snapshot.commit, "ETag": "\"\(file.etag)\""], for: visit
         ) { try await snapshot.open(file, $0) }

@@ -66,7 +66,7 @@ struct OCIDoor: Sendable {
                 "Below /v2/NAME/, Holdfast has manifests/REF, blobs/DIGEST and tags/list.")
         }
         let (name, kind, word) = (path.dropLast(2).joined(separator: "/"), path[path.count - 2], path[path.count - 1])
-        let model = try await visit.inTime { try await self.model(named: name, as: caller) }
+        let (model, tagged) = try await visit.inTime { try await self.model(named: name, as: caller) }
         if kind == "tags" {
             struct Tags: Encodable {
                 var name: String
@@ -79,7 +79,7 @@ struct OCIDoor: Sendable {
         let isManifest = kind == "manifests"
         let found =
             isManifest && !word.contains(":")
-            ? try await manifest(tagged: word, of: model, as: caller, for: visit)
+            ? try await manifest(tagged: word, of: tagged, as: caller, for: visit)
             : try await images.find(
                 Self.digest(word), isManifest: isManifest,
                 in: try await visit.inTime { try await catalog.versions(of: model, as: caller) }, as: caller, for: visit
@@ -92,18 +92,18 @@ struct OCIDoor: Sendable {
         return try await Self.send(found.part, of: found.model, isManifest: isManifest, for: visit.renewed())
     }
 
-    /// The model that a repository stands for.
+    /// The model that a repository stands for, and the name under which its tags are looked up.
     ///
     /// References have no capitals. And ollama needs an organisation, so `library/NAME` may stand for `NAME`.
-    private func model(named name: String, as caller: Store) async throws -> String {
+    private func model(named name: String, as caller: Store) async throws -> (model: String, tagged: String) {
         for name in name.hasPrefix("library/") ? [name, String(name.drop { $0 != "/" }.dropFirst())] : [name] {
             guard let home = try await catalog.home(of: name, as: caller) else { continue }
             guard home.pushed.count < 2 else { throw Refusal.ambiguous(name, home) }
-            guard let model = home.name else { continue }
+            guard let model = home.wasPushed ? home.name : home.fetched else { continue }
             let first = try await catalog.named(as: caller) {
                 try await $0.namedVersions(startingWith: model + "@", limit: 1, consistency: $1)
             }
-            if !first.isEmpty { return model }
+            if !first.isEmpty { return (model, home.name ?? name) }
         }
         throw Refusal(.notFound, code: "NAME_UNKNOWN", "There is no model '\(name)', or your token may not read it.")
     }

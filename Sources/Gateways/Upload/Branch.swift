@@ -24,7 +24,7 @@ struct Branch: Sendable {
 
     /// Throws if no alias can have this name.
     init(_ revision: String, of author: Author, in catalog: Catalog) throws {
-        name = revision.hasPrefix("refs/heads/") ? String(revision.dropFirst("refs/heads/".count)) : revision
+        name = revision == "HEAD" ? Self.main : String(revision.trimmingPrefix(Resolver.branchPrefix))
         guard Names.isWord(name), name != "latest", UInt64(name) == nil, !Catalog.isCommit(name) else {
             throw Refusal(
                 .badRequest,

@@ -160,7 +160,8 @@ extension HubUploads {
         try await author.requireNotFetched()
         let versions = try await versions(of: author, visit)
         let source = try await version(at: revision, of: author)
-        guard Names.isWord(asked.tag), !Catalog.isCommit(asked.tag), ![Branch.main, "latest"].contains(asked.tag)
+        guard Names.isWord(asked.tag), !Catalog.isCommit(asked.tag),
+            ![Branch.main, "latest"].contains(Resolver.word(of: asked.tag))
         else {
             throw Refusal(
                 .badRequest,

@@ -25,13 +25,10 @@ final class Fetch: Sendable {
     }
 
     private let source: UpstreamFile
-    /// Hears up to where readers may have got wrong bytes.
-    private let doubt: @Sendable (UInt64) -> Void
+    private let doubts: Doubts
     private let state = Watched(State())
 
-    init(_ source: UpstreamFile, doubt: @escaping @Sendable (UInt64) -> Void) {
-        (self.source, self.doubt) = (source, doubt)
-    }
+    init(_ source: UpstreamFile, doubts: Doubts) { (self.source, self.doubts) = (source, doubts) }
 
     /// Downloads the file, and has `model` keep it. The readers wait on until `end`.
     func run(of listing: Listing, isLost: Bool, into model: FetchedModel, spoolingIn directory: String) async throws {
@@ -54,7 +51,8 @@ final class Fetch: Sendable {
                 }
                 return true
             }
-            for try await isKept in group where isKept { group.cancelAll(); break }
+            // Another gateway may keep the file first. Readers have bytes of this download, so it must be checked too.
+            for try await isKept in group where isKept && !state.value.isWanted { group.cancelAll(); break }
         }
     }
 
@@ -64,6 +62,7 @@ final class Fetch: Sendable {
         state.update { $0.spool = source.part }
         do {
             for try await piece in source { state.update { $0.spooled += UInt64(piece.readableBytes) } }
+            doubts.note(.right, on: source.file)
         } catch let refusal as Refusal where refusal.status == .insufficientStorage {
             source.part?.remove()
             throw Refusal(
@@ -80,7 +79,9 @@ final class Fetch: Sendable {
             isWrong = (error as? HoldfastError)?.details[UpstreamFile.wrongDetail] != nil
         }
         state.update { state in
-            if isWrong, state.given > 0 { doubt(state.given) }
+            if state.given > 0, state.spooled < source.file.bytes {
+                doubts.note(isWrong ? .wrong(end: state.given) : .unchecked(end: state.given), on: source.file)
+            }
             (state.outcome, state.spool) = (outcome.mapError { Refusal(fetching: $0) }, nil)
         }
     }
@@ -135,7 +136,9 @@ final class Fetch: Sendable {
                     piece.moveReaderIndex(forwardBy: count)
                     if piece.readableBytes > 0 { return piece }
                 } catch {
-                    if early.readableBytes > 0, !Task.isCancelled { fetch.doubt(fetch.state.value.given) }
+                    if early.readableBytes > 0, !Task.isCancelled {
+                        fetch.doubts.note(.wrong(end: fetch.state.value.given), on: fetch.source.file)
+                    }
                     throw error
                 }
             }

@@ -147,9 +147,8 @@ struct FetchedModel: Sendable {
         let history = try await catalog.everyVersion(of: name, as: store)
         if let known = seen.listing(among: history) { return known }
         let stem = Self.listPrefix + commit.sha
-        var number = history.count { $0.version.hasPrefix(stem) }
-        while true {
-            number += 1
+        let taken = history.count { $0.version.hasPrefix(stem) }
+        for number in taken + 1...taken + Limits.commitAttemptsMax {
             var options = options(Self.word(stem, number), "The files of \(seen.revision) at \(upstream)", listing)
             options.labels.merge(commit.card.labels) { $1 }
             options.labels[FetchedVersion.revisionLabel] = seen.revision
@@ -158,6 +157,7 @@ struct FetchedModel: Sendable {
             let kept = try await publish([FileSource(path: Listing.path, content: json)], options)?.model
             if let kept, kept.fetched?.revision == seen.revision { return kept }
         }
+        throw HoldfastError(.unavailable, "Other gateways keep taking the names of the listings of \(name). Try again.")
     }
 
     /// Lets this name mean the model that has this listing.

@@ -89,10 +89,7 @@ extension PullThrough {
             }
             return outage
         } work: { [self] in
-            try await attempt(key) {
-                let commit = try await asked.commit(of: history.upstreamName(catalog, store), at: revision)
-                return Sighting(commit: commit, revision: revision, askedAt: history.home.revision)
-            }.get()
+            try await attempt(key) { try await history.sighting(at: revision, in: asked, catalog, store) }.get()
         }
         let seen = try await wait(for: question)
         let isFresh = question.ended.map { $0 >= begun } == true

@@ -27,8 +27,6 @@ final class PullThrough: Sendable {
         var fetches: [ModelReference: Fetch] = [:]
         /// By the model and the root of the listing's version.
         var listings: [ModelReference: Known] = [:]
-        /// By the hash of a file: up to where its readers may have got wrong bytes.
-        var doubts: [String: (end: UInt64, until: ContinuousClock.Instant)] = [:]
     }
 
     let store: Store
@@ -36,6 +34,7 @@ final class PullThrough: Sendable {
     let catalog: Catalog
     /// The work of `PullThrough+Branches`.
     let branches = BranchWork()
+    let doubts = Doubts()
     private let directory: String
     private let logger: Logger
     private let state = Mutex(State())
@@ -62,18 +61,6 @@ final class PullThrough: Sendable {
         snapshot.card = ModelCard(labels: version.labels)
         snapshot.openKept = { try await model.kept($0, of: commit, in: $1) }
         return snapshot
-    }
-
-    /// Throws for a client that resumes a download which may have got wrong bytes. It would take them for right ones.
-    func checkResuming(_ file: HubSnapshot.File, with range: String?) throws {
-        guard let range, range.hasSuffix("-"), let start = UInt64(range.dropFirst("bytes=".count).dropLast()),
-            start > 0,
-            let doubt = state.withLock({ $0.doubts[file.etag] }), start <= doubt.end, .now < doubt.until
-        else { return }
-        throw Refusal(
-            .preconditionFailed,
-            "An earlier download of '\(file.path)' has got wrong bytes from the upstream, so it cannot be resumed. "
-                + "Download the file again from its start, such as with force_download=True.")
     }
 
     // MARK: Listings
@@ -156,14 +143,7 @@ final class PullThrough: Sendable {
 
     private func fetch(_ source: UpstreamFile, _ known: Known, into name: String, isLost: Bool) throws -> Fetch {
         let key = ModelReference(name: name, version: FetchedModel.stem(of: source.file))
-        let fetch = Fetch(source) { [self] end in
-            state.withLock { state in
-                if state.doubts.count >= Limits.rememberedJobsMax { state.doubts.remove(at: state.doubts.startIndex) }
-                state.doubts[source.file.etag] = (
-                    max(end, state.doubts[source.file.etag]?.end ?? 0), .now + Limits.doubtTime
-                )
-            }
-        }
+        let fetch = Fetch(source, doubts: doubts)
         let running = try state.withLock { state -> Fetch? in
             if let running = state.fetches[key] { return running }
             guard state.fetches.count < Limits.upstreamJobsMax else { throw Refusal.busy }

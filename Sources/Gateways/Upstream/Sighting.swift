@@ -41,6 +41,9 @@ struct Sighting: Sendable {
         if history.home.fetched == nil, own != asked, let home = try await catalog.home(of: own, as: reader),
             !home.wasPushed,
             let shared = home.fetched ?? (own.lowercased() == asked.lowercased() && !keepsSpelling ? own : nil),
+            // The model of that name may be one that has moved away.
+            try await catalog.everyVersion(of: shared, as: reader).ownName?.lowercased() ?? own.lowercased()
+                == own.lowercased(),
             let kept = try await Self.ifAllowed({ try await keep(in: shared) }),
             try await catalog.home(of: asked, as: reader)?.fetched == shared
         {

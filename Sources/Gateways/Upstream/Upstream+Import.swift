@@ -57,10 +57,8 @@ extension Upstream {
             }
             let version =
                 if let pinned { pinned } else {
-                    try await Sighting(
-                        commit: try await upstream.commit(of: source, at: revision), revision: revision,
-                        askedAt: history.home.revision
-                    ).keep(for: history, from: upstream, catalog, reader: store, writer: store, keepsSpelling: true)
+                    try await history.sighting(at: revision, in: upstream, catalog, store).keep(
+                        for: history, from: upstream, catalog, reader: store, writer: store, keepsSpelling: true)
                 }
             let model = FetchedModel(name: version.name, store: store, catalog: catalog)
             let listing = try await model.read(version, mendingFrom: (upstream, source))
@@ -83,7 +81,8 @@ extension Upstream {
     public func files(
         of name: String, at revision: String = "main", where isWanted: (String) -> Bool = { _ in true }
     ) async throws(HoldfastError) -> (commit: String, files: [FileSource]) {
-        try await importing(name, at: revision) { upstream in
+        let revision = Resolver.word(of: revision)
+        return try await importing(name, at: revision) { upstream in
             let commit = try await upstream.commit(of: name, at: revision)
             let listing = try await upstream.listing(of: commit)
             let sources = try Self.files(of: name, in: listing, where: isWanted).map { file in

@@ -27,7 +27,8 @@ extension Upstream {
 
     /// Whether a branch, a tag or a commit of the upstream can have this name.
     static func isRevision(_ text: String) -> Bool {
-        text.utf8.count <= Limits.labelBytesMax && text.utf8.allSatisfy { $0 > 0x20 }
+        // A listing keeps the short spelling, so that must not have a shorter one.
+        Resolver.word(of: text) == text && text.utf8.count <= Limits.labelBytesMax && text.utf8.allSatisfy { $0 > 0x20 }
             && text.utf8.split(separator: .slash, omittingEmptySubsequences: false).allSatisfy {
                 !"..".utf8.starts(with: $0)
             }

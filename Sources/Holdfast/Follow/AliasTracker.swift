@@ -32,17 +32,12 @@ struct AliasTracker {
             var readAt: NIODeadline?
             do throws(HoldfastError) {
                 var tracker = self
-                var goal = try await read(from: store, after: switcher.revision, in: history)
-                if goal.wanted == nil,
-                    let home = try await store.home(of: model, consistency: .atLeast(goal.revision)).name,
-                    home != model
-                {
-                    tracker.model = home
-                    goal = try await tracker.read(from: store, after: switcher.revision, in: history)
-                }
+                let goal = try await tracker.readAtHome(from: store, after: switcher.revision, in: history)
                 readAt = .now()
                 await switcher.pursue(goal)
-                try await goal.mayBeStale ? tracker.watchBriefly(store, from: goal) : tracker.watch(store, from: goal)
+                // What the name means may change in the history of another spelling, which is not watched.
+                let isBrief = goal.mayBeStale || goal.wanted == nil || tracker.model != model
+                try await isBrief ? tracker.watchBriefly(store, from: goal) : tracker.watch(store, from: goal)
                 pause.reset()
             } catch {
                 if Task.isCancelled { break }
@@ -71,6 +66,27 @@ struct AliasTracker {
             given.router.logger.warning("The follower keeps its old token.", metadata: ["reason": "\(error)"])
             return nil
         }
+    }
+
+    /// If the name has no such version, this goes on at the model that the name means in another spelling.
+    private mutating func readAtHome(from store: Store, after seen: Revision, in history: ClientHistory)
+        async throws(HoldfastError) -> Switcher.Goal
+    {
+        var goal = try await read(from: store, after: seen, in: history)
+        guard goal.wanted == nil else { return goal }
+        let (asked, home) = (model, try await store.home(of: model, consistency: .atLeast(goal.revision)))
+        guard let other = home.fallback, other != asked else { return goal }
+        model = other
+        guard home.name == nil else { return try await read(from: store, after: seen, in: history) }
+        // That model was pushed since. Only a node can say which of its fetched versions the name still means.
+        do throws(HoldfastError) {
+            goal.wanted = try await store.resolve(
+                ModelReference(name: asked, version: alias), consistency: .atLeast(goal.revision))
+            goal.absence = nil
+        } catch {
+            guard error.code == .notFound else { throw error }
+        }
+        return goal
     }
 
     private func read(from store: Store, after seen: Revision, in history: ClientHistory) async throws(HoldfastError)
@@ -122,7 +138,7 @@ struct AliasTracker {
                 + "See what happened with: holdfast model log \(model)")
     }
 
-    /// The node may be of a standby that gets no more moves, so the primary is soon asked again.
+    /// The node may be of a standby that gets no more moves, so the present is soon read again.
     private func watchBriefly(_ store: Store, from goal: Switcher.Goal) async throws(HoldfastError) {
         do {
             try await withThrowingTaskGroup { group in

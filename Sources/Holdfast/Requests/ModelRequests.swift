@@ -39,7 +39,7 @@ enum ModelRequests {
                 var found = try RequestService.rows { () throws(RowError) in try view.model(asked.name, asked.version) }
                 if found == nil, Names.isModel(asked.name) {
                     if view.isShared { return nil }
-                    found = try elsewhere(asked, view, call)
+                    found = try view.model(atHomeOf: asked, for: call)
                 }
                 guard let found else { throw HoldfastError(Refusal.noVersion(asked.name, asked.version)) }
                 guard !found.isDeleted else {
@@ -71,24 +71,6 @@ enum ModelRequests {
             Handler(.putPacked, "chunk.putPacked", for: .somewhere(.push), at: .bulk),
             Handler(.getPacked, "chunk.getPacked", for: .either([.somewhere(.pull), .otherSite]), at: .bulk),
         ]
-    }
-
-    /// The version of the model that the name means in another spelling.
-    private static func elsewhere(_ asked: ModelQuestion, _ view: borrowing ReadView, _ call: Call)
-        throws(HoldfastError) -> ModelVersion?
-    {
-        guard let name = try view.home(of: asked.name, for: call).name else { return nil }
-        return try RequestService.rows { () throws(RowError) -> Result<ModelVersion?, HoldfastError> in
-            if let found = try view.model(name, asked.version) { return .success(found) }
-            guard asked.version ?? AliasTable.latest == AliasTable.latest,
-                try !ModelReader.named(NamePage(firstOf: name), for: call.rights, at: view.point, rows: view.rows)
-                    .isEmpty
-            else { return .success(nil) }
-            let text =
-                "\(name) has no latest version: its versions are retired, or are not of the branch main. Name one of "
-                + "them as \(name)@VERSION. List them with: holdfast model list \(name)"
-            return .failure(HoldfastError(.notFound, text))
-        }.get()
     }
 
     /// Makes a version of an upload.

@@ -33,6 +33,45 @@ enum NameRequests {
 }
 
 extension ReadView {
+    /// The version of the model that the name means in another spelling. Throws if it can say why there is none.
+    func model(atHomeOf asked: ModelQuestion, for call: Call) throws(HoldfastError) -> ModelVersion? {
+        let (home, word) = (try home(of: asked.name, for: call), asked.version ?? AliasTable.latest)
+        guard let name = home.fallback else { return nil }
+        func find(_ word: String) throws(HoldfastError) -> ModelVersion? {
+            try RequestService.rows { () throws(RowError) in try model(name, word) }
+        }
+        // A push under one name of a fetched model does not change what its other name means.
+        if let found = try find(word), home.wasPushed || found.isFetched { return found }
+        guard !home.wasPushed || word == AliasTable.latest else { return nil }
+        let all = try RequestService.rows { () throws(RowError) in
+            try ModelReader.versions(of: name, at: point, rows: rows).filter { home.wasPushed || $0.fetched != nil }
+        }.map { ModelVersion($0) }
+        if word == AliasTable.latest, let latest = all.latest { return try find(latest.version) }
+        let wholes = all.filter { !$0.isDeleted && !$0.isPartial }
+        let list = "List the versions with: holdfast model list \(name)"
+        var commit: String?
+        switch Resolver.meaning(of: word, among: all.map(\.resolvable), wasPushed: home.wasPushed) {
+        case .version(let index): commit = all[index].fetchedCommit
+        case .upstream(let kept): commit = kept.first.flatMap { all[$0].fetchedCommit }
+        case .empty, .nothing: break
+        }
+        if let whole = wholes.first(where: { $0.isFetched && $0.fetchedCommit == commit }) {
+            throw HoldfastError(
+                .notFound, "Only Hub clients know \(asked.name)@\(word). Name its version: \(whole.reference)")
+        }
+        if !home.wasPushed, wholes.isEmpty || commit != nil {
+            let source = "hf://\(asked.name)\(commit == nil ? "" : "@\(word)")"
+            throw HoldfastError(
+                .notFound,
+                "There is no model \(asked.name)\(asked.version.map { "@\($0)" } ?? "") yet, because only some of its files were fetched. Fetch the rest with: holdfast model import \(source)"
+            )
+        }
+        guard word == AliasTable.latest, !wholes.isEmpty else { return nil }
+        throw HoldfastError(
+            .notFound, "\(name) has no latest version: its versions are retired, or are not of the branch main. \(list)"
+        )
+    }
+
     /// The models that a name means to this caller.
     func home(of name: String, for call: Call) throws(HoldfastError) -> ModelHome {
         let (rights, policies) = (call.rights, call.parts.state.access.policies)
@@ -40,7 +79,7 @@ extension ReadView {
             var home = try ModelHome(
                 of: name, among: try ModelReader.spellings(of: name, at: point, rows: rows),
                 mayPull: { rights.allows(.model(.pull, $0)) },
-                // Otherwise a reader could get round a policy by fetching the model under another name first.
+                // Otherwise somebody could get round a policy by pushing or fetching the model under another name.
                 mayShare: { other in policies.covering(name).allSatisfy { $0.covers(other) } },
                 wasPushed: { other throws(RowError) in try ModelReader.spelling(other, at: point, rows: rows).wasPushed
                 }

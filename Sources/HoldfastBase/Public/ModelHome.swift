@@ -12,6 +12,9 @@ public struct ModelHome: Codable, Sendable, Hashable {
     public var fetched: String?
     /// The model that a reader of this name gets; nil if there is none, or more than one.
     public var name: String?
+    /// Where a reader looks that has found nothing under exactly this name. A deleted model does not give way to its twin.
+    /// If this is not `name`, only its fetched versions count.
+    public var fallback: String?
     /// Whether the caller may pull neither this name nor a model that it means. The other fields then say nothing.
     public var isHidden = false
     /// Whether `latest` passes over the branches and tags of Hub clients, which it does from feature version 5 on.
@@ -20,14 +23,15 @@ public struct ModelHome: Codable, Sendable, Hashable {
     public var revision: Revision = 0
 
     /// - Parameters:
-    ///   - mayShare: whether this name may use what was fetched under another one.
+    ///   - mayShare: whether this name may mean this other model.
     ///   - wasPushed: is asked about the model that a pointer names.
     package init<Failure>(
         of asked: String, among spellings: [Resolver.Spelling], mayPull: (String) -> Bool, mayShare: (String) -> Bool,
         wasPushed: (String) throws(Failure) -> Bool
     ) throws(Failure) {
-        let found = Resolver.home(of: asked, among: spellings) { mayPull($0) && mayShare($0) }
-        (pushed, fetched) = (found.pushed.filter(mayPull), found.fetched.flatMap { mayPull($0) ? $0 : nil })
+        func isUsable(_ name: String) -> Bool { mayPull(name) && mayShare(name) }
+        let found = Resolver.home(of: asked, among: spellings, mayShare: isUsable)
+        (pushed, fetched) = (found.pushed.filter(isUsable), found.fetched.flatMap { isUsable($0) ? $0 : nil })
         isHidden = !mayPull(asked) && pushed.isEmpty && fetched == nil
         self.wasPushed = !found.pushed.isEmpty && !isHidden
         if self.wasPushed {
@@ -35,6 +39,8 @@ public struct ModelHome: Codable, Sendable, Hashable {
         } else if let fetched, try !wasPushed(fetched) {
             name = fetched
         }
+        let isOwn = !isHidden && spellings.contains { $0.name == asked && $0.wasPushed }
+        fallback = isOwn ? asked : self.wasPushed ? name : fetched
     }
 }
 

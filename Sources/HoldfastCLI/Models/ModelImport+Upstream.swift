@@ -30,11 +30,18 @@ extension ModelImport {
             for address in names {
                 let parts = address.dropFirst(Self.scheme.count).split(
                     separator: "@", maxSplits: 1, omittingEmptySubsequences: false)
+                let typed = parts.dropFirst().first.map { $0.replacing("%2F", with: "/") }
                 let (name, revision) = (
-                    String(parts[0]), parts.dropFirst().first.map(String.init) ?? revision ?? "main"
+                    String(parts[0].dropLast(parts[0].hasSuffix("/") ? 1 : 0)),
+                    typed.map(String.init) ?? revision ?? "main"
                 )
+                var unmatched = try selection.include.map { ($0, try FileSelection(include: [$0], exclude: [])) }
+                func wants(_ path: String) -> Bool {
+                    unmatched.removeAll { $1.wants(path) }
+                    return patterns.wants(path)
+                }
                 if let reference {
-                    let found = try await hub.files(of: name, at: revision, where: patterns.wants)
+                    let found = try await hub.files(of: name, at: revision, where: wants)
                     let options = PushOptions(
                         version: reference.version, message: Upstream.message, labels: ["hf-commit": found.commit])
                     report(
@@ -45,9 +52,12 @@ extension ModelImport {
                 } else {
                     let fetched = try await Progress.showing("import \(name)", json: global.json) { progress in
                         try await hub.fetch(
-                            name, at: revision, into: store, where: patterns.wants, progress: { progress.update($0) })
+                            name, at: revision, into: store, where: wants, progress: { progress.update($0) })
                     }
                     if let whole = fetched.whole { report(whole) } else { report(part: fetched, of: name) }
+                }
+                for (pattern, _) in unmatched {
+                    StandardError.line("Warning: No file of \(name) matches --include '\(pattern)'.")
                 }
             }
         }

@@ -50,7 +50,9 @@ struct ModelImport: AsyncParsableCommand {
         let remote = names.filter { $0.hasPrefix(Self.scheme) }
         if remote.isEmpty, upstream != nil { throw ValidationError("--upstream is for names like hf://ORG/NAME.") }
         if !remote.isEmpty, remote.count < names.count || cache != nil {
-            throw ValidationError("Import from hf:// or from the cache, but not from both.")
+            throw ValidationError(
+                "Import from hf:// or from the cache, but not from both. Each pattern needs its own --include or --exclude."
+            )
         }
         if revision != nil, remote.contains(where: { $0.contains("@") }) {
             throw ValidationError("Give @REVISION or --revision, but not both.")
@@ -64,7 +66,9 @@ struct ModelImport: AsyncParsableCommand {
         if let unknown = names.first(where: { name in !models.contains { $0.name == name } }) {
             let list = Shell.command(["model", "import"] + (cache.map { ["--cache", $0] } ?? []))
             throw HoldfastError(
-                .notFound, "The cache '\(hub.path)' has no model \(unknown). List its models with: \(list)")
+                .notFound,
+                "The cache '\(hub.path)' has no model \(unknown). To download one, write hf://ORG/NAME. List the cache's models with: \(list)"
+            )
         }
         guard !models.isEmpty else {
             throw HoldfastError(.notFound, "There are no models in '\(hub.path)'. Name another cache with --cache DIR.")

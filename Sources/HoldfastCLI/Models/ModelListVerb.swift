@@ -45,7 +45,12 @@ struct ModelListVerb: AsyncParsableCommand {
         let reference = try model.map { try ModelArgument.reference($0, version: version) }
         let labels = try NoteOptions.labels(label)
         let (all, models, own, unfinished, doubts) = try await global.withStore { store in
-            let stored = try await store.storedVersions(of: reference?.name, consistency: read.consistency)
+            var stored = try await store.storedVersions(of: reference?.name, consistency: read.consistency)
+            if let name = reference?.name, stored.allSatisfy({ $0.fetched?.sameAs != nil }), !partial,
+                let home = try await store.home(of: name, consistency: read.consistency).fallback, home != name
+            {
+                stored = try await store.storedVersions(of: home, consistency: read.consistency)
+            }
             var all = stored.filter { $0.isPartial == partial }
             if let word = reference?.version {
                 let wanted = word == "latest" && !all.contains { $0.version == word } ? stored.latest?.version : word

@@ -12,6 +12,7 @@ from harness.checks import expect, same
 from harness.doors import Gateway
 from harness.fake_hub import GO_ON, FakeHub
 from harness.sites import Local
+from harness.small_models import safetensors
 from harness.waits import until
 
 NAME, MIB = "org/m", 1 << 20
@@ -231,6 +232,33 @@ def test_a_download_with_wrong_bytes_cannot_be_finished(world):
     door.get(LARGE, resuming, 412)
     imports(other := Local(world), hub)
     expect(other.pull(NAME)["large.bin"] == content, "the next import has wrong bytes")
+
+
+def test_bytes_are_checked_although_another_process_has_kept_the_file(world):
+    """The push of a damaged file of tensors begins again, and then finds that the cluster has the file."""
+    hub, store, content = FakeHub(world), world.site(members=1), safetensors({"w": (1500, 1024)})
+    hub.commit(NAME, {"w.safetensors": content, "other": b"other"})
+    wrong, is_asked, is_kept, has_bytes = content[:8] + b"x" + content[9:], event(world), event(world), event(world)
+
+    def lies(request, content):
+        hub.faults.clear()
+        is_asked.set()
+        is_kept.wait()
+        request.send_file(wrong, until=len(wrong) - 100_000)
+        has_bytes.wait()
+        request.wfile.write(wrong[-100_000:])
+
+    hub.faults["w.safetensors"] = lies
+    door = Gateway(store, "--upstream", hub.url, "--timeout", 60)
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        opening = pool.submit(door.open, "GET", f"/{NAME}/resolve/main/w.safetensors")
+        until("the upstream was asked", is_asked.is_set, 60)
+        imports(store, hub)
+        is_kept.set()
+        with opening.result() as download:
+            same(download.read(len(wrong) - 200_000), wrong[:-200_000], "the client has got")
+            has_bytes.set()
+            expect(is_cut(download), "wrong bytes have ended as a complete download")
 
 
 def test_a_source_is_checked_by_the_rules_of_the_hub(world):

@@ -1,0 +1,71 @@
+internal import ChunkReplication
+internal import ModelFiles
+internal import NIOCore
+internal import ReplicaCore
+
+/// The request for the digests of a version's image.
+enum LayerRequests {
+    struct Question: Codable, Sendable {
+        var name: String
+        var version: String
+        var root: String
+        /// Whether the leader should begin to read the version if the digests are not known.
+        var computes: Bool
+    }
+
+    struct Answer: Codable, Sendable {
+        /// Nil while they are not known.
+        var digests: [String]?
+    }
+
+    static let digests = Request(
+        "model.layers", Question.self, answers: Answer.self, for: .somewhere(.pull), on: { .model(.pull, $0.name) },
+        at: .leader)
+
+    static var handlers: [Handler] {
+        [
+            .task(digests) { (asked, call) async throws(HoldfastError) in
+                let (parts, keeper) = (call.parts, call.parts.chunks.keeper)
+                let stored = try await keeper.readers.run { () throws(HoldfastError) in
+                    try keeper.rows { rows in
+                        try ModelReader.resolve(name: asked.name, version: asked.version, rows: rows)
+                    }
+                }
+                guard let stored, !stored.record.isDeleted, stored.record.root.hex == asked.root else {
+                    throw HoldfastError(Refusal.noVersion(asked.name, asked.version))
+                }
+                let end = min(call.deadline, .now() + LayerHashing.waitMax)
+                let found = try await parts.layers.digests(
+                    of: ModelVersion(stored), parts, until: asked.computes ? end : nil)
+                return Answer(digests: found?.map(\.hex))
+            }
+        ]
+    }
+}
+
+extension Store {
+    /// The SHA-256 of each layer of a version's OCI image, in hex. The leader reads the version once for them, and the
+    /// cluster keeps them.
+    ///
+    /// - Parameter computing: waits until they are known. Otherwise the answer is nil if they are not.
+    public func layerDigests(of model: Model, computing: Bool) async throws(HoldfastError) -> [String]? {
+        let version = model.version
+        let question = LayerRequests.Question(
+            name: version.name, version: version.version, root: version.root, computes: computing)
+        do throws(HoldfastError) {
+            while true {
+                let answer = try await router.call(LayerRequests.digests, question, .stale, deadline: deadline)
+                if answer.digests != nil || !computing { return answer.digests }
+                if Task.isCancelled { throw HoldfastError(wrapping: CancellationError()) }
+            }
+        } catch  where error.code != .incompatible {
+            throw error
+        } catch {
+            // A leader of release 0.2.0 does not know the request.
+            guard computing else { return nil }
+            var digests: [String] = []
+            for layer in TarLayer.layers(of: model.files) { digests.append(try await layer.digest(reading: model).hex) }
+            return digests
+        }
+    }
+}

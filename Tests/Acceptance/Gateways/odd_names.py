@@ -1,0 +1,96 @@
+"""No spelling of a name or a revision leads to other weights, or round a policy. Old stores are told about theirs."""
+
+from harness.checks import expect, same
+from harness.doors import Gateway
+from harness.fake_hub import FakeHub
+from harness.folders import files_in
+from harness.hub_commits import commit, inline
+from harness.sites import Local
+from harness.small_models import folder
+from harness.waits import eventually
+
+from .names import NAME, gateway, imports, load, means, model, quoted, with_two_names
+
+
+def test_a_revision_with_two_prefixes_is_none(world):
+    """Each is `main` only at a second look. Neither is asked for, and nothing is published."""
+    hub, store, files = FakeHub(world), Local(world), model("main")
+    hub.commit(NAME, files)
+    imports(store, hub, NAME)
+    door = gateway(store, hub)
+    hub.seen.clear()
+    for revision in ("refs/heads/HEAD", "refs/heads/refs/tags/main"):
+        door.get(f"/api/models/{NAME}/revision/{quoted(revision)}", status=404)
+        imports(store, hub, f"{NAME}@{revision}", status="failure", says="names no model")
+    same(hub.seen, [], "the upstream has seen")
+    same(store.pull(NAME), files, "the latest version has")
+
+
+def test_a_stranger_who_moves_to_an_old_name_stays_apart(world):
+    """The stranger's own old name leads to the name under which our model is kept."""
+    hub, door, files = with_two_names(world, "gpt2", "maker/gpt2")
+    hub.commit("gpt2", theirs := model("stranger"))
+    hub.renamed["other/x"] = "gpt2"
+    same(load(door, "other/x"), theirs, "the stranger's name has")
+    for name in ("gpt2", "maker/gpt2"):
+        means(door, name, files)
+
+
+def test_another_letter_case_escapes_no_policy_and_replaces_no_deleted_model(world):
+    """Nor can a tag be called HEAD, which is main."""
+    site = world.site(members=1)
+    site("model", "policy", "set", "safe/*", "--code", "refuse")
+    site.publish("Safe/m@1", content={"run.py": b"import os\n"})
+    door = Gateway(site).acting(site.token)
+    for path in ("/api/models/safe/m", "/models/safe/m@1/run.py", "/v2/safe/m/manifests/1"):
+        door.get(path, status=404)
+    site("model", "pull", "safe/m", world.path("pulled"), status="failure", says="There is no model")
+    commit(door, "safe/m", inline("a", b"1"), status=400)
+
+    for name in ("a/t", "A/t"):
+        site.publish(f"{name}@1", content={"name": name.encode()})
+    site("status", says="A/t and a/t differ only in letter case")
+    site("model", "delete", "a/t")
+    site("model", "pull", "a/t", world.path("pulled"), status="failure", says="There is no model")
+    door.request("POST", "/api/models/A/t/tag/main", {"tag": "HEAD"}, status=400)
+
+
+def test_a_follower_leaves_another_spelling_when_its_own_is_pushed(world):
+    site, directory = world.site(members=1), world.path("followed")
+    first = site.publish("Org/F@1")
+    follower = site.begin("model", "follow", "org/f@latest", directory)
+    eventually("the follower had the other spelling", lambda: (directory / "current").exists())
+    same(files_in(directory / "current"), first, "it serves")
+    own = site.publish("org/f@2", content={"own": b"own"})
+    eventually("the follower had its own model", lambda: (directory / "current/own").exists())
+    same(files_in(directory / "current"), own, "it serves")
+    follower.process.terminate()
+
+
+def test_a_pull_request_that_was_latest_is_named(world):
+    """The versions have the labels that release 0.2.0 gives them."""
+    store, commits = Local(world), {"main": "1" * 40, "refs/pr/7": "7" * 40}
+    for revision, sha in commits.items():
+        labels = [f"--label={pair}" for pair in (f"holdfast.fetched={NAME}", f"hf-commit={sha}", f"hf-date=200{sha[0]}")]
+        source = folder(world, {"revision": revision.encode()})
+        store("model", "push", f"{NAME}@partial-list-{sha}", source, *labels, f"--label=hf-revision={revision}")
+        store("model", "push", f"{NAME}@{sha}", source, *labels)
+    same(store.pull(NAME), {"revision": b"main"}, "the latest version has")
+    same(store.pull(f"{NAME}@{commits['refs/pr/7']}"), {"revision": b"refs/pr/7"}, "the pull request has")
+    store("model", "list", says="was fetched as 'refs/pr/7'")
+
+    def conditions(): return [each["id"] for each in store.json("status", status=None)["conditions"]]
+    expect("latest-corrected" in conditions(), "the operator is not told")
+    store("model", "delete", f"{NAME}@{commits['refs/pr/7']}")
+    expect("latest-corrected" not in conditions(), "the warning stays")
+
+
+def test_an_import_says_what_it_has_not_got(world):
+    """A pattern without a file, a model that is not whole, and a tag that only Hub clients know."""
+    hub, store = FakeHub(world), Local(world)
+    sha = hub.commit(NAME, model("v1"), branch="v1")
+    imports(store, hub, f"{NAME}/@v1", "--include", "*.json", "--include", "*.bni", says="matches --include '*.bni'")
+    store("model", "pull", f"{NAME}@v1", world.path("pulled"), status="failure", says=f"import hf://{NAME}@v1")
+    imports(store, hub, f"{NAME}@v1")
+    store("model", "pull", f"{NAME}@v1", world.path("pulled"), status="failure", says=f"{NAME}@{sha}")
+    store("model", "pull", NAME, world.path("pulled"), status="failure", says="has no latest version")
