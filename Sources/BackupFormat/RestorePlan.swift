@@ -199,11 +199,8 @@ extension Repository {
             do throws(HoldfastError) {
                 let contents = try await contents(of: backup)
                 if contents.version(reference) != nil { return RestorePoint(backup: backup.id) }
-                if contents.versions.contains(where: {
-                    $0.name == reference.name && $0.list != nil && $0.fetched?.isPartial == true
-                }) {
-                    isPartlyFetched = true
-                }
+                let own = contents.versions.filter { $0.name == reference.name && $0.list != nil }
+                if !own.isEmpty, own.allSatisfy({ $0.fetched?.isPartial == true }) { isPartlyFetched = true }
                 if contents.versions.contains(where: { $0.name == reference.name && $0.list == nil }) {
                     isOnlyListed = true
                 }
@@ -230,8 +227,16 @@ extension BackupContents {
     /// The version that a reference means, if its bytes are in the backup. Deleted versions count last.
     package func version(_ reference: ModelReference) -> Version? {
         let own = versions.filter { $0.name == reference.name && $0.list != nil && $0.fetched?.isPartial != true }
+        if own.isEmpty,
+            let home = versions.last(where: { $0.name == reference.name && $0.fetched?.sameAs != nil })?.fetched?.sameAs
+        {
+            var fetched = self
+            fetched.versions.removeAll { $0.name != home || $0.fetched == nil || $0.fetched?.sameAs != nil }
+            return fetched.version(ModelReference(name: home, version: reference.version))
+        }
         guard let word = reference.version, word != AliasTable.latest else {
-            let visible = own.allSatisfy(\.deleted) ? own : own.filter { !$0.deleted }
+            let main = own.filter { $0.notes.labels[Resolver.refLabel] == nil || $0.fetched != nil }
+            let visible = main.allSatisfy(\.deleted) ? main : main.filter { !$0.deleted }
             let all = visible + versions.filter { $0.name == reference.name && $0.fetched?.isPartial == true }
             let known = all.map {
                 Resolver.Version(
@@ -242,5 +247,13 @@ extension BackupContents {
             return Resolver.latest(among: known) { _, _ in true }.map { all[$0] }
         }
         return own.first { $0.version == word || $0.aliases.contains(word) }
+    }
+
+    /// The revision for which a commit was fetched; nil if the upstream's `main` has named it, or if it was pushed.
+    package func otherRevision(of version: Version) -> String? {
+        let commit = version.fetched?.commit
+        let revisions = versions.filter { $0.name == version.name && $0.fetched?.commit == commit }.compactMap(
+            \.fetched?.revision)
+        return revisions.contains(Resolver.main) ? nil : revisions.first
     }
 }

@@ -10,10 +10,13 @@
 /// 3. A name that was ever pushed, in any letter case, does not mean a branch of the upstream.
 package enum Resolver {
     package static let main = "main"
-    /// The label of a version that a Hub client has made for a branch or a tag, such as `refs/heads/dev`.
+    /// The label of a version that a Hub client has made for a branch or a tag, such as `refs/heads/dev`. A fetched
+    /// commit of another branch gets it when it leaves its listings behind.
     package static let refLabel = "holdfast.ref"
     /// The label that names the version which a commit follows. Without it, a commit follows the previous one of `main`.
     package static let parentLabel = "holdfast.parent"
+    /// `v1.0` and this and a number sort behind `v1.0`, and before `v1.0-fp16`, `v1.0.1` and `v1.1`.
+    package static let versionInfix = "-0.hub."
     package static let branchPrefix = "refs/heads/"
     package static let tagPrefix = "refs/tags/"
 
@@ -80,23 +83,27 @@ package enum Resolver {
 
     /// The index of the version that `latest` names among all versions of one model, deleted listings included.
     ///
-    /// A whole commit without any listing was put there on purpose, such as from a backup. It ranks below all that
-    /// `main` has named, by its date.
+    /// A whole commit that came without a listing was put there on purpose, such as from a backup. Unless it has a `ref`,
+    /// it ranks below all that `main` has named, by its date.
     ///
     /// - Parameter precedes: the order of the names of pushed versions.
     package static func latest(among all: [Version], precedes: (String, String) -> Bool) -> Int? {
-        let visible = all.indices.filter { !all[$0].isDeleted && !all[$0].isRetired && all[$0].ref == nil }
-        let pushed = visible.filter { all[$0].fetched == nil }
+        let visible = all.indices.filter { !all[$0].isDeleted && !all[$0].isRetired }
+        let pushed = visible.filter { all[$0].fetched == nil && all[$0].ref == nil }
         guard pushed.isEmpty else { return pushed.max { precedes(all[$0].word, all[$1].word) } }
-        // For each listed commit, when `main` came to name it last; 0 for never.
-        var named: [String: UInt64] = [:]
+        // For each commit, when it was listed first, and when `main` came to name it last.
+        var (listed, named) = ([String: UInt64](), [String: UInt64]())
         for version in all {
             guard let fetched = version.fetched, let revision = fetched.revision else { continue }
-            named[fetched.commit] = max(named[fetched.commit] ?? 0, revision == main ? version.order : 0)
+            listed[fetched.commit] = min(listed[fetched.commit] ?? .max, version.order)
+            if revision == main { named[fetched.commit] = max(named[fetched.commit] ?? 0, version.order) }
         }
         return visible.compactMap { index -> (index: Int, rank: (UInt64, String, UInt64))? in
-            guard let fetched = all[index].fetched, !fetched.isPartial, named[fetched.commit] != 0 else { return nil }
-            return (index, (named[fetched.commit] ?? 0, fetched.date, all[index].order))
+            let version = all[index]
+            guard let fetched = version.fetched, !fetched.isPartial,
+                named[fetched.commit] != nil || version.ref == nil && listed[fetched.commit] ?? .max > version.order
+            else { return nil }
+            return (index, (named[fetched.commit] ?? 0, fetched.date, version.order))
         }.max { $0.rank < $1.rank }?.index
     }
 

@@ -17,7 +17,8 @@ import Testing
         mutating func fetch(_ digit: String, as revision: String?, whole: Bool = true, isDeleted: Bool = false) {
             let commit = String(repeating: digit, count: 40)
             var labels = ["holdfast.fetched": "m", "hf-commit": commit, "hf-date": "200\(digit)"]
-            if whole { add(commit, labels) }
+            let own = labels
+            defer { if whole { add(commit, own) } }
             labels["hf-revision"] = revision
             if revision != nil { add("partial-list-\(commit).\(all.count)", labels, isDeleted: isDeleted) }
         }
@@ -59,6 +60,10 @@ import Testing
         model.fetch("9", as: nil)
         model.fetch("4", as: nil)
         #expect(model.latest == "99" && model.meaning("main") == ["upstream", "99"])
+        model.fetch("9", as: "v2", whole: false)
+        #expect(model.latest == "99", "a read has taken latest away")
+        model.all[0].ref = "refs/pr/9"
+        #expect(model.latest == "44")
         model.fetch("1", as: "main")
         #expect(model.latest == "11")
     }

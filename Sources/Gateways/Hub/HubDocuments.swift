@@ -135,7 +135,7 @@ struct HubRefs: Codable, Sendable {
     var pullRequests: [Ref]?
 
     /// - Parameter upstream: without it, each revision that was fetched stands as a branch.
-    init(main: String, _ history: History, upstream: HubRefs?) {
+    init(main: String, _ history: History, empty: Set<String>, upstream: HubRefs?) {
         func refs(_ prefix: String, _ all: [(name: String, commit: String)]) -> [Ref] {
             var seen: Set<String> = []
             return all.filter { seen.insert($0.name).inserted }.map {
@@ -148,7 +148,9 @@ struct HubRefs: Codable, Sendable {
         let fetched = listings.sorted { $0.revision > $1.revision }.compactMap { version in
             version.fetched?.revision.map { (name: $0, commit: version.commit) }
         }.filter { !$0.name.hasPrefix("refs/") && !$0.commit.hasPrefix($0.name) }
-        let others = upstream?.branches.map { (name: $0.name, commit: $0.targetCommit) } ?? fetched
+        let others =
+            empty.sorted().map { (name: $0, commit: HubUploads.emptyCommit) }
+            + (upstream?.branches.map { (name: $0.name, commit: $0.targetCommit) } ?? fetched)
         branches = refs(Resolver.branchPrefix, [(Resolver.main, main)] + aliases.sorted { $0.name < $1.name } + others)
         tags = refs(
             Resolver.tagPrefix,

@@ -87,7 +87,9 @@ extension HubDoor {
     private static func isListed(_ named: NamedVersion, by query: Query) -> Bool {
         let name = named.version.name.lowercased()
         let start = query["author"].flatMap { $0.isEmpty ? nil : $0.lowercased() + "/" } ?? ""
-        return (isMain(named) || named.version.resolvable.ref != nil) && name.hasPrefix(start)
+        return !query.isOn("gated")
+            && (isMain(named) || named.version.resolvable.ref != nil && !named.version.isFetched)
+            && name.hasPrefix(start)
             && (query["search"] ?? "").lowercased().split(separator: " ").allSatisfy { name.contains($0) }
     }
 

@@ -93,7 +93,10 @@ struct HubDoor: Sendable {
                 let theirs =
                     isFetched
                     ? try await pullThrough.refs(in: history, withPullRequests: visit.query.isOn("include_prs")) : nil
-                return try .json(HubRefs(main: snapshot.commit, history, upstream: theirs))
+                return try .json(
+                    HubRefs(
+                        main: snapshot.commit, history, empty: await uploads.newBranches(of: name, for: visit),
+                        upstream: theirs))
             }
         case "commits":
             return try await commits(through: snapshot, visit, as: caller)
@@ -125,7 +128,8 @@ struct HubDoor: Sendable {
                 return try await whole(found)
             }
             // A repository that the caller has just made stores nothing, and is not the upstream's.
-            let isNew = await uploads.isNew(name, for: visit)
+            let made = await uploads.newBranches(of: name, for: visit)
+            let isNew = made.contains(Resolver.main)
             guard
                 let history = try await catalog.history(
                     of: name, as: caller, forFetching: !isNew && pullThrough.upstream != nil)
@@ -139,7 +143,7 @@ struct HubDoor: Sendable {
             case .upstream, .nothing: break
             }
             guard let found else {
-                if isNew, [Resolver.main, HubUploads.emptyCommit].contains(word) { return .empty }
+                if made.contains(word) || !made.isEmpty && word == HubUploads.emptyCommit { return .empty }
                 let isThere =
                     history.wasPushed ? word != Resolver.main && !history.visible.isEmpty : history.home.fetched != nil
                 throw isNew || isThere ? Refusal.noRevision(revision, of: name) : Refusal.noModel(name)

@@ -7,8 +7,6 @@ internal import Holdfast
 /// another branch has a label, for which `latest` passes over it.
 struct Branch: Sendable {
     static let main = Resolver.main
-    /// `v1.0` and this and a number sort behind `v1.0`, and before `v1.0-fp16`, `v1.0.1` and `v1.1`.
-    static let versionInfix = "-0.hub."
 
     /// Where a branch stands.
     struct Head: Sendable {
@@ -98,10 +96,10 @@ struct Branch: Sendable {
 
     /// A name for a version that sorts just behind this one; nil if it would be too long.
     static func freeWord(after word: String, of author: Author) async throws -> String? {
-        let parts = word.split(separator: versionInfix)
+        let parts = word.split(separator: Resolver.versionInfix)
         let last = parts.count == 2 ? UInt32(parts[1]).map { Int($0) } : nil
         for number in (last ?? 0)... {
-            let next = "\(last == nil ? word : String(parts[0]))\(versionInfix)\(number + 1)"
+            let next = "\(last == nil ? word : String(parts[0]))\(Resolver.versionInfix)\(number + 1)"
             guard Names.isWord(next) else { break }
             if try await author.store.version(next, of: author.name) == nil { return next }
         }

@@ -113,15 +113,14 @@ extension HubUploads {
         let body = try await visit.request.body.collect(upTo: Limits.jsonBytesMax)
         let start = body.readableBytes == 0 ? nil : try Visit.decode(Question.self, from: body).startingPoint
         let exists = Self.exists("Reference \(Resolver.branchPrefix)\(branch.name)")
-        if isEmpty {
+        guard !branch.isMain, try await branch.named() == nil else { throw exists }
+        var beginsEmpty = isEmpty
+        if start ?? Branch.main == Branch.main, case .empty = try await meaning(of: Branch.main, to: author) {
+            beginsEmpty = true
+        }
+        if beginsEmpty {
             try await author.require("alias")
             guard try await newRepositories.add(branch.name, to: author.id) else { throw exists }
-            return WebResponse(.ok)
-        }
-        guard !branch.isMain, try await branch.named() == nil else { throw exists }
-        // While `main` is empty, any branch begins with its first commit.
-        if start ?? Branch.main == Branch.main, case .empty = try await meaning(of: Branch.main, to: author) {
-            try await author.require("alias")
             return WebResponse(.ok)
         }
         let version = try await version(at: start ?? Branch.main, of: author)
@@ -202,7 +201,7 @@ extension HubUploads {
         try await author.require("delete")
         try await author.requireNotFetched(head: version)
         // Only a name that leaves room for an ending can be used again.
-        guard Names.isWord(tag + Branch.versionInfix + "999") else {
+        guard Names.isWord(tag + Resolver.versionInfix + "999") else {
             throw Refusal(
                 .badRequest,
                 "This tag is too long to be made again. Delete it with: holdfast model delete \(version.reference)")

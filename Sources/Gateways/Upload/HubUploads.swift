@@ -56,19 +56,21 @@ struct HubUploads: Sendable {
         }
     }
 
-    /// Whether the caller has made this repository, and nobody has committed to it here.
-    func isNew(_ name: String, for visit: Visit) async -> Bool {
+    /// The branches that the caller has made, and to which nobody has committed here. `main` stands for the repository.
+    func newBranches(of name: String, for visit: Visit) async -> Set<String> {
         // The door refuses a mistyped token before it asks.
-        guard let token = try? visit.token() else { return false }
-        guard let made = await newRepositories.spelling(of: Author.ID(token: token.id, name: name)) else {
-            return false
-        }
-        return await newRepositories.has(Branch.main, of: Author.ID(token: token.id, name: made))
+        guard let token = try? visit.token(),
+            let made = await newRepositories.spelling(of: Author.ID(token: token.id, name: name))
+        else { return [] }
+        return await newRepositories.branches(of: Author.ID(token: token.id, name: made))
     }
 
     /// The address of a repository. Clients of version 2 refuse one without an organisation, so `_` stands for none.
     static func url(of name: String, _ visit: Visit) -> String {
-        "\(visit.origin)/\(name.contains("/") ? "" : "_/")\(name)"
+        // Those of version 0 take the last part of a proxy's prefix for the type of the repository.
+        let needsType =
+            !visit.pathPrefix.isEmpty && visit.headers.first(name: "User-Agent")?.contains("hf_hub/0.") == true
+        return "\(visit.origin)/\(needsType ? "models/" : "")\(name.contains("/") ? "" : "_/")\(name)"
     }
 
     /// The model that a repository's ID means.

@@ -11,11 +11,12 @@ actor NewRepositories {
 
     private var repositories: [Author.ID: Repository] = [:]
 
-    /// Whether the branch was made and has no commit.
-    func has(_ branch: String, of id: Author.ID) -> Bool {
-        guard let repository = repositories[id] else { return false }
-        return repository.branches.contains(branch) && repository.made.duration(to: .now) < Limits.spoolAgeMax
+    /// The branches that were made and have no commit.
+    func branches(of id: Author.ID) -> Set<String> {
+        repositories[id].flatMap { $0.made.duration(to: .now) < Limits.spoolAgeMax ? $0.branches : nil } ?? []
     }
+
+    func has(_ branch: String, of id: Author.ID) -> Bool { branches(of: id).contains(branch) }
 
     /// The name under which this token has made the repository, in any letter case.
     func spelling(of id: Author.ID) -> String? {
@@ -38,6 +39,7 @@ actor NewRepositories {
 
     /// Returns false if the branch is there already.
     func add(_ branch: String, to id: Author.ID) throws -> Bool {
+        if branches(of: id).isEmpty, add(id) { repositories[id]?.branches = [] }
         guard repositories[id]?.branches.count ?? 0 < Limits.newBranchesMax else {
             throw Refusal(.badRequest, "A repository can have \(Limits.newBranchesMax) branches at most.")
         }

@@ -46,6 +46,6 @@ final class Doubts: Sendable {
         throw Refusal(
             .preconditionFailed,
             "An earlier download of '\(file.path)' may have got wrong bytes from the upstream, so it cannot be resumed. "
-                + "Download the file again from its start, such as with force_download=True.")
+                + "Download the file again from its start, with --force-download or force_download=True.")
     }
 }

@@ -1,3 +1,4 @@
+internal import Primitives
 internal import Holdfast
 
 /// Repeats the last change of each version of one branch at the primary.
@@ -85,7 +86,16 @@ struct ModelReplay {
 
     /// A push from a directory would leave some names out, so this one copies the files as streams.
     private func push(_ version: ModelVersion) async throws {
-        let options = PushOptions(version: version.version, message: version.message, labels: version.labels)
+        var labels = version.labels
+        if let listing = version.fetched, let revision = listing.revision {
+            // If the primary knows a newer commit of the upstream's branch, the branch must not go back.
+            let there = try await global.withStore { try await $0.withListings(of: version.name, .linearizable) }
+                .compactMap(\.fetched)
+            if there.contains(where: { $0.revision == revision && $0.date > listing.date }) {
+                labels[FetchedVersion.revisionLabel] = listing.commit
+            }
+        }
+        let options = PushOptions(version: version.version, message: version.message, labels: labels)
         // This takes two clients: a client that has gone to the primary would not find the chunks.
         try await global.withStore { here in
             let model = try await here.open(version)

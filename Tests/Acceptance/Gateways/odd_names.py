@@ -71,7 +71,7 @@ def test_a_pull_request_that_was_latest_is_named(world):
     """The versions have the labels that release 0.2.0 gives them."""
     store, commits = Local(world), {"main": "1" * 40, "refs/pr/7": "7" * 40}
     for revision, sha in commits.items():
-        labels = [f"--label={pair}" for pair in (f"holdfast.fetched={NAME}", f"hf-commit={sha}", f"hf-date=200{sha[0]}")]
+        labels = [f"--label=holdfast.fetched={NAME}", f"--label=hf-commit={sha}", f"--label=hf-date=200{sha[0]}"]
         source = folder(world, {"revision": revision.encode()})
         store("model", "push", f"{NAME}@partial-list-{sha}", source, *labels, f"--label=hf-revision={revision}")
         store("model", "push", f"{NAME}@{sha}", source, *labels)

@@ -55,7 +55,8 @@ extension Store {
 
     /// Deletes the versions that were published before `newest`, as `deleteModel` does, so that `count` versions are left
     /// up to and including it. Versions that an alias names stay as well, and so does the one that `latest` names.
-    /// The newest versions by time and by number also stay, because an import can bring older ones back.
+    /// The newest versions by time and by number also stay, because an import can bring older ones back. The tags and other
+    /// branches of Hub clients neither count nor go, and neither do the fetched commits of a pushed model.
     ///
     /// - Returns: nil if there was nothing to delete.
     @discardableResult
@@ -72,7 +73,9 @@ extension Store {
         before newest: ModelVersion, keeping count: Int, now: Bool
     ) async throws(HoldfastError) -> ModelDeletion? {
         guard count > 0 else { throw HoldfastError(.invalidArgument, "Keep 1 version or more.") }
-        let all = try await models(named: newest.name)
+        let all = try await models(named: newest.name).filter {
+            $0.resolvable.ref == newest.resolvable.ref && $0.isFetched == newest.isFetched
+        }
         let latest = try await version(AliasTable.latest, of: newest.name)?.version
         let earlier = all.filter { $0.revision <= newest.revision }.sorted { $0.revision < $1.revision }
         // An import, a replay and an extraction give old versions new revisions. Their times or numbers show their age.

@@ -1,3 +1,4 @@
+internal import Primitives
 internal import NIOCore
 internal import ReplicaCore
 internal import Storage
@@ -56,15 +57,28 @@ extension Store {
         let renamed = try options.newName.map(ModelReference.init(parsing:))
         return try await backups.reading(point, progress: progress) { (restoration) throws(HoldfastError) in
             let id = restoration.plan.base.id
-            guard let version = try await restoration.contents().version(model), let list = version.list else {
+            let contents = try await restoration.contents()
+            guard var version = contents.version(model), let list = version.list else {
                 throw HoldfastError(
                     .notFound, "Backup \(id) does not have \(model). See what it has with: holdfast backup show \(id)")
             }
+            if renamed != nil {
+                // Like a copy, it is on no branch of its source.
+                (version.notes.labels[Resolver.refLabel], version.notes.labels[Resolver.parentLabel]) = (nil, nil)
+            } else if let revision = contents.otherRevision(of: version) {
+                // Its listings stay behind, and only they say that it is no commit of `main`.
+                version.notes.labels[Resolver.refLabel] = revision
+            }
+            let ref = version.notes.labels[Resolver.refLabel]
             var target = renamed ?? ModelReference(name: version.name, version: version.version)
             var result = ExtractResult(backup: id, source: version.label, aliases: version.aliases)
             result.warning = restoration.plan.warning(at: restoration.plan.base.revision)
             let present = try await versions(of: target.name)
-            let same = present.last { $0.root == version.root.hex && (renamed?.version ?? $0.version) == $0.version }
+            // A tag does not stand in for the commit with its content, nor the other way round.
+            let same = present.last {
+                $0.root == version.root.hex && (renamed?.version ?? $0.version) == $0.version
+                    && ($0.resolvable.ref == ref || $0.isFetched || $0.version == target.version)
+            }
             let named = present.last { (target.version ?? $0.version) == $0.version }
             if let kept = options.isIfAbsent ? named ?? same : options.isDryRun ? same : nil {
                 (result.target, result.unchanged) = (kept.reference.description, 1)
@@ -113,7 +127,10 @@ extension Store {
                     guard error.code == .alreadyExists, mayRenumber, word != nil else { throw error }
                     // With a plain number, a fetched version would count as pushed, and gateways would fetch no more.
                     number += 1
-                    word = version.fetched.map { "\($0.commit).\(number)" }
+                    let isTag = version.notes.labels[Resolver.refLabel]?.hasPrefix(Resolver.tagPrefix) == true
+                    word =
+                        version.fetched.map { "\($0.commit).\(number)" }
+                        ?? (isTag ? "\(version.version)\(Resolver.versionInfix)\(number)" : nil)
                 }
             }
         }
