@@ -116,6 +116,8 @@ def uploads_and_downloads(site, proxy, reader):
         writer.run("hub2/hf", "upload", "team/m", folder(site.world, new), HF_HUB_DISABLE_XET=without_xet)
         eventually(f"nginx had logged the upload by {way}", lambda trace=trace: trace in proxy.requests.read_text())
         files |= new
+    # It reads the type of a repository from the links in the answers.
+    writer.run("hub036/hf", "upload", "team/old", folder(site.world, {"a": b"1"}))
     copy = site.path("copy")
     reader.run("hub2/hf", "download", "team/m", "--local-dir", copy)
     shutil.rmtree(copy / ".cache")

@@ -117,3 +117,12 @@ def test_a_path_names_the_commit_that_has_last_changed_it(world):
              wanted, f"the last commits of paths on {branch}")
         same(last(door.get(f"{API}/tree/{branch}?expand=true").json), wanted, f"the last commits in the tree {branch}")
     same([each["id"] for each in door.get(f"{API}/commits/dev").json], [apart, second, first], "the commits of dev")
+
+
+def test_a_branch_without_a_commit_is_listed_and_empty(world):
+    door = node_door(world.site())
+    door.request("POST", "/api/repos/create", {"name": "m", "organization": "org"})
+    door.request("POST", "/api/models/org/m/branch/dev", {})
+    commit(door, "org/m", inline("a", b"1"))
+    same([each["name"] for each in door.get("/api/models/org/m/refs").json["branches"]], ["main", "dev"], "the refs")
+    same(door.get("/api/models/org/m/revision/dev").json["siblings"], [], "the files of the branch are")

@@ -1,0 +1,72 @@
+"""Extractions, replays and `--keep` leave the meaning of names and branches as it was."""
+
+from harness.checks import same
+from harness.doors import node_door
+from harness.fake_hub import FakeHub
+from harness.hub_commits import commit, inline
+from harness.pairs import await_site, await_standby, follow
+from harness.small_models import folder
+
+from .names import NAME, gateway, imports, load, model
+
+
+def test_an_extraction_keeps_pull_requests_and_tags_off_latest(world):
+    """The listings stay in the backup. A tag comes back as a tag, unless it gets another name."""
+    hub, site, fresh, place, files = FakeHub(world), world.site(), world.site(), world.folder(), model("main")
+    main, pull_request = hub.commit(NAME, files), hub.commit(NAME, model("stranger"), branch="refs/pr/7")
+    hub.renamed["old"], hub.tags[NAME, "v2"] = NAME, main
+    for source in (NAME, f"{NAME}@refs/pr/7", "old"):
+        imports(site, hub, source)
+    door = node_door(site)
+    commit(door, "team/m", inline("a", b"1"))
+    door.request("POST", "/api/models/team/m/tag/main", {"tag": "v1"})
+    site.adopt(place)
+    site.back_up()
+
+    key = ["--key", place.key] if place.key else []
+    for reference in ("old", f"{NAME}@{pull_request}"):
+        fresh("backup", "extract", "--model", reference, "--repository", place.url, *key)
+    load(gateway(fresh, hub), NAME, "v2")
+    same(fresh.pull(NAME), files, "the latest version has")
+
+    door.request("DELETE", "/api/models/team/m/tag/v1")
+    site("backup", "extract", "--model", "team/m@v1")
+    same(load(door, "team/m", "v1"), {"a": b"1"}, "the tag has")
+    site("backup", "extract", "--model", "team/m@v1", "--as", "team/copy")
+    same(site.pull("team/copy"), {"a": b"1"}, "the copy has")
+
+
+def test_a_replay_does_not_take_main_back(world):
+    hub, old, new = FakeHub(world), world.site(), world.site()
+    follow(new, old)
+    new.token = old.token
+    await_standby(old, new)
+    new.kill_all()
+    orphan = hub.commit(NAME, first := model("first"))
+    imports(old, hub, NAME)
+    old.kill_all()
+    new.start_all()
+    new("site", "promote", "--force", "--accept-loss", "unknown")
+    hub.commit(NAME, second := model("second"))
+    imports(new, hub, NAME)
+    old.start_all()
+    await_site(old, "fenced", lambda status: status["role"] == "fenced")
+    old("site", "rejoin")
+    await_standby(new, old)
+    old("site", "orphans", "replay", "--if-unchanged")
+    same((new.pull(NAME), new.pull(f"{NAME}@{orphan}")), (second, first), "the latest version and the orphan have")
+
+
+def test_keep_counts_only_the_versions_of_main(world):
+    """Tags, other branches and fetched commits stay."""
+    hub, site = FakeHub(world), world.site()
+    sha, door = hub.commit(NAME, model("fetched")), node_door(site)
+    imports(site, hub, NAME)
+    for number in (1, 2):
+        site("model", "push", NAME, folder(world, {"a": b"%d" % number}))
+    door.request("POST", f"/api/models/{NAME}/tag/1", {"tag": "v1"})
+    door.request("POST", f"/api/models/{NAME}/branch/dev", {})
+    for text in (b"3", b"4"):
+        commit(door, NAME, inline("a", text), branch="dev")
+    site("model", "push", NAME, folder(world, {"a": b"5"}), "--keep", 2)
+    same({name.split("@")[1] for name in site.versions()}, {sha, "v1", "2", "3", "4", "5"}, "the versions are")
