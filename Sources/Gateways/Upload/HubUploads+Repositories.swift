@@ -183,6 +183,7 @@ extension HubUploads {
         var word = asked.tag
         if let old = try await author.store.version(word, of: author.name), old.isDeleted,
             old.root != source.root || old.freedAfterMilliseconds == nil
+                || old.resolvable.ref != Resolver.tagPrefix + word
         {
             word = try await Branch.freeWord(after: word, of: author) ?? word
         }
@@ -302,7 +303,7 @@ extension HubUploads {
         }
     }
 
-    /// The name of a deleted version can be used again only for the same content, by undeleting it.
+    /// The name of a deleted version can be used again only for the same content on the same branch, by undeleting it.
     private func copy(
         _ source: ModelVersion, as word: String, message: String, labels: [String: String], to target: Author
     ) async throws {
@@ -315,7 +316,9 @@ extension HubUploads {
             let taken = try await store.models(named: target.name, includingDeleted: true).first { $0.version == word }
             if taken?.isDeleted == false { throw Self.exists("\(reference)") }
             // Not 409, which `exist_ok` takes for success.
-            guard taken?.root == source.root else {
+            guard let taken, taken.root == source.root, taken.resolvable.ref == labels[Resolver.refLabel],
+                !taken.isFetched
+            else {
                 throw Refusal(
                     .badRequest, "\(reference) was deleted, and its name cannot be used again. Choose another.")
             }

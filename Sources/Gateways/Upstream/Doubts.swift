@@ -1,3 +1,4 @@
+internal import Holdfast
 internal import NIOHTTP1
 internal import Synchronization
 
@@ -5,44 +6,63 @@ internal import Synchronization
 ///
 /// A client whose download is cut asks for the rest. If that is right, it takes the whole file for right.
 final class Doubts: Sendable {
-    /// What became of the bytes that readers have got from a fetch, up to a place in the file.
-    enum Verdict {
-        case right
-        case wrong(end: UInt64)
-        /// The next fetch of this gateway checks them, because it goes on with the same bytes.
-        case unchecked(end: UInt64)
+    /// What the readers of one fetch have got.
+    struct Given: Sendable {
+        /// The ranges that they have asked for.
+        var ranges: Set<Range<UInt64>> = []
+        /// They have got no byte from here on.
+        var end: UInt64 = 0
     }
 
     private struct Doubt {
-        var end: UInt64
-        var isWrong: Bool
-        var until = ContinuousClock.now + Limits.doubtTime
+        var given: Given
+        /// The part file that still has these bytes, so that the next fetch checks them. Nil if none can.
+        var part: String?
+        let until = ContinuousClock.now + Limits.doubtTime
     }
 
     /// By the hash of the file.
     private let doubts = Mutex<[String: Doubt]>([:])
 
-    func note(_ verdict: Verdict, on file: HubSnapshot.File) {
+    /// A fetch has failed.
+    ///
+    /// - Parameter part: where its bytes stay; nil if they were wrong.
+    func note(_ given: Given, of file: HubSnapshot.File, in part: String?) {
         doubts.withLock { doubts in
-            if doubts.count >= Limits.rememberedJobsMax { doubts.remove(at: doubts.startIndex) }
             let old = doubts[file.etag].flatMap { .now < $0.until ? $0 : nil }
-            switch verdict {
-            case .right: doubts[file.etag] = old?.isWrong == true ? old : nil
-            case .wrong(let end): doubts[file.etag] = Doubt(end: max(end, old?.end ?? 0), isWrong: true)
-            case .unchecked(let end):
-                doubts[file.etag] = Doubt(end: max(end, old?.end ?? 0), isWrong: old?.isWrong == true)
-            }
+            guard given.end > 0 || part == nil && old != nil else { return }
+            if doubts.count >= Limits.rememberedJobsMax { doubts.remove(at: doubts.startIndex) }
+            let ranges = given.ranges.union((old?.given.ranges ?? []).prefix(Limits.doubtedRangesMax))
+            doubts[file.etag] = Doubt(
+                given: Given(ranges: ranges, end: max(given.end, old?.given.end ?? 0)),
+                part: old == nil || old?.part == part ? part : nil)
+        }
+    }
+
+    /// A fetch goes on with so many bytes of a part file, or has found them right.
+    func noteStored(_ bytes: UInt64, of file: HubSnapshot.File, in part: String, areRight: Bool) {
+        doubts.withLock { doubts in
+            guard let doubt = doubts[file.etag], doubt.part == part else { return }
+            if bytes < doubt.given.end { doubts[file.etag]?.part = nil } else if areRight { doubts[file.etag] = nil }
         }
     }
 
     /// Throws for a client that resumes such a download.
-    func check(_ file: HubSnapshot.File, of snapshot: HubSnapshot, range: String?) async throws {
-        guard let range, range.hasSuffix("-"), let start = UInt64(range.dropFirst("bytes=".count).dropLast()),
-            start > 0,
-            let doubt = doubts.withLock({ $0[file.etag] }), start <= doubt.end, .now < doubt.until
+    func check(_ file: HubSnapshot.File, of snapshot: HubSnapshot, range header: String?) async throws {
+        guard let header, let doubt = doubts.withLock({ $0[file.etag] }), .now < doubt.until, !header.contains("=-"),
+            let range = try WebResponse.range(header, of: file.bytes), (1...doubt.given.end).contains(range.lowerBound)
         else { return }
-        // Somebody else may have fetched the file since. Then nobody checks these bytes.
-        if !doubt.isWrong, try await (snapshot.openKept ?? snapshot.open)(file, 0..<1) == nil { return }
+        // A client that downloads in fixed pieces asks for the whole piece again.
+        let isRest = doubt.given.ranges.contains {
+            $0.lowerBound < range.lowerBound && header.hasSuffix("-\($0.upperBound - 1)")
+        }
+        guard isRest || header.hasSuffix("-") else { return }
+        // If somebody else has fetched the file since, nobody checks the part file.
+        if let part = doubt.part, try await PartFile.size(at: part) >= doubt.given.end,
+            try await (snapshot.openKept ?? snapshot.open)(file, 0..<1) == nil
+        {
+            return
+        }
         throw Refusal(
             .preconditionFailed,
             "An earlier download of '\(file.path)' may have got wrong bytes from the upstream, so it cannot be resumed. "

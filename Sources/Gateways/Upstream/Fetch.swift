@@ -19,8 +19,7 @@ final class Fetch: Sendable {
         var spooled: UInt64 = 0
         /// The first bytes of ranges that the download has not reached, by where they begin. Empty while they are fetched.
         var leads: [UInt64: ByteBuffer] = [:]
-        /// Readers have got no byte from here on.
-        var given: UInt64 = 0
+        var given = Doubts.Given()
         var outcome: Result<Void, any Error>?
     }
 
@@ -35,7 +34,7 @@ final class Fetch: Sendable {
         try await withThrowingTaskGroup(of: Bool.self) { [state, source] group in
             group.addTask {
                 _ = try await state.wait { $0.isWanted }
-                try await self.download(to: directory)
+                try await self.download(as: "\(model.name) \(FetchedModel.stem(of: source.file))", to: directory)
                 return false
             }
             group.addTask {
@@ -56,15 +55,17 @@ final class Fetch: Sendable {
         }
     }
 
-    private func download(to directory: String) async throws {
+    private func download(as key: String, to directory: String) async throws {
         var source = source
-        source.part = try await PartFile(of: source.file, in: directory, isNeeded: true)
+        let part = try await PartFile(key, of: source.file, in: directory, isNeeded: true)
+        source.part = part
+        doubts.noteStored(try await part.size(), of: source.file, in: part.path, areRight: false)
         state.update { $0.spool = source.part }
         do {
             for try await piece in source { state.update { $0.spooled += UInt64(piece.readableBytes) } }
-            doubts.note(.right, on: source.file)
+            doubts.noteStored(source.file.bytes, of: source.file, in: part.path, areRight: true)
         } catch let refusal as Refusal where refusal.status == .insufficientStorage {
-            source.part?.remove()
+            part.remove()
             throw Refusal(
                 .insufficientStorage,
                 "The gateway's disk has no room for '\(source.file.path)' while it is fetched. Make room in "
@@ -79,8 +80,8 @@ final class Fetch: Sendable {
             isWrong = (error as? HoldfastError)?.details[UpstreamFile.wrongDetail] != nil
         }
         state.update { state in
-            if state.given > 0, state.spooled < source.file.bytes {
-                doubts.note(isWrong ? .wrong(end: state.given) : .unchecked(end: state.given), on: source.file)
+            if state.spooled < source.file.bytes {
+                doubts.note(state.given, of: source.file, in: isWrong ? nil : state.spool?.path)
             }
             (state.outcome, state.spool) = (outcome.mapError { Refusal(fetching: $0) }, nil)
         }
@@ -97,12 +98,13 @@ final class Fetch: Sendable {
         _ range: Range<UInt64>, headBy: NIODeadline,
         kept: @escaping @Sendable (Range<UInt64>) async throws -> ByteSource
     ) -> ByteSource {
-        var reader = Reader(fetch: self, rest: range, headBy: headBy, kept: kept)
+        var reader = Reader(fetch: self, range: range, rest: range, headBy: headBy, kept: kept)
         return ByteSource(next: { try await reader.next() })
     }
 
     private struct Reader {
         let fetch: Fetch
+        let range: Range<UInt64>
         /// What has not been taken from the spool or the cluster.
         var rest: Range<UInt64>
         /// Nil once the answer has begun.
@@ -137,7 +139,7 @@ final class Fetch: Sendable {
                     if piece.readableBytes > 0 { return piece }
                 } catch {
                     if early.readableBytes > 0, !Task.isCancelled {
-                        fetch.doubts.note(.wrong(end: fetch.state.value.given), on: fetch.source.file)
+                        fetch.doubts.note(fetch.state.value.given, of: fetch.source.file, in: nil)
                     }
                     throw error
                 }
@@ -165,7 +167,7 @@ final class Fetch: Sendable {
                 let isDue = headBy == nil && .now() >= due && next + 1 < end
                 if let spool = now.spool, free > start || isDue && now.spooled > next {
                     let wanted = start..<(free > start ? free : next + 1)
-                    guard fetch.give(through: wanted.upperBound) else { continue }
+                    guard fetch.give(through: wanted.upperBound, of: range) else { continue }
                     return .spooled(try await spool.piece(of: wanted))
                 }
                 // Once all bytes are there, the cluster's verdict is near, and a refusal should get its status.
@@ -173,7 +175,9 @@ final class Fetch: Sendable {
                     headBy = nil
                     return .waiting(ByteBuffer())
                 }
-                if isDue, let byte = now.leads[start]?.getSlice(at: sent, length: 1), fetch.give(through: next + 1) {
+                if isDue, let byte = now.leads[start]?.getSlice(at: sent, length: 1),
+                    fetch.give(through: next + 1, of: range)
+                {
                     early.writeImmutableBuffer(byte)
                     return .waiting(byte)
                 }
@@ -185,9 +189,10 @@ final class Fetch: Sendable {
     }
 
     /// Notes that a reader is about to send bytes. False if the fetch is over.
-    private func give(through end: UInt64) -> Bool {
+    private func give(through end: UInt64, of range: Range<UInt64>) -> Bool {
         state.update { state in
-            state.given = max(state.given, end)
+            state.given.end = max(state.given.end, end)
+            if state.given.ranges.count < Limits.doubtedRangesMax { state.given.ranges.insert(range) }
             return state.outcome == nil
         }
     }

@@ -44,6 +44,8 @@ extension Limits {
     static let rememberedJobsMax = 10_000
     /// For so long, nobody may resume a download that has got wrong bytes.
     static let doubtTime = Duration.seconds(86_400)
+    /// So many of the ranges that were cut are remembered for one file.
+    static let doubtedRangesMax = 256
     /// So many branches are looked up at a time, and so many files are fetched or wait for it.
     static let upstreamJobsMax = 256
     /// So many files are fetched at a time: half of the uploads that a token may have open.

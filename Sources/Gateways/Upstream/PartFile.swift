@@ -5,23 +5,27 @@ internal import Synchronization
 
 /// What has arrived of one file of the upstream. It stays on disk after a failure, so that the next attempt goes on there.
 ///
-/// Nothing is synced, and two processes may write the same bytes. Whoever reads it checks the hash of the whole file.
+/// Nothing is synced, so the next attempt hashes these bytes too. Two imports may share one, because each uses only the
+/// bytes that it has hashed. The readers of a gateway read the file, so there it must have one writer.
 final class PartFile: Sendable {
     private static let prefix = "fetch-"
 
     private let spool: SpoolFile
     private let directory: String
-    private let name: String
+    let path: String
     private let fileBytes: UInt64
     /// Whether readers need it. Otherwise it is given up if the disk has little room.
     private let isNeeded: Bool
     private let isDropped = Atomic(false)
 
     /// Opens it, and removes those that nobody has gone on with for a day.
-    init(of file: HubSnapshot.File, in directory: String, isNeeded: Bool) async throws {
-        name = Self.prefix + file.etag
+    ///
+    /// - Parameter key: tells it from the others.
+    init(_ key: String, of file: HubSnapshot.File, in directory: String, isNeeded: Bool) async throws {
+        let name = Self.prefix + ByteBuffer(string: key).sha256
+        path = "\(directory)/\(name)"
         (self.directory, fileBytes, self.isNeeded) = (directory, file.bytes, isNeeded)
-        spool = try await offThePool { [name] in
+        spool = try await offThePool {
             Self.removeAll(in: directory, olderThan: Limits.partFileSecondsMax)
             return try SpoolFile(in: directory, keptAs: name)
         }
@@ -29,6 +33,14 @@ final class PartFile: Sendable {
 
     /// How many bytes it has.
     func size() async throws -> UInt64 { try await offThePool { min(try self.spool.size(), self.fileBytes) } }
+
+    /// The same for one that may be gone.
+    static func size(at path: String) async throws -> UInt64 {
+        try await offThePool {
+            var facts = stat()
+            return stat(path, &facts) == 0 ? UInt64(facts.st_size) : 0
+        }
+    }
 
     /// The first bytes of a range that was written.
     func piece(of range: Range<UInt64>) async throws -> ByteBuffer {
@@ -58,7 +70,7 @@ final class PartFile: Sendable {
     }
 
     /// Takes its name away. Its bytes go when the last reader is done.
-    func remove() { unlink("\(directory)/\(name)") }
+    func remove() { unlink(path) }
 
     private static func removeAll(in directory: String, olderThan seconds: Int) {
         // The directory is made with the first file.

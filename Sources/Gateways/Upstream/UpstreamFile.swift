@@ -26,7 +26,7 @@ struct UpstreamFile: AsyncSequence, Sendable {
         guard let directory = upstream.spoolDirectory, file.bytes > Limits.partFileBytesMin else { return self }
         var resumable = self
         // Without a place for it, such as in a container with a read-only home, only resuming is lost.
-        resumable.part = try? await PartFile(of: file, in: directory, isNeeded: false)
+        resumable.part = try? await PartFile(file.etag, of: file, in: directory, isNeeded: false)
         return resumable
     }
 

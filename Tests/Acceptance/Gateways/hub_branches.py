@@ -126,3 +126,24 @@ def test_a_branch_without_a_commit_is_listed_and_empty(world):
     commit(door, "org/m", inline("a", b"1"))
     same([each["name"] for each in door.get("/api/models/org/m/refs").json["branches"]], ["main", "dev"], "the refs")
     same(door.get("/api/models/org/m/revision/dev").json["siblings"], [], "the files of the branch are")
+
+
+def test_a_deleted_version_does_not_come_back_as_a_tag_or_a_branch(world):
+    """It has the same name and content, but it was on main."""
+    site = world.site()
+    door = node_door(site)
+    for version, text in (("v1", b"good"), ("v2", b"bad")):
+        site.publish(f"org/t@{version}", content={"a": text})
+    site("model", "delete", "org/t@v2")
+    door.request("POST", "/api/models/org/t/branch/dev", {})
+    commit(door, "org/t", inline("a", b"bad"), branch="dev")
+    door.request("POST", "/api/models/org/t/tag/dev", {"tag": "v2"})
+    same([door.get(f"/org/t/resolve/{word}/a").body for word in ("main", "v2")], [b"good", b"bad"], "main and the tag")
+
+    for name, branch in (("org/x", "main"), ("org/y", "dev")):
+        commit(door, name, inline("a", b"1"))
+        door.request("POST", f"/api/models/{name}/branch/dev", {})
+        commit(door, name, inline("a", b"2"), branch=branch)
+    door.request("DELETE", "/api/repos/delete", {"name": "org/x"})
+    door.request("POST", "/api/repos/move", {"fromRepo": "org/y", "toRepo": "org/x"}, status=400)
+    same(door.get("/org/y/resolve/main/a").body, b"1", "after the refusal, main has")

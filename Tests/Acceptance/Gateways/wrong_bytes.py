@@ -1,0 +1,110 @@
+"""Wrong bytes from an upstream never end as a complete download, however the client goes on."""
+
+import concurrent.futures
+
+from harness.checks import expect, same
+from harness.doors import Gateway
+from harness.fake_hub import FakeHub
+from harness.sites import Local
+from harness.small_models import safetensors
+from harness.waits import until
+
+from .slow_upstream import LARGE, MIB, NAME, event, imports, is_cut, upstream
+
+
+def test_a_download_with_wrong_bytes_cannot_be_finished(world):
+    """Nor can it be resumed once the upstream is right again. A new download works."""
+    (hub, content), goes_on = upstream(world, 2 * MIB), event(world)
+    wrong = bytes([content[0] ^ 1]) + content[1:]
+
+    def lies(request, content):
+        request.send_file(wrong, until=MIB)
+        goes_on.wait()
+        request.wfile.write(wrong[MIB:])
+
+    hub.faults["large.bin"] = lies
+    door = Gateway(store := Local(world), "--upstream", hub.url)
+    with door.open("GET", LARGE) as whole, door.open("GET", LARGE, headers={"Range": "bytes=0-0"}) as first:
+        same(whole.read(100_000), wrong[:100_000], "the client has got")
+        goes_on.set()
+        expect(is_cut(whole) and is_cut(first), "wrong bytes have ended as a complete download")
+    imports(store, hub, status="failure", says="another hash")
+    hub.faults.clear()
+    resuming = {"Range": "bytes=100000-"}
+    expect(b"from its start" in door.get(LARGE, resuming, 412).body, "the refusal names no way")
+    expect(door.get(LARGE).body == content, "a new download is wrong")
+    for header in ("bytes=100000-", f"bytes=100000-{len(content) - 1}"):
+        door.get(LARGE, {"Range": header}, 412)
+    same(door.get(LARGE, {"Range": "bytes=100000-100009"}, 206).body, content[100_000:100_010], "another range has")
+    imports(other := Local(world), hub)
+    expect(other.pull(NAME)["large.bin"] == content, "the next import has wrong bytes")
+
+
+def test_bytes_are_checked_although_another_process_has_kept_the_file(world):
+    """The push of a damaged file of tensors begins again, and then finds that the cluster has the file."""
+    hub, store, content = FakeHub(world), world.site(members=1), safetensors({"w": (1500, 1024)})
+    hub.commit(NAME, {"w.safetensors": content, "other": b"other"})
+    wrong, is_asked, is_kept, has_bytes = content[:8] + b"x" + content[9:], event(world), event(world), event(world)
+
+    def lies(request, content):
+        hub.faults.clear()
+        is_asked.set()
+        is_kept.wait()
+        request.send_file(wrong, until=len(wrong) - 100_000)
+        has_bytes.wait()
+        request.wfile.write(wrong[-100_000:])
+
+    hub.faults["w.safetensors"] = lies
+    door = Gateway(store, "--upstream", hub.url, "--timeout", 60)
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        opening = pool.submit(door.open, "GET", f"/{NAME}/resolve/main/w.safetensors")
+        until("the upstream was asked", is_asked.is_set, 60)
+        imports(store, hub)
+        is_kept.set()
+        with opening.result() as download:
+            same(download.read(len(wrong) - 200_000), wrong[:-200_000], "the client has got")
+            has_bytes.set()
+            expect(is_cut(download), "wrong bytes have ended as a complete download")
+
+
+def test_bytes_that_turn_out_wrong_later_stay_in_doubt(world):
+    """The first fetch breaks off, and the second finds its bytes wrong. The client still has them."""
+    (hub, content), goes_on = upstream(world, 200_000), event(world)
+
+    def lies(request, content):
+        hub.faults["large.bin"] = lambda request, content: request.reply(403)
+        request.send_file(b"x" * 9 + content[9:], until=199_000)
+        goes_on.wait()
+
+    hub.faults["large.bin"] = lies
+    door = Gateway(Local(world), "--upstream", hub.url)
+    with door.open("GET", LARGE) as download:
+        download.read(190_000)
+        goes_on.set()
+        expect(is_cut(download), "the download is complete")
+    hub.faults.clear()
+    with door.open("GET", LARGE, headers={"Range": "bytes=190000-"}) as second:
+        expect(second.status == 502 or is_cut(second), "the rest has arrived")
+    door.get(LARGE, {"Range": "bytes=190000-"}, 412)
+    expect(door.get(LARGE).body == content, "a new download is wrong")
+
+
+def test_two_models_with_one_file_share_no_bytes_while_they_are_fetched(world):
+    """The upstream lies for one of them, while a reader of the other has not got the first bytes yet."""
+    (hub, content), goes_on = upstream(world, 200_000), event(world)
+    hub.commit("org/other", {"large.bin": content})
+
+    def answer(request, content):
+        if "/org/other/" in request.path:
+            return request.send_file(bytes(len(content)))
+        request.send_file(content, until=1000)
+        goes_on.wait()
+        return request.wfile.write(content[1000:])
+
+    hub.faults["large.bin"] = answer
+    door = Gateway(Local(world), "--upstream", hub.url, "--timeout", 60)
+    with door.open("GET", LARGE) as download:
+        with door.open("GET", "/org/other/resolve/main/large.bin") as other:
+            expect(other.status == 502 or is_cut(other), "wrong bytes have ended as a complete download")
+        goes_on.set()
+        expect(download.read() == content, "the download has the bytes of the other model")
