@@ -74,6 +74,10 @@ struct DataSets: Sendable {
         func said(_ name: String) -> String? { head.headers.first(name: name) ?? answer.redirects.first(name: name) }
         var headers = HTTPHeaders(Self.answeredHeaders.compactMap { name in said(name).map { (name, $0) } })
         headers.add(name: "Content-Type", value: isContent ? "application/octet-stream" : "application/json")
+        // The Hub answers so for a missing data set, but clients know that only at an https:// address.
+        if head.status == .unauthorized, said("X-Error-Code") == nil {
+            headers.add(name: "X-Error-Code", value: "RepoNotFound")
+        }
         headers.add(name: "X-Content-Type-Options", value: "nosniff")
         if let etag = said("X-Linked-Etag") ?? head.headers.first(name: "ETag") {
             headers.add(name: "ETag", value: etag)

@@ -97,7 +97,7 @@ def test_data_sets_pass_through_without_tokens_and_are_not_kept(world):
                          {"Content-Type": "application/x-www-form-urlencoded"}).json
     same([(each["path"], each["size"]) for each in found], [("data/train.parquet", len(large))], "the paths")
     expect(not any("xetHash" in each for each in entries + found), "a client would download by Xet, past the gateway")
-    door.get("/api/datasets/org/private", status=401)
+    same(door.get("/api/datasets/org/private", status=401).headers["X-Error-Code"], "RepoNotFound", "the code")
 
     for each in hub.seen:
         sent = json.dumps([each.path, each.headers.items()])
