@@ -248,12 +248,4 @@ extension BackupContents {
         }
         return own.first { $0.version == word || $0.aliases.contains(word) }
     }
-
-    /// The revision for which a commit was fetched; nil if the upstream's `main` has named it, or if it was pushed.
-    package func otherRevision(of version: Version) -> String? {
-        let commit = version.fetched?.commit
-        let revisions = versions.filter { $0.name == version.name && $0.fetched?.commit == commit }.compactMap(
-            \.fetched?.revision)
-        return revisions.contains(Resolver.main) ? nil : revisions.first
-    }
 }

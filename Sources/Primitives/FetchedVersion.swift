@@ -38,4 +38,18 @@ package struct FetchedVersion: Sendable {
         upstreamName = labels[Self.upstreamNameLabel]
         sameAs = version.hasPrefix(Self.pointerName) ? labels[Self.sameAsLabel] : nil
     }
+
+    /// The labels that change when it comes back from a backup, a bucket or an orphan, so that no branch moves by that.
+    ///
+    /// - Parameters:
+    ///   - left: the listings of its model that do not come with it.
+    ///   - present: the listings that its model has where it arrives.
+    package func labels(leaving left: [FetchedVersion], joining present: [FetchedVersion]) -> [String: String] {
+        if let revision {
+            return present.contains { $0.revision == revision && $0.date > date } ? [Self.revisionLabel: commit] : [:]
+        }
+        let revisions = left.filter { $0.commit == commit }.compactMap(\.revision)
+        guard !isPartial, !revisions.contains(Resolver.main), let other = revisions.first else { return [:] }
+        return [Resolver.refLabel: other]
+    }
 }

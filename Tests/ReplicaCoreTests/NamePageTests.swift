@@ -60,6 +60,10 @@ import Testing
         let models = Set(all.map { String($0.prefix { $0 != "@" }) })
         let mains = NamePage(prefix: "", from: "", limit: 2, ending: "", delimiter: "", onlyMain: true)
         #expect(try read(mains) { name, _ in name } == models.sorted())
+        var caseless = mains
+        caseless.ignoresCase = true
+        let small = try read(caseless) { name, _ in name.lowercased() }
+        #expect(small == small.sorted() && Set(small) == Set(models.map { $0.lowercased() }))
         let folders = NamePage(prefix: "", from: "", limit: 256, ending: "/", delimiter: "@", onlyMain: false)
         #expect(try read(folders) { name, _ in name + "@" } == models.map { $0 + "@" }.sorted())
     }

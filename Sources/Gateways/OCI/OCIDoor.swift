@@ -52,10 +52,8 @@ struct OCIDoor: Sendable {
         let path = Array(visit.path.dropFirst())
         if path.isEmpty || path == [""] { return try .json([String: String]()) }
         if path == ["_catalog"] {
-            let names = try await visit.inTime {
-                try await catalog.models(as: caller).map { $0.version.name.lowercased() }
-            }
-            let page = try Self.page(of: Set(names), for: visit)
+            let page = try Self.page(
+                of: try await visit.inTime { try await repositories(for: visit, as: caller) }, for: visit)
             return try .json(["repositories": page.words], headers: page.headers)
         }
         guard path.count > 2,
@@ -108,20 +106,37 @@ struct OCIDoor: Sendable {
         throw Refusal(.notFound, code: "NAME_UNKNOWN", "There is no model '\(name)', or your token may not read it.")
     }
 
-    /// The tags of one page, and one more if there are more.
-    private func tags(of model: String, for visit: Visit, as caller: Store) async throws -> [String] {
-        let (count, prefix) = (try Self.pageSize(for: visit), model + "@")
-        var tags: [String] = []
-        while tags.count <= count {
-            let limit = min(count - tags.count, NamedVersion.pageMax - 1) + 1
-            let from = prefix + (tags.last ?? visit.query["last"] ?? "") + "\0"
-            let page = try await catalog.named(as: caller) {
-                try await $0.namedVersions(startingWith: prefix, from: from, limit: limit, consistency: $1)
-            }
-            tags += page.map(\.word)
-            if page.count < limit { break }
+    /// The repositories of one page, and one more if there are more.
+    private func repositories(for visit: Visit, as caller: Store) async throws -> Set<String> {
+        guard visit.query["n"] != nil else {
+            return Set(try await catalog.models(as: caller).map { $0.version.name.lowercased() })
         }
-        return tags
+        return try await words(for: visit, as: caller, word: { $0.version.name.lowercased() }) {
+            try await $0.namedVersions(from: $2, limit: $3, onlyMain: true, ignoringCase: true, consistency: $1)
+        }
+    }
+
+    /// The same for the tags of a model.
+    private func tags(of model: String, for visit: Visit, as caller: Store) async throws -> Set<String> {
+        try await words(for: visit, as: caller, word: \.word) {
+            try await $0.namedVersions(startingWith: model + "@", from: "\(model)@\($2)", limit: $3, consistency: $1)
+        }
+    }
+
+    private func words(
+        for visit: Visit, as caller: Store, word: (NamedVersion) -> String,
+        ask: (Store, ReadConsistency, _ from: String, _ limit: Int) async throws -> [NamedVersion]
+    ) async throws -> Set<String> {
+        let count = try Self.pageSize(for: visit)
+        var (words, last) = (Set<String>(), visit.query["last"] ?? "")
+        while words.count <= count {
+            let limit = min(count - words.count, NamedVersion.pageMax - 1) + 1
+            let page = try await catalog.named(as: caller) { try await ask($0, $1, last + "\0", limit) }.map(word)
+            words.formUnion(page)
+            guard page.count == limit, let end = page.last else { break }
+            last = end
+        }
+        return words
     }
 
     /// For ollama, a tag that names no version may name a quantisation of the latest one.

@@ -87,13 +87,9 @@ struct ModelReplay {
     /// A push from a directory would leave some names out, so this one copies the files as streams.
     private func push(_ version: ModelVersion) async throws {
         var labels = version.labels
-        if let listing = version.fetched, let revision = listing.revision {
-            // If the primary knows a newer commit of the upstream's branch, the branch must not go back.
+        if let listing = version.fetched, listing.revision != nil {
             let there = try await global.withStore { try await $0.withListings(of: version.name, .linearizable) }
-                .compactMap(\.fetched)
-            if there.contains(where: { $0.revision == revision && $0.date > listing.date }) {
-                labels[FetchedVersion.revisionLabel] = listing.commit
-            }
+            labels.merge(listing.labels(leaving: [], joining: there.compactMap(\.fetched))) { $1 }
         }
         let options = PushOptions(version: version.version, message: version.message, labels: labels)
         // This takes two clients: a client that has gone to the primary would not find the chunks.

@@ -13,6 +13,8 @@ package struct NamePage: Sendable, Codable {
     /// Wants one name for each model: `main`, or else `latest`, or else the first. Then only the models' names are
     /// sorted and compared.
     package var onlyMain: Bool
+    /// With `onlyMain`: sorts and compares the names in small letters, and takes no prefix. That is slower for each name.
+    package var ignoresCase = false
 
     package init(prefix: String, from: String, limit: Int, ending: String, delimiter: String, onlyMain: Bool) {
         (self.prefix, self.from, self.limit) = (prefix, from, limit)
@@ -101,12 +103,10 @@ extension ModelReader {
     private static func mains<Rows: RowReader & ~Copyable>(
         _ asked: NamePage, for rights: Rights, at point: ReadPoint, rows: borrowing Rows
     ) throws(RowError) -> [(word: String, version: StoredVersion)] {
-        var (found, from) = ([(word: String, version: StoredVersion)](), max(asked.from, asked.prefix))
-        while found.count < asked.limit, let name = try model(from: from, at: point, rows: rows),
-            name.hasPrefix(asked.prefix)
-        {
-            from = name + "\0"
-            guard rights.allows(.model(.pull, name)) else { continue }
+        var found: [(word: String, version: StoredVersion)] = []
+        /// Returns whether the page has room for more.
+        func add(_ name: String, _ rows: borrowing Rows) throws(RowError) -> Bool {
+            guard rights.allows(.model(.pull, name)) else { return true }
             var main: (word: String, version: StoredVersion)?
             for word in [Resolver.main, AliasTable.latest] where main == nil {
                 let version = try resolve(name: name, version: word, at: point, rows: rows)
@@ -114,6 +114,18 @@ extension ModelReader {
             }
             if main == nil { main = try named(NamePage(firstOf: name), for: rights, at: point, rows: rows).first }
             if let main { found.append(main) }
+            return found.count < asked.limit
+        }
+        if asked.ignoresCase {
+            var walk = CaselessWalk(from: Array(asked.from.utf8))
+            while let name = try walk.next(at: point, rows: rows), try add(name, rows) {}
+        } else {
+            var from = max(asked.from, asked.prefix)
+            while let name = try model(from: from, at: point, rows: rows), name.hasPrefix(asked.prefix),
+                try add(name, rows)
+            {
+                from = name + "\0"
+            }
         }
         return found
     }
@@ -135,7 +147,7 @@ extension ModelReader {
     }
 
     /// The first model whose `NAME@` does not sort before these bytes. The keys of the history are in that order.
-    private static func firstName<Rows: RowReader & ~Copyable>(
+    static func firstName<Rows: RowReader & ~Copyable>(
         from text: [UInt8], at point: ReadPoint, rows: borrowing Rows
     ) throws(RowError) -> String? {
         let keys = KeySelector.range(from: ModelLog.allKeys + text, below: ModelLog.allKeys + [0xFF, 0xFF])

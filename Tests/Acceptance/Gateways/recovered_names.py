@@ -1,8 +1,9 @@
-"""Extractions, replays and `--keep` leave the meaning of names and branches as it was."""
+"""Extractions, imports from a bucket, replays and `--keep` leave the meaning of names and branches as it was."""
 
 from harness.checks import same
 from harness.doors import node_door
 from harness.fake_hub import FakeHub
+from harness.homes import QUICK, Home, stored
 from harness.hub_commits import commit, inline
 from harness.pairs import await_site, await_standby, follow
 from harness.small_models import folder
@@ -34,6 +35,24 @@ def test_an_extraction_keeps_pull_requests_and_tags_off_latest(world):
     same(load(door, "team/m", "v1"), {"a": b"1"}, "the tag has")
     site("backup", "extract", "--model", "team/m@v1", "--as", "team/copy")
     same(site.pull("team/copy"), {"a": b"1"}, "the copy has")
+
+
+def test_an_import_from_a_bucket_moves_no_branch_of_the_upstream(world):
+    """A pull request comes by itself, and then the old `main`, while the cluster has a newer one."""
+    hub, site, fresh = FakeHub(world), world.site(settings=QUICK), world.site(settings=QUICK)
+    home = Home(site)
+    old, pull_request = hub.commit(NAME, first := model("first")), hub.commit(NAME, model("x"), branch="refs/pr/7")
+    for source in (NAME, f"{NAME}@refs/pr/7"):
+        imports(site, hub, source)
+    stored(site)
+    site.kill_all()
+    fresh("bucket", "import", home.url, f"{NAME}@{pull_request}", "--key", home.key)
+    fresh("model", "pull", NAME, world.path("pulled"), status="failure", says="has no latest version")
+    other = world.site(settings=QUICK)
+    hub.commit(NAME, second := model("second"))
+    imports(other, hub, NAME)
+    other("bucket", "import", home.url, "--key", home.key)
+    same((other.pull(NAME), other.pull(f"{NAME}@{old}")), (second, first), "the latest version and the old one have")
 
 
 def test_a_replay_does_not_take_main_back(world):

@@ -97,6 +97,17 @@ import Testing
             try same(ModelRequests.room, "{}", #"{"bytes":9,"node":2}"#),
             try same(ModelRequests.find, #"{"name":"m","version":"2"}"#, model),
             try same(
+                NameRequests.home, #"{"name":"m"}"#,
+                #"{"fallback":"M","fetched":"m","isHidden":false,"keepsBranchesApart":true,"name":"M","pushed":["M"],"revision":3,"wasPushed":true}"#
+            ),
+            try same(
+                NameRequests.named,
+                #"{"delimiter":"@","ending":"-","from":"m","ignoresCase":false,"limit":9,"onlyMain":false,"prefix":"m"}"#,
+                #"[{"version":\#(model),"word":"prod"}]"#),
+            try same(
+                LayerRequests.digests, #"{"computes":true,"name":"m","root":"ab","version":"1"}"#,
+                #"{"digests":["ab"]}"#),
+            try same(
                 ModelRequests.uploads, "{}",
                 #"{"uploads":[{"chunks":3,"name":"m","touchedMilliseconds":5,"upload":"ab","version":"1"}]}"#),
             try same(

@@ -65,9 +65,9 @@ extension Store {
             if renamed != nil {
                 // Like a copy, it is on no branch of its source.
                 (version.notes.labels[Resolver.refLabel], version.notes.labels[Resolver.parentLabel]) = (nil, nil)
-            } else if let revision = contents.otherRevision(of: version) {
-                // Its listings stay behind, and only they say that it is no commit of `main`.
-                version.notes.labels[Resolver.refLabel] = revision
+            } else if let fetched = version.fetched {
+                let left = contents.versions.filter { $0.name == version.name }.compactMap(\.fetched)
+                version.notes.labels.merge(fetched.labels(leaving: left, joining: [])) { $1 }
             }
             let ref = version.notes.labels[Resolver.refLabel]
             var target = renamed ?? ModelReference(name: version.name, version: version.version)

@@ -49,15 +49,18 @@ extension Store {
     ///   - delimiter: of all names that are equal up to this text behind the prefix, one is enough.
     ///   - onlyMain: gives one name for each model: `main`, or else `latest`, or else its first. Then only the models'
     ///     names are sorted and compared.
+    ///   - ignoringCase: with `onlyMain` and without a prefix, sorts and compares them in small letters.
     public func namedVersions(
         startingWith prefix: String = "", from: String = "", limit: Int = NamedVersion.pageMax, ending: String = "",
-        delimiter: String = "", onlyMain: Bool = false, consistency: ReadConsistency = .linearizable
+        delimiter: String = "", onlyMain: Bool = false, ignoringCase: Bool = false,
+        consistency: ReadConsistency = .linearizable
     ) async throws(HoldfastError) -> [NamedVersion] {
         // No name is this long, so the rest decides nothing.
         func short(_ text: String) -> String { String(text.unicodeScalars.prefix(256)) }
-        let page = NamePage(
+        var page = NamePage(
             prefix: short(prefix), from: short(from), limit: limit, ending: ending, delimiter: short(delimiter),
             onlyMain: onlyMain)
+        page.ignoresCase = ignoringCase
         do throws(HoldfastError) {
             return try await router.call(NameRequests.named, page, consistency, deadline: deadline)
         } catch  where error.code != .incompatible {
@@ -69,7 +72,9 @@ extension Store {
                 let main = [Resolver.main, AliasTable.latest].compactMap { word in named.first { $0.word == word } }
                 return onlyMain ? Array((main + named).prefix(1)) : named
             }
-            func key(_ named: NamedVersion) -> String { onlyMain ? named.version.name : named.text + ending }
+            func key(_ named: NamedVersion) -> String {
+                !onlyMain ? named.text + ending : ignoringCase ? named.version.name.lowercased() : named.version.name
+            }
             return Array(
                 all.filter { key($0).hasPrefix(prefix) && key($0) >= from }.sorted { key($0) < key($1) }.prefix(limit))
         }

@@ -1,3 +1,5 @@
+internal import Primitives
+
 /// What an import has done with the records in a bucket. Versions are `NAME@VERSION`.
 package struct ImportOutcome: Sendable {
     package var imported: [String] = []
@@ -39,6 +41,7 @@ extension BucketKeeper {
             outcome.failed.append((name, "The bucket has no record of it."))
         }
         let models = Dictionary(grouping: all.filter { names.isEmpty || $0.version.isAmong(names) }, by: \.version.name)
+        let fetched = Dictionary(grouping: all.filter { $0.version.fetched != nil }, by: \.version.name)
         for (name, found) in models.sorted(by: { $0.key < $1.key }) {
             func isWanted(_ each: Found) -> Bool {
                 each.entry.state == .listed || names.contains(each.version.fullName)
@@ -68,9 +71,11 @@ extension BucketKeeper {
                 continue
             }
             outcome.deleted += found.filter { !isWanted($0) }.map(\.version.fullName)
+            let (left, present) = try await listings(of: name, among: fetched[name] ?? [], without: labels, record)
             for each in wanted {
                 do throws(Refusal) {
-                    if try await revive(each.entry, record, bucket) {
+                    let changed = each.version.fetched?.labels(leaving: left, joining: present) ?? [:]
+                    if try await revive(each.entry, changing: changed, record, bucket) {
                         outcome.imported.append(each.version.fullName)
                     } else {
                         outcome.present.append(each.version.fullName)
@@ -88,6 +93,18 @@ extension BucketKeeper {
             outcome.failed.append((name, "This cluster lists it, but some of its objects are missing or damaged."))
         }
         return outcome
+    }
+
+    /// What was fetched of a model and stays in the bucket, and what the cluster has fetched of it.
+    private func listings(of name: String, among all: [Found], without wanted: Set<String>, _ record: BucketRecord)
+        async throws(Refusal) -> (left: [FetchedVersion], present: [FetchedVersion])
+    {
+        guard !all.isEmpty else { return ([], []) }
+        let present = try await read(record) { _, rows in
+            try ModelReader.versions(of: name, at: ReadPoint(AppliedState(loading: rows)), rows: rows).compactMap(
+                \.fetched)
+        }
+        return (all.filter { !wanted.contains($0.version.version) }.compactMap(\.version.fetched), present)
     }
 
     /// Nil if one history has had all these versions of a model.
@@ -114,7 +131,10 @@ extension BucketKeeper {
     }
 
     /// Returns false if the cluster has the version already.
-    private func revive(_ entry: RecordedVersion.Entry, _ record: BucketRecord, _ bucket: any OpenBucket)
+    private func revive(
+        _ entry: RecordedVersion.Entry, changing labels: [String: String], _ record: BucketRecord,
+        _ bucket: any OpenBucket
+    )
         async throws(Refusal) -> Bool
     {
         guard entry.state != .removing else { throw Refusal(.notFound, "Its owner has begun to delete its objects.") }
@@ -147,6 +167,7 @@ extension BucketKeeper {
                 upload: id, name: name, version: label, root: old.root, bytes: old.bytes, chunks: old.chunks,
                 files: old.files, durableOn: [])
             (publication.notes, publication.marks, publication.signed) = (old.notes, old.marks, recorded.signed)
+            publication.notes.labels.merge(labels) { $1 }
             publication.storedBytes = recorded.rows.reduce(0) { $0 + $1.rawBytes }
             try await run(.bucket(record.number, .revive(publication, time: old.time)))
         } catch {
