@@ -60,10 +60,10 @@ extension ReadView {
                 .notFound, "Only Hub clients know \(asked.name)@\(word). Name its version: \(whole.reference)")
         }
         if !home.wasPushed, wholes.isEmpty || commit != nil {
-            let source = "hf://\(asked.name)\(commit == nil ? "" : "@\(word)")"
+            let source = "\(asked.name)\(commit == nil ? "" : "@\(word)")"
             throw HoldfastError(
                 .notFound,
-                "There is no model \(asked.name)\(asked.version.map { "@\($0)" } ?? "") yet, because only some of its files were fetched. Fetch the rest with: holdfast model import \(source)"
+                "There is no model \(asked.name)\(asked.version.map { "@\($0)" } ?? "") yet, because only some of its files were fetched. Fetch the rest with: holdfast model import hf://\(source)"
             )
         }
         guard word == AliasTable.latest, !wholes.isEmpty else { return nil }
