@@ -53,8 +53,8 @@ struct History: Sendable {
         if let own = versions.ownName, ![name, commit.name].contains(where: { $0.lowercased() == own.lowercased() }) {
             throw HoldfastError(
                 .preconditionFailed,
-                "\(name) was another name of \(own), and now means \(commit.name) at the upstream. To fetch that model, first "
-                    + "delete the old one: holdfast model delete \(self.name)")
+                "\(name) was another name of \(own), and now means \(commit.name) at the upstream. To fetch that model, "
+                    + "import it under another name with --as.")
         }
         return Sighting(commit: commit, revision: revision, askedAt: home.revision)
     }
@@ -68,9 +68,10 @@ struct History: Sendable {
 }
 
 extension [ModelVersion] {
-    /// What the upstream has last called the model of these versions.
+    /// What the upstream has last called the model of these versions. That outlasts their deletion, because another name
+    /// may still point here.
     var ownName: String? {
-        filter { !$0.isDeleted && $0.fetched?.upstreamName != nil }.max { $0.revision < $1.revision }?.fetched?
+        filter { $0.fetched?.upstreamName != nil }.max { $0.revision < $1.revision }?.fetched?
             .upstreamName
     }
 }

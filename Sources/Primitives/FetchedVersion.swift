@@ -43,10 +43,12 @@ package struct FetchedVersion: Sendable {
     ///
     /// - Parameters:
     ///   - left: the listings of its model that do not come with it.
-    ///   - present: the listings that its model has where it arrives.
-    package func labels(leaving left: [FetchedVersion], joining present: [FetchedVersion]) -> [String: String] {
+    ///   - newer: the listings of its model where it arrives that were published after it, the last one last.
+    package func labels(leaving left: [FetchedVersion], joining newer: [FetchedVersion]) -> [String: String] {
         if let revision {
-            return present.contains { $0.revision == revision && $0.date > date } ? [Self.revisionLabel: commit] : [:]
+            var labels = newer.contains { $0.revision == revision } ? [Self.revisionLabel: commit] : [:]
+            labels[Self.upstreamNameLabel] = newer.compactMap(\.upstreamName).last
+            return labels
         }
         let revisions = left.filter { $0.commit == commit }.compactMap(\.revision)
         guard !isPartial, !revisions.contains(Resolver.main), let other = revisions.first else { return [:] }

@@ -92,6 +92,16 @@ extension PullThrough {
             try await attempt(key) { try await history.sighting(at: revision, in: asked, catalog, store) }.get()
         }
         let seen = try await wait(for: question)
+        // Somebody has learnt more since, and has deleted it.
+        if history.versions.contains(where: {
+            $0.isDeleted && $0.fetched?.revision == revision && $0.revision > seen.askedAt
+                && $0.fetchedCommit != seen.commit.sha
+        }),
+            seen.askedAt < history.home.revision
+        {
+            branches.sightings.forget(key)
+            return try await look(at: revision, in: upstream, history, hasKept: hasKept, for: caller)
+        }
         let isFresh = question.ended.map { $0 >= begun } == true
         if let known = seen.listing(among: history.versions) { return (known, isFresh) }
         let own = ModelReference(name: history.asked, version: "\(revision) \(seen.commit.sha)")

@@ -89,7 +89,10 @@ struct ModelReplay {
         var labels = version.labels
         if let listing = version.fetched, listing.revision != nil {
             let there = try await global.withStore { try await $0.withListings(of: version.name, .linearizable) }
-            labels.merge(listing.labels(leaving: [], joining: there.compactMap(\.fetched))) { $1 }
+            let newer = there.filter {
+                $0.publishedMilliseconds > version.publishedMilliseconds && branch.models[$0.reference] == nil
+            }.sorted { $0.revision < $1.revision }
+            labels.merge(listing.labels(leaving: [], joining: newer.compactMap(\.fetched))) { $1 }
         }
         let options = PushOptions(version: version.version, message: version.message, labels: labels)
         // This takes two clients: a client that has gone to the primary would not find the chunks.

@@ -9,7 +9,7 @@ from harness.sites import Local
 from harness.small_models import folder
 from harness.waits import eventually
 
-from .names import NAME, gateway, imports, load, means, model, quoted, with_two_names
+from .names import BOTH_ORDERS, NAME, gateway, imports, load, means, model, quoted, with_two_names
 
 
 def test_a_revision_with_two_prefixes_is_none(world):
@@ -34,6 +34,26 @@ def test_a_stranger_who_moves_to_an_old_name_stays_apart(world):
     same(load(door, "other/x"), theirs, "the stranger's name has")
     for name in ("gpt2", "maker/gpt2"):
         means(door, name, files)
+
+
+@BOTH_ORDERS
+def test_a_deletion_does_not_hand_the_own_name_to_a_stranger(world, first, second):
+    """One name still points to the other, which is empty."""
+    hub, door, files = with_two_names(world, first, second)
+    door.store("model", "delete", first)
+    hub.commit("gpt2", model("stranger"))
+    load(door, "gpt2")
+    same(load(door, "maker/gpt2"), files, "the own name has")
+
+
+def test_an_old_answer_does_not_bring_a_deleted_model_back(world):
+    hub, site = FakeHub(world), world.site()
+    hub.commit(NAME, model("first"))
+    load(door := Gateway(site, "--upstream", hub.url), NAME)
+    hub.commit(NAME, second := model("second"))
+    imports(site, hub, NAME)
+    site("model", "delete", NAME, "--now")
+    same(load(door, NAME), second, "main has")
 
 
 def test_another_letter_case_escapes_no_policy_and_replaces_no_deleted_model(world):

@@ -38,7 +38,7 @@ def test_an_extraction_keeps_pull_requests_and_tags_off_latest(world):
 
 
 def test_an_import_from_a_bucket_moves_no_branch_of_the_upstream(world):
-    """A pull request comes by itself, and then the old `main`, while the cluster has a newer one."""
+    """A pull request comes by itself, and then the old `main`, while the cluster knows better and has a newer name."""
     hub, site, fresh = FakeHub(world), world.site(settings=QUICK), world.site(settings=QUICK)
     home = Home(site)
     old, pull_request = hub.commit(NAME, first := model("first")), hub.commit(NAME, model("x"), branch="refs/pr/7")
@@ -49,9 +49,14 @@ def test_an_import_from_a_bucket_moves_no_branch_of_the_upstream(world):
     fresh("bucket", "import", home.url, f"{NAME}@{pull_request}", "--key", home.key)
     fresh("model", "pull", NAME, world.path("pulled"), status="failure", says="has no latest version")
     other = world.site(settings=QUICK)
-    hub.commit(NAME, second := model("second"))
+    # The model moves, and its main gets a commit with an older date.
+    hub.commits.clear()
+    hub.commit("maker/m", second := model("second"), first_digit="0")
+    hub.renamed[NAME] = "maker/m"
     imports(other, hub, NAME)
+    hub.commit(NAME, model("stranger"), first_digit="1")
     other("bucket", "import", home.url, "--key", home.key)
+    same(load(gateway(other, hub), "maker/m"), second, "the new name has")
     same((other.pull(NAME), other.pull(f"{NAME}@{old}")), (second, first), "the latest version and the old one have")
 
 

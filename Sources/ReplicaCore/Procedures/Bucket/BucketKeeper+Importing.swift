@@ -74,7 +74,8 @@ extension BucketKeeper {
             let (left, present) = try await listings(of: name, among: fetched[name] ?? [], without: labels, record)
             for each in wanted {
                 do throws(Refusal) {
-                    let changed = each.version.fetched?.labels(leaving: left, joining: present) ?? [:]
+                    let newer = present.lazy.filter { $0.record.time > each.version.record.time }.compactMap(\.fetched)
+                    let changed = each.version.fetched?.labels(leaving: left, joining: Array(newer)) ?? [:]
                     if try await revive(each.entry, changing: changed, record, bucket) {
                         outcome.imported.append(each.version.fullName)
                     } else {
@@ -95,14 +96,15 @@ extension BucketKeeper {
         return outcome
     }
 
-    /// What was fetched of a model and stays in the bucket, and what the cluster has fetched of it.
+    /// What was fetched of a model and stays in the bucket, and the cluster's listings of it in their order.
     private func listings(of name: String, among all: [Found], without wanted: Set<String>, _ record: BucketRecord)
-        async throws(Refusal) -> (left: [FetchedVersion], present: [FetchedVersion])
+        async throws(Refusal) -> (left: [FetchedVersion], present: [StoredVersion])
     {
         guard !all.isEmpty else { return ([], []) }
         let present = try await read(record) { _, rows in
-            try ModelReader.versions(of: name, at: ReadPoint(AppliedState(loading: rows)), rows: rows).compactMap(
-                \.fetched)
+            try ModelReader.versions(of: name, at: ReadPoint(AppliedState(loading: rows)), rows: rows).filter {
+                $0.fetched?.revision != nil
+            }.sorted { $0.publishedRevision < $1.publishedRevision }
         }
         return (all.filter { !wanted.contains($0.version.version) }.compactMap(\.version.fetched), present)
     }
