@@ -15,11 +15,15 @@ internal import NIOHTTP1
 final class Fetch: Sendable {
     private struct State {
         var isWanted = false
+        /// The file is kept, and there will be no download.
+        var isGivenUp = false
         var spool: PartFile?
         var spooled: UInt64 = 0
         /// The first bytes of ranges that the download has not reached, by where they begin. Empty while they are fetched.
         var leads: [UInt64: ByteBuffer] = [:]
         var given = Doubts.Given()
+        /// Whether a reader has sent bytes of a lead, which are not in the spool.
+        var hasGivenLead = false
         var outcome: Result<Void, any Error>?
     }
 
@@ -51,7 +55,14 @@ final class Fetch: Sendable {
                 return true
             }
             // Another gateway may keep the file first. Readers have bytes of this download, so it must be checked too.
-            for try await isKept in group where isKept && !state.value.isWanted { group.cancelAll(); break }
+            for try await isKept in group where isKept {
+                let isWanted = state.update { state in
+                    if state.hasGivenLead { state.isWanted = true }
+                    if !state.isWanted { state.isGivenUp = true }
+                    return state.isWanted
+                }
+                if !isWanted { group.cancelAll(); break }
+            }
         }
     }
 
@@ -63,6 +74,11 @@ final class Fetch: Sendable {
         state.update { $0.spool = source.part }
         do {
             for try await piece in source { state.update { $0.spooled += UInt64(piece.readableBytes) } }
+            // Their readers may have left, and may come back for the rest.
+            for (start, lead) in state.value.leads where lead.readableBytes > 0 {
+                let stored = try await part.piece(of: start..<start + UInt64(lead.readableBytes))
+                guard stored == lead else { throw source.wrong("content") }
+            }
             doubts.noteStored(source.file.bytes, of: source.file, in: part.path, areRight: true)
         } catch let refusal as Refusal where refusal.status == .insufficientStorage {
             part.remove()
@@ -80,14 +96,17 @@ final class Fetch: Sendable {
             isWrong = (error as? HoldfastError)?.details[UpstreamFile.wrongDetail] != nil
         }
         state.update { state in
-            if state.spooled < source.file.bytes {
-                doubts.note(state.given, of: source.file, in: isWrong ? nil : state.spool?.path)
+            if state.spooled < source.file.bytes || isWrong {
+                doubts.note(state.given, of: source.file, in: isWrong || state.hasGivenLead ? nil : state.spool?.path)
             }
             (state.outcome, state.spool) = (outcome.mapError { Refusal(fetching: $0) }, nil)
         }
     }
 
     // MARK: Readers
+
+    /// Whether a client that asks from this offset on may have got earlier bytes here.
+    func hasGivenBytes(before offset: UInt64) -> Bool { offset > 0 && offset <= state.value.given.end }
 
     /// Reads a range. Its first piece is empty if the answer should begin before there are bytes.
     ///
@@ -176,7 +195,7 @@ final class Fetch: Sendable {
                     return .waiting(ByteBuffer())
                 }
                 if isDue, let byte = now.leads[start]?.getSlice(at: sent, length: 1),
-                    fetch.give(through: next + 1, of: range)
+                    fetch.give(through: next + 1, of: range, isLead: true)
                 {
                     early.writeImmutableBuffer(byte)
                     return .waiting(byte)
@@ -189,8 +208,10 @@ final class Fetch: Sendable {
     }
 
     /// Notes that a reader is about to send bytes. False if the fetch is over.
-    private func give(through end: UInt64, of range: Range<UInt64>) -> Bool {
+    private func give(through end: UInt64, of range: Range<UInt64>, isLead: Bool = false) -> Bool {
         state.update { state in
+            guard !state.isGivenUp else { return false }
+            if isLead { state.hasGivenLead = true }
             state.given.end = max(state.given.end, end)
             if state.given.ranges.count < Limits.doubtedRangesMax { state.given.ranges.insert(range) }
             return state.outcome == nil

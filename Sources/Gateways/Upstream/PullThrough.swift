@@ -55,9 +55,11 @@ final class PullThrough: Sendable {
         let known: Known
         do { known = try await read(version, in: history, for: caller) } catch { throw Refusal(reading: error) }
         let commit = known.listing.commit
+        // Taken before the doubts are checked: a fetch that is not among these has noted its doubts.
+        let running = state.withLock { $0.fetches }
         var snapshot = HubSnapshot(
             commit: commit, milliseconds: known.listing.milliseconds, files: known.listing.files,
-            open: { [self] in open($0, in: $1, of: model, known, history, headBy) }, message: Upstream.message)
+            open: { [self] in open($0, in: $1, of: model, known, history, running, headBy) }, message: Upstream.message)
         snapshot.card = ModelCard(labels: version.labels)
         snapshot.openKept = { try await model.kept($0, of: commit, in: $1) }
         return snapshot
@@ -94,23 +96,30 @@ final class PullThrough: Sendable {
     /// If the cluster turns out to have lost bytes of the file, this fetches it again and goes on where it was.
     private func open(
         _ file: HubSnapshot.File, in range: Range<UInt64>, of model: FetchedModel, _ known: Known, _ history: History,
-        _ headBy: NIODeadline
+        _ running: [ModelReference: Fetch], _ headBy: NIODeadline
     ) -> ByteSource {
         let commit = known.listing.commit
+        let fetched: @Sendable (Range<UInt64>) async throws -> ByteSource = {
+            guard let kept = try await model.kept(file, of: commit, in: $0) else {
+                throw Refusal(.serviceUnavailable, "'\(file.path)' was deleted while it was fetched. Try again.")
+            }
+            return kept
+        }
         var (rest, source, isLost) = (range, ByteSource?.none, false)
+        // A client that resumes has unchecked bytes of that fetch, even if somebody else has kept the file since.
+        if let fetch = running[ModelReference(name: model.name, version: FetchedModel.stem(of: file))],
+            fetch.hasGivenBytes(before: range.lowerBound)
+        {
+            source = fetch.read(range, headBy: headBy, kept: fetched)
+        }
         return ByteSource(next: { [self] in
             while true {
                 do {
                     if source == nil, !isLost { source = try await model.kept(file, of: commit, in: rest) }
                     if source == nil {
                         let wanted = try await origin(of: file, in: commit, history, for: model.store)
-                        source = try fetch(wanted, known, into: model.name, isLost: isLost).read(rest, headBy: headBy) {
-                            guard let kept = try await model.kept(file, of: commit, in: $0) else {
-                                throw Refusal(
-                                    .serviceUnavailable, "'\(file.path)' was deleted while it was fetched. Try again.")
-                            }
-                            return kept
-                        }
+                        source = try fetch(wanted, known, into: model.name, isLost: isLost).read(
+                            rest, headBy: headBy, kept: fetched)
                     }
                     let piece = try await source?.next()
                     rest = rest.dropFirst(piece?.readableBytes ?? 0)
@@ -173,8 +182,10 @@ final class PullThrough: Sendable {
             } else {
                 branches.noteFailure(of: name)
             }
-            state.withLock { $0.fetches[key] = nil }
-            fetch.end(outcome)
+            state.withLock {
+                $0.fetches[key] = nil
+                fetch.end(outcome)
+            }
         }
         return fetch
     }

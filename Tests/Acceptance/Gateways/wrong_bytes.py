@@ -108,3 +108,47 @@ def test_two_models_with_one_file_share_no_bytes_while_they_are_fetched(world):
             expect(other.status == 502 or is_cut(other), "wrong bytes have ended as a complete download")
         goes_on.set()
         expect(download.read() == content, "the download has the bytes of the other model")
+
+
+def test_a_resumed_download_waits_for_the_fetch_that_it_has_bytes_of(world):
+    """The client leaves, an import keeps the right file, and the client comes back while the fetch still runs."""
+    (hub, content), store, goes_on = upstream(world, 2 * MIB), world.site(members=1), event(world)
+
+    def lies(request, content):
+        hub.faults.clear()
+        request.send_file(bytes(100_000) + content[100_000:], until=MIB)
+        goes_on.wait()
+        request.wfile.write(content[MIB:])
+
+    hub.faults["large.bin"] = lies
+    door = Gateway(store, "--upstream", hub.url, "--timeout", 60)
+    with door.open("GET", LARGE) as download:
+        same(download.read(100_000), bytes(100_000), "the client has got")
+    imports(store, hub)
+    with door.open("GET", LARGE, headers={"Range": "bytes=100000-"}) as rest:
+        goes_on.set()
+        expect(is_cut(rest), "wrong bytes have ended as a complete download")
+    expect(door.get(LARGE).body == content, "a new download is wrong")
+
+
+def test_the_first_bytes_of_a_range_are_checked_although_their_client_has_left(world):
+    """The upstream lies only in the small request that keeps a waiting client from giving up."""
+    (hub, content), goes_on = upstream(world, 2 * MIB), event(world)
+
+    def lies(request, content):
+        if request.span(content).start:
+            return request.send_file(content[:MIB] + bytes([content[MIB] ^ 1]) + content[MIB + 1 :])
+        request.send_file(content, until=1000)
+        goes_on.wait()
+        return request.wfile.write(content[1000:])
+
+    hub.faults["large.bin"] = lies
+    door = Gateway(Local(world), "--upstream", hub.url, "--timeout", 60)
+    with door.open("GET", LARGE, headers={"Range": f"bytes={MIB}-"}) as first:
+        same(first.read(1)[0], content[MIB] ^ 1, "the client has got")
+    with door.open("GET", LARGE, headers={"Range": f"bytes={MIB + 1}-"}) as rest:
+        goes_on.set()
+        expect(is_cut(rest), "wrong bytes have ended as a complete download")
+    hub.faults.clear()
+    door.get(LARGE, {"Range": f"bytes={MIB + 1}-"}, 412)
+    expect(door.get(LARGE).body == content, "a new download is wrong")
