@@ -3,12 +3,16 @@ internal import ReplicaCore
 
 /// Requests that search among the names of models.
 enum NameRequests {
+    struct Page: Codable, Sendable {
+        var names: [NamedVersion]
+    }
+
     /// The models that a name means. A caller that may not pull the name learns nothing of hidden models.
     static let home = Request(
         "model.home", ModelQuestion.self, answers: ModelHome.self, for: .somewhere(.pull), isOfPrimary: true)
     /// One page of the names of versions.
     static let named = Request(
-        "model.named", NamePage.self, answers: [NamedVersion].self, for: .somewhere(.pull), isOfPrimary: true)
+        "model.named", NamePage.self, answers: Page.self, for: .somewhere(.pull), isOfPrimary: true)
 
     static var handlers: [Handler] {
         [
@@ -23,9 +27,8 @@ enum NameRequests {
                 if view.isShared { return nil }
                 return try RequestService.rows { () throws(RowError) in
                     let found = try ModelReader.named(asked, for: call.rights, at: view.point, rows: view.rows)
-                    return zip(found, try view.withAliases(found.map(\.version), at: view.point.revision)).map {
-                        NamedVersion(word: $0.word, version: $1)
-                    }
+                    let versions = try view.withAliases(found.map(\.version), at: view.point.revision)
+                    return Page(names: zip(found, versions).map { NamedVersion(word: $0.word, version: $1) })
                 }
             },
         ]

@@ -103,7 +103,7 @@ import Testing
             try same(
                 NameRequests.named,
                 #"{"delimiter":"@","ending":"-","from":"m","ignoresCase":false,"limit":9,"onlyMain":false,"prefix":"m"}"#,
-                #"[{"version":\#(model),"word":"prod"}]"#),
+                #"{"names":[{"version":\#(model),"word":"prod"}]}"#),
             try same(
                 LayerRequests.digests, #"{"computes":true,"name":"m","root":"ab","version":"1"}"#,
                 #"{"digests":["ab"]}"#),

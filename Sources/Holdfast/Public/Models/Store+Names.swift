@@ -62,7 +62,7 @@ extension Store {
             onlyMain: onlyMain)
         page.ignoresCase = ignoringCase
         do throws(HoldfastError) {
-            return try await router.call(NameRequests.named, page, consistency, deadline: deadline)
+            return try await router.call(NameRequests.named, page, consistency, deadline: deadline).names
         } catch  where error.code != .incompatible {
             throw error
         } catch {
