@@ -6,7 +6,7 @@
 /// ```
 /// Invariants:
 /// 1. A fetched commit is `latest` only if the upstream's `main` has named it, and only while nothing pushed is visible.
-/// 2. A commit to another branch than `main` is never `latest`, and neither is a tag.
+/// 2. Tags, and branches other than `main`, never move `latest`.
 /// 3. A name that was ever pushed, in any letter case, does not mean a branch of the upstream.
 package enum Resolver {
     package static let main = "main"

@@ -29,7 +29,7 @@ extension ModelCard {
         self.init(task: labels["hf-task"], library: labels["hf-library"], tags: tags.map(String.init))
     }
 
-    /// The labels of a listing. What no label can hold is left out.
+    /// The labels of a listing. Values that do not fit a label are left out.
     var labels: [String: String] {
         func fits(_ text: String) -> Bool {
             text.utf8.count <= Limits.labelBytesMax && text.utf8.allSatisfy { $0 >= 32 }

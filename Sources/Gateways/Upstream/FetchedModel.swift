@@ -160,7 +160,7 @@ struct FetchedModel: Sendable {
         throw HoldfastError(.unavailable, "Other gateways keep taking the names of the listings of \(name). Try again.")
     }
 
-    /// Lets this name mean the model that has this listing.
+    /// Points this name to the listing's model.
     func point(at listing: ModelVersion) async throws {
         var labels = ModelVersion.labels(
             fetching: name, commit: listing.fetchedCommit ?? "", date: listing.fetched?.date ?? "")

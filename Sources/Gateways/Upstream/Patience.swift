@@ -29,7 +29,7 @@ struct Patience: Sendable {
     }
 }
 
-/// Decides whether a request that has failed is repeated, and waits for that.
+/// Decides whether to retry a failed request, and waits before the retry.
 struct Retries: Sendable {
     /// Details of an error: the upstream's status if it is busy, the seconds that it has named, and that it may pass.
     static let (busyDetail, waitDetail, passingDetail) = ("upstreamBusy", "retryAfter", "passing")

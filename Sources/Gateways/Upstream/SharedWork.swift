@@ -22,7 +22,7 @@ final class SharedWork<Key: Hashable & Sendable, Value: Sendable>: Sendable {
 
     private let jobs = Mutex<(all: [Key: Job], running: Int)>(([:], 0))
 
-    /// The job that runs or is remembered for a key, or else a new one.
+    /// Returns the key's running or cached job. Starts one if there is none.
     ///
     /// - Parameter keeping: how long an outcome is remembered.
     func job(

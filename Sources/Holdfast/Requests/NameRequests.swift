@@ -82,7 +82,7 @@ extension ReadView {
             var home = try ModelHome(
                 of: name, among: try ModelReader.spellings(of: name, at: point, rows: rows),
                 mayPull: { rights.allows(.model(.pull, $0)) },
-                // Otherwise somebody could get round a policy by pushing or fetching the model under another name.
+                // Otherwise somebody could bypass a policy by using another name for the model.
                 mayShare: { other in policies.covering(name).allSatisfy { $0.covers(other) } },
                 wasPushed: { other throws(RowError) in try ModelReader.spelling(other, at: point, rows: rows).wasPushed
                 }

@@ -1,6 +1,6 @@
 internal import Primitives
 
-/// The names of models in the order of their small letters, which no key has. It walks the tree of their beginnings.
+/// Lists model names in case-insensitive order. Keys are not sorted that way, so it walks their prefixes.
 struct CaselessWalk {
     /// No name before this one is wanted.
     private let from: [UInt8]
