@@ -10,6 +10,7 @@ from harness.pairs import await_standby, follow
 from harness.waits import eventually, seldom
 
 from .doubles import attached, fresh, holding, names_only, owner_of, restored, wake
+from .heirs import records_say
 from .last_copies import flip, flipped, uneven, with_cold_standby, with_version
 
 
@@ -174,8 +175,9 @@ def test_a_damaged_record_hides_no_other_finding_of_a_check(world):
     """The record of a freed version cannot be repaired, and so nothing is erased."""
     site, home, lost, freed = owner_of(world, "lost@1", "freed@1", settings=QUICK)
     site.delete("freed@1")
-    [record] = eventually("the record showed the deletion", lambda: [
-        name for name in list(home.liar.objects) if name.endswith(".erased")])
+    # Until the leader has read the new record back, it keeps the old one, and could repair from that.
+    records_say(home, "erased", "listed")
+    [record] = [name for name in list(home.liar.objects) if name.endswith(".erased")]
     drop_cache(site, site.nodes[0])
     home.liar.change(dict.fromkeys(lost) | {record: b"damaged"})
     check = site("bucket", "check", status="failure", says="lost@1 cannot be pulled")
