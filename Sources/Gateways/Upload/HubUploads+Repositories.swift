@@ -157,7 +157,7 @@ extension HubUploads {
         let author = try await Author(of: visit, to: name, in: self)
         let asked = try await visit.json(Question.self)
         try await author.requireNotFetched()
-        let versions = try await versions(of: author, visit)
+        var versions = try await versions(of: author, visit)
         let source = try await version(at: revision, of: author)
         guard Names.isWord(asked.tag), !Catalog.isCommit(asked.tag),
             ![Branch.main, "latest"].contains(Resolver.word(of: asked.tag))
@@ -167,8 +167,15 @@ extension HubUploads {
                 "That cannot be the name of a tag. Use up to 64 letters, digits, '.', '_' and '-', but no commit ID, "
                     + "and neither 'main' nor 'latest'.")
         }
-        guard !versions.contains(where: { [$0.version, $0.tag].contains(asked.tag) || $0.aliases.contains(asked.tag) })
-        else {
+        // A version never changes. So a tag that is made again gets a version of another name, which only Hub clients know
+        // by the tag. The name is chosen before the search for the tag: a rival is found there, or wants the same name.
+        let old = try await author.store.version(asked.tag, of: author.name)
+        var word = asked.tag
+        if old != nil {
+            word = try await Branch.freeWord(after: word, of: author) ?? word
+            versions = try await self.versions(of: author, visit)
+        }
+        guard !versions.contains(where: { $0.isTag(asked.tag) || $0.aliases.contains(asked.tag) }) else {
             throw Self.exists(asked.tag)
         }
         try await author.require("push")
@@ -179,52 +186,57 @@ extension HubUploads {
             try await Branch.pinMain(of: author, in: catalog)
         }
         let message = asked.message.map { Commit.message($0) } ?? source.message
-        // A version never changes. So a tag that moves gets a version of another name, which only Hub clients know by the tag.
-        var word = asked.tag
-        if let old = try await author.store.version(word, of: author.name), old.isDeleted,
-            old.root != source.root || old.freedAfterMilliseconds == nil
-                || old.resolvable.ref != Resolver.tagPrefix + word
-        {
-            word = try await Branch.freeWord(after: word, of: author) ?? word
-        }
         let labels = [Resolver.refLabel: Resolver.tagPrefix + asked.tag, Resolver.parentLabel: source.version]
         try await copy(source, as: word, message: message, labels: labels, to: author)
+        // With its old content, the tag is known to all clients again.
+        if let old, old.root == source.root, old.resolvable.ref == labels[Resolver.refLabel] {
+            do throws(HoldfastError) {
+                try await author.store.undeleteModel(old.reference)
+            } catch {
+                // The tag exists, even if that version was freed, or a right or a quota keeps it deleted.
+                guard [.notFound, .permissionDenied, .resourceExhausted].contains(error.code) else { throw error }
+            }
+        }
         return WebResponse(.ok)
     }
 
-    /// Deletes the version, unless that would change a branch. It can be undeleted for a day.
+    /// Deletes the tag's versions, unless that would change a branch. They can be undeleted for a day.
     func deleteTag(_ tag: String, of asked: String, _ visit: Visit) async throws -> WebResponse {
         let author = try await Author(of: visit, to: asked, in: self)
         let (name, versions) = (author.name, try await versions(of: author, visit))
-        guard let version = versions.first(where: { [$0.version, $0.tag].contains(tag) }) else {
-            throw Refusal.noRevision(tag, of: name)
-        }
+        let tagged = versions.filter { $0.isTag(tag) }
+        guard let first = tagged.first else { throw Refusal.noRevision(tag, of: name) }
         try await author.require("delete")
-        try await author.requireNotFetched(head: version)
+        try await author.requireNotFetched(head: first)
         // Only a name that leaves room for an ending can be used again.
         guard Names.isWord(tag + Resolver.versionInfix + "999") else {
             throw Refusal(
                 .badRequest,
-                "This tag is too long to be made again. Delete it with: holdfast model delete \(version.reference)")
+                "A tag with such a long name could not be created again. To delete it anyway, use: holdfast model delete "
+                    + "\(first.reference)")
         }
-        let others = versions.filter { $0.version != version.version }
-        let isMain = !versions.contains { $0.aliases.contains(Branch.main) } && versions.latest == version
-        let branches = version.aliases + (isMain && others.latest?.root != version.root ? [Branch.main] : [])
-        if let branch = branches.first {
-            // A branch that began at the tag can stand at the commit that was tagged.
-            guard let twin = others.first(where: { $0.root == version.root }) else {
-                throw Refusal(
-                    .conflict,
-                    "The tag \(tag) is the version that the branch \(branch) reads. To delete its files too, use: "
-                        + "holdfast model delete \(version.reference)")
-            }
-            for branch in branches {
-                let condition: ModelAlias.Condition =
-                    version.aliases.contains(branch) ? .names(version.version) : .absent
-                try await author.store.setAlias(branch, of: name, to: twin.version, if: condition)
+        let others = versions.filter { !$0.isTag(tag) }
+        let latest = versions.contains { $0.aliases.contains(Branch.main) } ? nil : versions.latest
+        var moves: [(branch: String, to: String, condition: ModelAlias.Condition)] = []
+        for version in tagged {
+            let isMain = version == latest && others.latest?.root != version.root
+            for branch in version.aliases + (isMain ? [Branch.main] : []) {
+                // A branch that began at the tag can stand at the commit that was tagged.
+                guard let twin = others.first(where: { $0.root == version.root }) else {
+                    throw Refusal(
+                        .conflict,
+                        "The tag \(tag) is the version that the branch \(branch) reads. To delete its files too, use: "
+                            + "holdfast model delete \(version.reference)")
+                }
+                moves.append(
+                    (branch, twin.version, version.aliases.contains(branch) ? .names(version.version) : .absent))
             }
         }
-        try await author.store.deleteModel(version.reference)
+        for move in moves { try await author.store.setAlias(move.branch, of: name, to: move.to, if: move.condition) }
+        // The version that the tag means goes last, so that the tag never means other files.
+        for version in tagged.filter({ $0.version != tag }) + tagged.filter({ $0.version == tag }) {
+            try await author.store.deleteModel(version.reference)
+        }
         return WebResponse(.ok)
     }
 
@@ -327,4 +339,8 @@ extension HubUploads {
     }
 
     private static func exists(_ what: String) -> Refusal { Refusal(.conflict, "\(what) already exists.") }
+}
+
+extension ModelVersion {
+    fileprivate func isTag(_ name: String) -> Bool { version == name || tag == name }
 }

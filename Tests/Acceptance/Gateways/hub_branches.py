@@ -1,5 +1,7 @@
 """A write of a Hub client changes only the model, the branch and the files that it names."""
 
+import concurrent.futures
+
 from harness.checks import expect, same
 from harness.commands import new_token
 from harness.doors import node_door
@@ -77,6 +79,38 @@ def test_a_tag_moves_by_deleting_it_and_making_it_again(world):
     door.request("POST", f"{API}/tag/1", {"tag": "best"}, status=409)
     same([name for name in site.versions() if "best" in name], ["org/m@best-0.hub.2"], "the versions of the tag")
     means(site, door, b"2", "at the end")
+
+
+def test_a_tag_that_gets_its_old_files_again_is_known_to_all_clients(world):
+    """One deletion removes it for all of them."""
+    site = world.site()
+    site.publish("org/m@1", content={"f": b"1"})
+    door = node_door(site)
+    for _ in range(2):
+        door.request("POST", f"{API}/tag/1", {"tag": "best"})
+        same([read(door, "best"), site.pull("org/m@best")["f"]], [b"1"] * 2, "the tag for the Hub and for a pull")
+        same(sorted(tag["name"] for tag in door.get(f"{API}/refs").json["tags"]), ["1", "best"], "the tags")
+        door.request("DELETE", f"{API}/tag/best")
+        same(list(site.versions()), ["org/m@1"], "the versions")
+
+
+def test_only_one_of_two_callers_makes_a_tag_again(world):
+    """One of them brings the files that the tag had first."""
+    site = world.site()
+    for version in "12":
+        site.publish(f"org/m@{version}", content={"f": version.encode()})
+    door = node_door(site)
+    door.request("POST", f"{API}/tag/1", {"tag": "best"})
+
+    def tag(version): return door.request("POST", f"{API}/tag/{version}", {"tag": "best"}, status=None).status
+
+    with concurrent.futures.ThreadPoolExecutor(2) as pool:
+        for _ in range(10):
+            door.request("DELETE", f"{API}/tag/best")
+            door.get("/org/m/resolve/best/f", status=404)
+            statuses = list(pool.map(tag, "12"))
+            same(sorted(statuses), [200, 409], "the answers")
+            same(read(door, "best"), b"%d" % (statuses.index(200) + 1), "the tag")
 
 
 def test_what_the_hub_would_not_do_is_refused_before_any_change(world):
