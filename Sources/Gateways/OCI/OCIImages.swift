@@ -26,7 +26,7 @@ actor OCIImages {
 
     init(catalog: Catalog) { self.catalog = catalog }
 
-    /// The ordinary image of a version. The first call in a cluster takes as long as reading the version.
+    /// Returns the standard OCI image of a version. The first call in a cluster reads all files to compute the digests.
     func image(of model: Model, as caller: Store) async throws -> OCIImage {
         let layers = try await offThePool {
             if let obstacle = OCIImage.obstacle(in: model.files) { throw obstacle }

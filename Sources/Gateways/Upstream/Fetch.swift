@@ -84,7 +84,7 @@ final class Fetch: Sendable {
             part.remove()
             throw Refusal(
                 .insufficientStorage,
-                "The gateway's disk has no room for '\(source.file.path)' while it is fetched. Make room in "
+                "The gateway does not have enough disk space to fetch '\(source.file.path)'. Free some space in "
                     + "'\(directory)', or use: holdfast model import hf://\(source.name)")
         }
     }

@@ -10,7 +10,7 @@ struct UpstreamRange: Sendable {
     private(set) var rest: Range<UInt64>
     /// Where the last request was redirected to. Asking there again saves a request of the Hub's allowance.
     private var address: UpstreamAddress?
-    /// Whether the upstream has sent the whole file instead of the range.
+    /// True if the upstream ignored the `Range` header and sent the whole file.
     private var isIgnored = false
     /// Whether the range becomes the rest of the file, if the upstream sends all of it anyway.
     var mayGrow = false

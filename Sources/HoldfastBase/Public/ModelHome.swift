@@ -4,7 +4,7 @@ internal import ReplicaCore
 /// The models that a name means, as `Store.home(of:)` finds them. The Hub ignores the letter case of names, and it
 /// redirects the old names of a model.
 public struct ModelHome: Codable, Sendable, Hashable {
-    /// Whether a version was ever pushed under this name, in any letter case.
+    /// True if somebody has ever pushed a version under this name, ignoring letter case.
     public var wasPushed = false
     /// Those pushed models that the name may mean and the caller may pull. An exact name stands alone.
     public var pushed: [String] = []
