@@ -151,13 +151,14 @@ package enum Resolver {
             let named = wholes.last { all[$0].word == name || all[$0].aliases.contains(name) }
             if let named = named ?? wholes.last(where: { all[$0].ref == tagPrefix + name }) { return .version(named) }
         }
-        if word == "latest" || word == main && wasPushed, let latest { return .version(latest) }
+        if wasPushed, word == "latest" || word == main, let latest { return .version(latest) }
         if let found = commit(digitsMin: 7) { return .version(found) }
         guard !wasPushed else { return word == main && wholes.contains { all[$0].ref != nil } ? .empty : .nothing }
         var commits: Set<String?> = []
-        let kept =
-            listings.filter { all[$0].fetched?.revision == word }
-            + [word == main ? latest : commit(digitsMin: 5)].compactMap(\.self)
+        let listed = listings.filter { all[$0].fetched?.revision == word }
+        // The upstream may have a branch or a tag called `latest`, which comes first.
+        let meansLatest = word == main || revision == "latest" && listed.isEmpty
+        let kept = listed + [meansLatest ? latest : commit(digitsMin: 5)].compactMap(\.self)
         return .upstream(kept: kept.filter { commits.insert(all[$0].fetched?.commit).inserted })
     }
 

@@ -178,7 +178,8 @@ class FakeHub:
         if files is None:
             return request.reply(404, headers={"X-Error-Code": "RevisionNotFound"})
         if action == "revision":
-            return request.reply(body={"id": name, "sha": sha, "lastModified": date} | self.cards.get(name, {}))
+            shown = {"id": name, "sha": sha, "lastModified": date, "siblings": [{"rfilename": each} for each in files]}
+            return request.reply(body=shown | self.cards.get(name, {}))
         if action == "tree":
             entries = [{"type": "directory", "path": "folder", "oid": "0" * 40}, *map(entry, files, files.values())]
             end = int(urllib.parse.parse_qs(url.query).get("cursor", [0])[0]) + self.page_entries

@@ -13,6 +13,8 @@ extension Upstream {
         var sha: String
         var lastModified: String?
         var card = ModelCard()
+        /// How many files the commit has at least.
+        var files = 0
     }
 
     /// Whether a repository of the Hub can have this name. The rules are those of `huggingface_hub`.
@@ -37,12 +39,15 @@ extension Upstream {
     /// The commit that a branch, a tag or a commit names now.
     func commit(of name: String, at revision: String) async throws -> Commit {
         struct Answer: Decodable {
+            struct Sibling: Decodable {}
+
             var sha: String
             var id, lastModified, pipelineTag, libraryName: String?
             var tags: [String]?
+            var siblings: [Sibling]?
 
             enum CodingKeys: String, CodingKey {
-                case sha, id, lastModified, pipelineTag = "pipeline_tag", libraryName = "library_name", tags
+                case sha, id, lastModified, pipelineTag = "pipeline_tag", libraryName = "library_name", tags, siblings
             }
         }
         let found = try await read(Answer.self, of: name, "revision/\(revision.percentEncoded())", at: revision)
@@ -53,7 +58,8 @@ extension Upstream {
         try requireAllowed(own)
         return Commit(
             name: own, sha: found.sha, lastModified: found.lastModified,
-            card: ModelCard(task: found.pipelineTag, library: found.libraryName, tags: found.tags ?? []))
+            card: ModelCard(task: found.pipelineTag, library: found.libraryName, tags: found.tags ?? []),
+            files: found.siblings?.count ?? 0)
     }
 
     /// The branches and tags of a model.
@@ -91,6 +97,8 @@ extension Upstream {
             // Mirrors pass on the links of the public Hub, which this machine may not reach. The query is the cursor.
             page = next.origin == base.origin ? next : address(tree + next.target.drop { $0 != "?" })
         }
+        let files = entries.count { $0.type == "file" }
+        guard files >= commit.files else { throw fault("lists only \(files) of the \(commit.files) files of \(name)") }
         // The Hub shows stars for the hashes that an account may not see.
         if entries.contains(where: { $0.lfs?.oid.hasPrefix("*") == true }) { throw gated(name) }
         let modified = commit.lastModified.flatMap { UTCTime(rfc3339: $0.prefix(19) + "Z") }?.milliseconds

@@ -1,13 +1,15 @@
 """No spelling of a name or a revision leads to other weights, or round a policy. Old stores are told about theirs."""
 
+import threading
+
 from harness.checks import expect, same
 from harness.doors import Gateway
-from harness.fake_hub import FakeHub
+from harness.fake_hub import GO_ON, FakeHub
 from harness.folders import files_in
 from harness.hub_commits import commit, inline
 from harness.sites import Local
 from harness.small_models import folder
-from harness.waits import eventually
+from harness.waits import eventually, until
 
 from .names import BOTH_ORDERS, NAME, gateway, imports, load, means, model, quoted, with_two_names
 
@@ -114,3 +116,53 @@ def test_an_import_says_what_it_has_not_got(world):
     imports(store, hub, f"{NAME}@v1")
     store("model", "pull", f"{NAME}@v1", world.path("pulled"), status="failure", says=f"{NAME}@{sha}")
     store("model", "pull", NAME, world.path("pulled"), status="failure", says="has no latest version")
+
+
+def test_a_branch_called_latest_is_not_hidden(world):
+    """Without such a branch, the word means the model's own latest. Only Hub clients know the branch."""
+    hub, store = FakeHub(world), Local(world)
+    main, branch = model("main"), model("branch")
+    hub.commit(NAME, main)
+    imports(store, hub, NAME)
+    door = gateway(store, hub)
+    same(load(door, NAME, "latest"), main, "without the branch, latest is")
+    door.get(f"/{NAME}/resolve/{quoted('refs/heads/latest')}/config.json", status=404)
+    hub.commit(NAME, branch, branch="latest")
+    for hub.is_down in (False, True):
+        for revision in ("latest", "refs/heads/latest"):
+            same(load(door, NAME, revision), branch, f"{revision} is")
+        same(load(door, NAME), main, "main is")
+        same(door.get(f"/models/{NAME}@latest/config.json").body, main["config.json"], "for S3, latest has")
+
+
+def test_an_import_does_not_end_on_an_older_answer_that_is_kept_meanwhile(world):
+    """The first import has asked before the commit, and keeps its listing after the second one has asked."""
+    hub, site = FakeHub(world), world.site()
+    running, models = [], [model("old"), model("new")]
+    for files in models:
+        has_asked, may_list = threading.Event(), threading.Event()
+
+        def held(request, _, has_asked=has_asked, may_list=may_list):
+            has_asked.set()
+            may_list.wait(50)
+            return GO_ON
+        hub.faults[f"tree/{hub.commit(NAME, files)}"] = held
+        running.append((site.begin("model", "import", f"hf://{NAME}", "--upstream", hub.url), may_list))
+        until("the import had asked for the listing", has_asked.is_set)
+    for command, may_list in running:
+        may_list.set()
+        command.end()
+    same(site.pull(NAME), models[1], "latest is")
+
+
+def test_a_listing_that_ends_early_is_not_kept(world):
+    """The upstream sends an empty page, but its revision names more files."""
+    hub, store = FakeHub(world), Local(world)
+    files = {f"{number}.txt": b"%d" % number for number in range(5)}
+    hub.commit(NAME, files)
+    hub.faults["cursor="] = lambda request, _: request.reply(body=[])
+    imports(store, hub, NAME, status="failure", says="lists only 2 of the 5 files")
+    door = gateway(store, hub)
+    expect(door.get(f"/api/models/{NAME}/revision/main", status=None).status >= 500, "the short listing was served")
+    hub.faults.clear()
+    same(load(door, NAME), files, "the model is")
