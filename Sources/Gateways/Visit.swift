@@ -181,6 +181,12 @@ struct Visit: Sendable {
         return pair.split(separator: ":", maxSplits: 1).reversed().map(String.init)
     }
 
+    /// False behind a proxy that does not say how the caller has reached it.
+    var knowsOrigin: Bool {
+        headers.contains(name: "X-Forwarded-Proto")
+            || !["X-Forwarded-For", "Forwarded", "Via"].contains(where: headers.contains)
+    }
+
     /// How the caller has reached this server. Any caller can send the headers of a proxy, so they only shape the links in
     /// its own answer.
     private static func origin(of request: WebRequest, host: String) throws -> (origin: String, prefix: String) {

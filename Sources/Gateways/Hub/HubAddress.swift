@@ -65,6 +65,9 @@ struct HubAddress: Sendable, Equatable {
         return [route[0], route[1...3].joined(separator: "/")] + route[4...]
     }
 
+    /// The name with an organisation, so that no path can be taken for a part of it.
+    var fullName: String { name.contains("/") ? name : "_/" + name }
+
     /// The branch, tag or commit that the route names.
     var revision: String { rest.dropFirst().first ?? "main" }
 

@@ -44,9 +44,14 @@ struct HubDoor: Sendable {
         let snapshot = try await snapshot(of: address.name, at: address.revision, visit, as: caller)
         guard let file = snapshot.files.file(at: address.path) else { throw Self.lacks("file", address, snapshot) }
         try await pullThrough.doubts.check(file, of: snapshot, range: visit.headers.first(name: "Range"))
-        return try await .file(
-            bytes: file.bytes, headers: ["X-Repo-Commit": snapshot.commit, "ETag": "\"\(file.etag)\""], for: visit
-        ) { try await snapshot.open(file, $0) }
+        var headers: HTTPHeaders = ["X-Repo-Commit": snapshot.commit, "ETag": "\"\(file.etag)\""]
+        // Hub clients download and resume at this address, and check only the size. A branch could move meanwhile.
+        if visit.method == .HEAD, address.revision != snapshot.commit, visit.knowsOrigin {
+            let path = file.path.percentEncoded(keeping: "/")
+            headers.add(
+                name: "Location", value: "\(visit.origin)/\(address.fullName)/resolve/\(snapshot.commit)/\(path)")
+        }
+        return try await .file(bytes: file.bytes, headers: headers, for: visit) { try await snapshot.open(file, $0) }
     }
 
     private func read(_ visit: Visit, as caller: Store) async throws -> WebResponse {

@@ -2,9 +2,12 @@
 
 import concurrent.futures
 
+import pytest
+
 from harness.checks import expect, same
-from harness.doors import Gateway
+from harness.doors import Gateway, node_door
 from harness.fake_hub import FakeHub
+from harness.folders import write_files
 from harness.sites import Local
 from harness.small_models import safetensors
 from harness.waits import until
@@ -152,3 +155,37 @@ def test_the_first_bytes_of_a_range_are_checked_although_their_client_has_left(w
     hub.faults.clear()
     door.get(LARGE, {"Range": f"bytes={MIB + 1}-"}, 412)
     expect(door.get(LARGE).body == content, "a new download is wrong")
+
+
+@pytest.mark.parametrize("clients", ["hub2", "hub1", "hub036"])
+def test_a_client_gets_the_file_that_it_has_asked_about_although_the_branch_moves(world, clients):
+    """It checks only the size, and resumes at the same address. A push comes between its HEAD and its GET."""
+    site, path = world.site(), "a folder/w #1.bin"
+    site.publish("m@1", content={path: b"old"})
+    push = [world.program, "model", "push", "m@2", write_files(world.path("new"), {path: b"new"})]
+    node_door(site).python(clients, """
+        import subprocess, sys
+        from huggingface_hub import file_download, hf_hub_download
+        get = file_download.http_get
+        def late(*arguments, **options):
+            subprocess.run(sys.argv[2:], check=True)
+            return get(*arguments, **options)
+        file_download.http_get = late
+        print("got", open(hf_hub_download("m", sys.argv[1])).read())
+        """, path, *push, says="got old", HOLDFAST_ENDPOINT=site.nodes[0].endpoint, HOLDFAST_TOKEN=site.token)
+    same(site.pull("m"), {path: b"new"}, "the latest version has")
+
+
+def test_only_a_known_origin_gets_the_address_of_the_commit(world):
+    """Behind a proxy that does not forward its scheme, the address would lead nowhere."""
+    site = world.site()
+    site.publish("org/m@1", content={"f": b"1"})
+    door = node_door(site)
+
+    def head(headers): return door.request("HEAD", "/org/m/resolve/main/f", headers=headers).headers
+
+    path = f"/org/m/resolve/{head({})['X-Repo-Commit']}/f"
+    proxy = {"X-Forwarded-For": "192.0.2.1"}
+    told = proxy | {"X-Forwarded-Proto": "https", "X-Forwarded-Host": "example.com", "X-Forwarded-Prefix": "/hub"}
+    same([head(headers)["Location"] for headers in ({}, proxy, told)],
+         [door.url + path, None, "https://example.com/hub" + path], "the addresses")
