@@ -72,7 +72,9 @@ final class Catalog: Sendable {
         guard !Self.isCommit(revision) else { return nil }
         var found = try await version(of: name, revision, as: caller)
         if found == nil, revision == Resolver.main { found = try await version(of: name, nil, as: caller) }
-        guard let found, found.name == name, found.fetchedCommit == nil else { return nil }
+        guard let found, found.name == name, found.fetchedCommit == nil,
+            found.resolvable.tag != revision
+        else { return nil }
         remember(found)
         return found
     }
@@ -204,7 +206,5 @@ extension ModelVersion {
     var commit: String { fetchedCommit ?? String(root.prefix(40)) }
 
     /// The name of the tag that it is: its own, unless the tag has moved.
-    var tag: String {
-        resolvable.ref.flatMap { $0.hasPrefix(Resolver.tagPrefix) ? Resolver.word(of: $0) : nil } ?? version
-    }
+    var tag: String { resolvable.tag ?? version }
 }

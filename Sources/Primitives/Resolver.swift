@@ -41,6 +41,11 @@ package enum Resolver {
             (self.word, ref, self.order) = (word, labels[refLabel], order)
             (self.isDeleted, self.isRetired) = (isDeleted, isRetired)
         }
+
+        /// The tag as which a Hub client has made it.
+        package var tag: String? {
+            ref.flatMap { $0.hasPrefix(tagPrefix) ? String($0.dropFirst(tagPrefix.count)) : nil }
+        }
     }
 
     // MARK: Names
@@ -91,19 +96,17 @@ package enum Resolver {
         let visible = all.indices.filter { !all[$0].isDeleted && !all[$0].isRetired }
         let pushed = visible.filter { all[$0].fetched == nil && all[$0].ref == nil }
         guard pushed.isEmpty else { return pushed.max { precedes(all[$0].word, all[$1].word) } }
-        // For each commit, when it was listed first, and when `main` came to name it last.
-        var (listed, named) = ([String: UInt64](), [String: UInt64]())
-        for version in all {
-            guard let fetched = version.fetched, let revision = fetched.revision else { continue }
-            listed[fetched.commit] = min(listed[fetched.commit] ?? .max, version.order)
-            if revision == main { named[fetched.commit] = max(named[fetched.commit] ?? 0, version.order) }
-        }
+        let listings = Dictionary(grouping: all.filter { $0.fetched?.revision != nil }) { $0.fetched?.commit }
         return visible.compactMap { index -> (index: Int, rank: (UInt64, String, UInt64))? in
             let version = all[index]
-            guard let fetched = version.fetched, !fetched.isPartial,
-                named[fetched.commit] != nil || version.ref == nil && listed[fetched.commit] ?? .max > version.order
-            else { return nil }
-            return (index, (named[fetched.commit] ?? 0, fetched.date, version.order))
+            guard let fetched = version.fetched, !fetched.isPartial else { return nil }
+            let own = listings[fetched.commit] ?? []
+            let earlier = own.filter { $0.order < version.order }
+            // A deleted listing counts for a commit that is undeleted, but not for one that a read has fetched again.
+            let fetchedAt = earlier.filter { !$0.isDeleted }.map(\.order).min() ?? 0
+            let named = own.filter { $0.fetched?.revision == main && $0.order >= fetchedAt }.map(\.order).max()
+            guard named != nil || version.ref == nil && earlier.isEmpty else { return nil }
+            return (index, (named ?? 0, fetched.date, version.order))
         }.max { $0.rank < $1.rank }?.index
     }
 
@@ -149,7 +152,10 @@ package enum Resolver {
         if let pinned = commit(digitsMin: 40) { return .version(pinned) }
         for name in [revision, word] {
             let named = wholes.last { all[$0].word == name || all[$0].aliases.contains(name) }
-            if let named = named ?? wholes.last(where: { all[$0].ref == tagPrefix + name }) { return .version(named) }
+            if let named, all[named].tag != name { return .version(named) }
+            // A tag that was made again stays where it is, even if somebody undeletes its first version.
+            let again = wholes.last { all[$0].tag == name && $0 != named }
+            if let tag = again ?? named { return .version(tag) }
         }
         if wasPushed, word == "latest" || word == main, let latest { return .version(latest) }
         if let found = commit(digitsMin: 7) { return .version(found) }
@@ -158,7 +164,13 @@ package enum Resolver {
         let listed = listings.filter { all[$0].fetched?.revision == word }
         // The upstream may have a branch or a tag called `latest`, which comes first.
         let meansLatest = word == main || revision == "latest" && listed.isEmpty
-        let kept = listed + [meansLatest ? latest : commit(digitsMin: 5)].compactMap(\.self)
+        let other = meansLatest ? latest : commit(digitsMin: 5)
+        // It stands where its newest listing stood, even if that was deleted.
+        let place = all.filter {
+            $0.fetched?.revision == word && $0.fetched?.commit == other.flatMap { all[$0].fetched?.commit }
+        }.map(\.order).max()
+        var kept = listed
+        if let other { kept.insert(other, at: listed.count { all[$0].order >= place ?? 0 }) }
         return .upstream(kept: kept.filter { commits.insert(all[$0].fetched?.commit).inserted })
     }
 

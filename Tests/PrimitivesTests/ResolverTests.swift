@@ -68,6 +68,18 @@ import Testing
         #expect(model.latest == "11")
     }
 
+    @Test func `a deleted listing counts for an undeleted commit, but not for one that a read fetches again`() {
+        var model = Model()
+        model.fetch("1", as: "main")
+        model.fetch("2", as: "main", isDeleted: true)
+        #expect(model.latest == "22" && model.meaning("main") == ["upstream", "22", "11"])
+        model.all[3].isDeleted = true
+        model.fetch("2", as: String(repeating: "2", count: 40))
+        #expect(model.latest == "11" && model.meaning("main") == ["upstream", "11"])
+        model.fetch("2", as: "main", whole: false)
+        #expect(model.latest == "22")
+    }
+
     @Test func `branches and tags of Hub clients are never latest`() {
         var model = Model()
         model.add("1", ["holdfast.ref": "refs/heads/dev"])

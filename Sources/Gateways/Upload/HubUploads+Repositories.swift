@@ -187,14 +187,24 @@ extension HubUploads {
         }
         let message = asked.message.map { Commit.message($0) } ?? source.message
         let labels = [Resolver.refLabel: Resolver.tagPrefix + asked.tag, Resolver.parentLabel: source.version]
-        try await copy(source, as: word, message: message, labels: labels, to: author)
-        // With its old content, the tag is known to all clients again.
-        if let old, old.root == source.root, old.resolvable.ref == labels[Resolver.refLabel] {
+        do {
+            try await copy(source, as: word, message: message, labels: labels, to: author)
+        } catch let refusal as Refusal where refusal.status == .badRequest {
+            // A rival may have used the name, and have deleted it in the next step.
+            let isThere = try await self.versions(of: author, visit).contains { $0.isTag(asked.tag) }
+            throw isThere ? Self.exists(asked.tag) : refusal
+        }
+        // With its first files, the tag gets its first version back, which all clients know.
+        if let old, word != asked.tag, old.root == source.root, old.resolvable.tag == asked.tag {
             do throws(HoldfastError) {
                 try await author.store.undeleteModel(old.reference)
+                try await author.store.deleteModel(ModelReference(name: author.name, version: word))
             } catch {
-                // The tag exists, even if that version was freed, or a right or a quota keeps it deleted.
-                guard [.notFound, .permissionDenied, .resourceExhausted].contains(error.code) else { throw error }
+                // The tag exists, even if that version was freed, or a right, a quota or an alias is in the way.
+                guard [.notFound, .permissionDenied, .resourceExhausted, .preconditionFailed].contains(error.code)
+                else {
+                    throw error
+                }
             }
         }
         return WebResponse(.ok)
@@ -234,7 +244,7 @@ extension HubUploads {
         }
         for move in moves { try await author.store.setAlias(move.branch, of: name, to: move.to, if: move.condition) }
         // The version that the tag means goes last, so that the tag never means other files.
-        for version in tagged.filter({ $0.version != tag }) + tagged.filter({ $0.version == tag }) {
+        for version in tagged.filter({ $0.version == tag }) + tagged.filter({ $0.version != tag }) {
             try await author.store.deleteModel(version.reference)
         }
         return WebResponse(.ok)

@@ -60,7 +60,14 @@ struct FetchedModel: Sendable {
             let listing = try await source.upstream.listing(
                 of: .init(name: source.name, sha: fetched.commit, lastModified: fetched.date))
             let json = try await offThePool { Array(buffer: try listing.encoded()) }
-            _ = try await publish([FileSource(path: Listing.path, content: json)], Self.options(again: version))
+            guard
+                try await publish([FileSource(path: Listing.path, content: json)], Self.options(again: version)) != nil
+            else {
+                throw HoldfastError(
+                    .unavailable,
+                    "A listing is lost, and the upstream now lists other files for its commit. Try again, or delete it "
+                        + "with: holdfast model delete \(version.reference)")
+            }
             return listing
         }
     }
@@ -133,7 +140,25 @@ struct FetchedModel: Sendable {
     // MARK: Keeping
 
     /// Sees to it that the cluster knows what a revision names, and has the listing.
-    func keep(_ seen: Sighting, from upstream: Upstream) async throws -> ModelVersion {
+    ///
+    /// Somebody else may keep another commit meanwhile. Only a new question shows whose answer was the later one.
+    func keep(_ first: Sighting, from upstream: Upstream) async throws -> ModelVersion {
+        var seen = first
+        for _ in 0..<Limits.commitAttemptsMax {
+            let kept = try await keepListing(seen, from: upstream)
+            let since = try await catalog.everyVersion(of: name, as: store).filter {
+                $0.fetched?.revision == seen.revision && $0.revision > seen.askedAt
+            }
+            guard since.contains(where: { $0.fetchedCommit != seen.commit.sha }), let last = since.map(\.revision).max()
+            else { return kept }
+            let commit = try await upstream.commit(of: first.commit.name, at: first.revision)
+            guard commit.name == first.commit.name else { break }
+            seen = Sighting(commit: commit, revision: first.revision, askedAt: last)
+        }
+        throw HoldfastError(.unavailable, "\(name)@\(first.revision) is changing at the upstream. Try again.")
+    }
+
+    private func keepListing(_ seen: Sighting, from upstream: Upstream) async throws -> ModelVersion {
         let commit = seen.commit
         if let known = seen.listing(among: try await catalog.everyVersion(of: name, as: store)) { return known }
         let listing =

@@ -138,7 +138,8 @@ final class PullThrough: Sendable {
     {
         let lacking = "The cluster has not fetched '\(file.path)' of \(history.asked)"
         guard let upstream else {
-            throw Refusal(.serviceUnavailable, "\(lacking). Fetch it with: holdfast model import hf://\(history.asked)")
+            throw Refusal(
+                .serviceUnavailable, "\(lacking). Fetch it with: holdfast model import hf://\(history.asked)@\(commit)")
         }
         guard !history.wasPushed, try await catalog.home(of: history.asked, as: caller)?.wasPushed == false else {
             throw Refusal(.serviceUnavailable, "\(lacking), and fetches nothing for a name that somebody has pushed.")

@@ -10,10 +10,8 @@ struct Sighting: Sendable {
 
     /// The listing that says the same already, or that was kept since. An old answer must not move a branch back.
     func listing(among versions: [ModelVersion]) -> ModelVersion? {
-        let newest = versions.filter { !$0.isDeleted && $0.fetched?.revision == revision }.max {
-            $0.revision < $1.revision
-        }
-        guard let newest, let fetched = newest.fetched else { return nil }
+        let newest = versions.filter { $0.fetched?.revision == revision }.max { $0.revision < $1.revision }
+        guard let newest, !newest.isDeleted, let fetched = newest.fetched else { return nil }
         return newest.revision > askedAt || (fetched.commit, fetched.upstreamName) == (commit.sha, commit.name)
             ? newest : nil
     }

@@ -40,7 +40,16 @@ extension Upstream {
                     .invalidArgument, "No model here can be called \(name). Give it another name with --as.")
             }
             let catalog = Catalog()
-            let history = try await Self.history(of: name, catalog, store)
+            guard let history = try await catalog.history(of: name, as: store, forFetching: true) else {
+                throw HoldfastError(.permissionDenied, "An import needs the rights to pull and to push \(name).")
+            }
+            guard !history.wasPushed else {
+                let pushed = history.home.pushed.first ?? name
+                throw HoldfastError(
+                    .preconditionFailed,
+                    "Somebody has pushed \(pushed), so it is not fetched. To push the upstream's files as a new version, "
+                        + "add --as \(pushed)")
+            }
             let source = try await history.upstreamName(catalog, store)
             var pinned: ModelVersion?
             if Catalog.isCommit(revision), case .version(let found) = history.meaning(of: revision), found.isPartial {
@@ -48,7 +57,8 @@ extension Upstream {
             }
             let version =
                 if let pinned { pinned } else {
-                    try await upstream.presentListing(at: revision, of: history, catalog, store)
+                    try await history.sighting(at: revision, in: upstream, catalog, store).keep(
+                        for: history, from: upstream, catalog, reader: store, writer: store, keepsSpelling: true)
                 }
             let model = FetchedModel(name: version.name, store: store, catalog: catalog)
             let listing = try await model.read(version, mendingFrom: (upstream, source))
@@ -101,40 +111,6 @@ extension Upstream {
         } catch {
             throw error as? HoldfastError ?? HoldfastError(.unavailable, Refusal(error).message)
         }
-    }
-
-    /// Throws unless the name may be fetched.
-    private static func history(of name: String, _ catalog: Catalog, _ store: Store) async throws -> History {
-        guard let history = try await catalog.history(of: name, as: store, forFetching: true) else {
-            throw HoldfastError(.permissionDenied, "An import needs the rights to pull and to push \(name).")
-        }
-        guard !history.wasPushed else {
-            let pushed = history.home.pushed.first ?? name
-            throw HoldfastError(
-                .preconditionFailed,
-                "Somebody has pushed \(pushed), so it is not fetched. To push the upstream's files as a new version, "
-                    + "add --as \(pushed)")
-        }
-        return history
-    }
-
-    /// Keeps the listing of the commit that a revision names now.
-    ///
-    /// Another fetcher may keep another commit meanwhile. Only a new question shows whose answer was the later one.
-    private func presentListing(at revision: String, of first: History, _ catalog: Catalog, _ store: Store)
-        async throws -> ModelVersion
-    {
-        var history = first
-        for _ in 0..<Limits.commitAttemptsMax {
-            let seen = try await history.sighting(at: revision, in: self, catalog, store)
-            let kept = try await seen.keep(
-                for: history, from: self, catalog, reader: store, writer: store, keepsSpelling: true)
-            if kept.fetchedCommit == seen.commit.sha { return kept }
-            history = try await Self.history(of: history.asked, catalog, store)
-        }
-        throw HoldfastError(
-            .unavailable,
-            "Gateways keep finding other commits of \(first.asked) at \(revision). Try again, or name a commit.")
     }
 
     private static func files(of name: String, in listing: Listing, where isWanted: (String) -> Bool) throws

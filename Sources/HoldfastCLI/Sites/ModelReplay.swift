@@ -49,7 +49,11 @@ struct ModelReplay {
     /// Returns the reason if the primary refuses the version's name, and otherwise nil.
     private func publish(_ model: ModelVersion, _ document: inout ReplayDocument) async throws -> String? {
         let reference = model.reference
-        switch try await atPrimary(reference) {
+        let found = try await atPrimary(reference)
+        if found.0?.isDeleted != false, let tag = model.resolvable.tag, try await hasChanged(tag, of: model.name) {
+            return "The primary has changed the tag \(tag) meanwhile."
+        }
+        switch found {
         case (nil, _):
             do {
                 try await push(model)
@@ -81,6 +85,14 @@ struct ModelReplay {
                 $0.revision > branch.parted && $0.alias == nil && $0.version == reference.version
             }
             return (there, !isChanged)
+        }
+    }
+
+    /// A tag of a Hub client has a new version each time it is made.
+    private func hasChanged(_ tag: String, of name: String) async throws -> Bool {
+        try await global.withStore { try await $0.log(of: name) }.contains {
+            $0.revision > branch.parted && $0.alias == nil
+                && ($0.version == tag || $0.version?.hasPrefix(tag + Resolver.versionInfix) == true)
         }
     }
 

@@ -78,6 +78,9 @@ def test_a_tag_moves_by_deleting_it_and_making_it_again(world):
         same([tag for tag in tags if tag[0].startswith("best")], [("best", head)], "the tags")
     door.request("POST", f"{API}/tag/1", {"tag": "best"}, status=409)
     same([name for name in site.versions() if "best" in name], ["org/m@best-0.hub.2"], "the versions of the tag")
+    site("model", "undelete", "org/m")
+    same(read(door, "best"), b"2", "after an undelete of its older versions, the tag has")
+    same({tag["name"]: tag["targetCommit"] for tag in door.get(f"{API}/refs").json["tags"]}["best"], head, "its commit")
     means(site, door, b"2", "at the end")
 
 
@@ -90,8 +93,9 @@ def test_a_tag_that_gets_its_old_files_again_is_known_to_all_clients(world):
         door.request("POST", f"{API}/tag/1", {"tag": "best"})
         same([read(door, "best"), site.pull("org/m@best")["f"]], [b"1"] * 2, "the tag for the Hub and for a pull")
         same(sorted(tag["name"] for tag in door.get(f"{API}/refs").json["tags"]), ["1", "best"], "the tags")
+        same(sorted(site.versions()), ["org/m@1", "org/m@best"], "the versions")
         door.request("DELETE", f"{API}/tag/best")
-        same(list(site.versions()), ["org/m@1"], "the versions")
+        same(list(site.versions()), ["org/m@1"], "after the deletion, the versions are")
 
 
 def test_only_one_of_two_callers_makes_a_tag_again(world):

@@ -166,3 +166,17 @@ def test_a_listing_that_ends_early_is_not_kept(world):
     expect(door.get(f"/api/models/{NAME}/revision/main", status=None).status >= 500, "the short listing was served")
     hub.faults.clear()
     same(load(door, NAME), files, "the model is")
+
+
+def test_a_read_of_a_deleted_commit_does_not_make_it_latest(world):
+    """The upstream has withdrawn that commit, and nobody has asked for main since."""
+    hub, site, good = FakeHub(world), world.site(), model("good")
+    commits = []
+    for files in (good, model("bad")):
+        commits.append(hub.commit(NAME, files))
+        imports(site, hub, NAME)
+    hub.branches[NAME, "main"] = commits[0]
+    site("model", "delete", f"{NAME}@{commits[1]}")
+    load(gateway(site, hub), NAME, commits[1])
+    eventually("the commit was whole again", lambda: f"{NAME}@{commits[1]}.2" in site.versions())
+    same(site.pull(NAME), good, "latest is")

@@ -37,6 +37,31 @@ def test_an_extraction_keeps_pull_requests_and_tags_off_latest(world):
     same(site.pull("team/copy"), {"a": b"1"}, "the copy has")
 
 
+def move_tag(door, tag, text):
+    commit(door, "team/m", inline("a", text))
+    door.request("DELETE", f"/api/models/team/m/tag/{tag}", status=None)
+    door.request("POST", "/api/models/team/m/tag/main", {"tag": tag})
+
+
+def tagged(door, tag): return door.get(f"/team/m/resolve/{tag}/a").body
+
+
+def test_an_extraction_moves_no_tag_and_brings_back_its_last_place(world):
+    site = world.site()
+    door = node_door(site)
+    site.adopt(world.folder())
+    move_tag(door, "v1", b"bad")
+    site.back_up()
+    move_tag(door, "v1", b"good")
+    site("backup", "extract", "--model", "team/m@v1", status=2, says="exists with other content")
+    same(site.json("backup", "extract", "--model", "team/m@v1", "--if-absent")["hasOtherFiles"], True, "hasOtherFiles")
+    same(tagged(door, "v1"), b"good", "the tag has")
+    site.back_up()
+    door.request("DELETE", "/api/models/team/m/tag/v1")
+    site("backup", "extract", "--model", "team/m@v1")
+    same(tagged(door, "v1"), b"good", "the extracted tag has")
+
+
 def test_an_import_from_a_bucket_moves_no_branch_of_the_upstream(world):
     """A pull request comes by itself, and then the old `main`, while the cluster knows better and has a newer name."""
     hub, site, fresh = FakeHub(world), world.site(settings=QUICK), world.site(settings=QUICK)
@@ -60,24 +85,33 @@ def test_an_import_from_a_bucket_moves_no_branch_of_the_upstream(world):
     same((other.pull(NAME), other.pull(f"{NAME}@{old}")), (second, first), "the latest version and the old one have")
 
 
-def test_a_replay_does_not_take_main_back(world):
+def test_a_replay_does_not_take_main_or_a_tag_back(world):
+    """The new primary moves one tag, deletes one, and leaves one alone."""
     hub, old, new = FakeHub(world), world.site(), world.site()
     follow(new, old)
+    for tag in ("moved", "deleted", "left"):
+        move_tag(node_door(old), tag, b"base")
     new.token = old.token
     await_standby(old, new)
     new.kill_all()
     orphan = hub.commit(NAME, first := model("first"))
     imports(old, hub, NAME)
+    for number, tag in enumerate(("moved", "moved", "deleted", "left")):
+        move_tag(node_door(old), tag, b"orphan %d" % number)
     old.kill_all()
     new.start_all()
     new("site", "promote", "--force", "--accept-loss", "unknown")
     hub.commit(NAME, second := model("second"))
     imports(new, hub, NAME)
+    move_tag(door := node_door(new), "moved", b"newest")
+    door.request("DELETE", "/api/models/team/m/tag/deleted")
     old.start_all()
     await_site(old, "fenced", lambda status: status["role"] == "fenced")
     old("site", "rejoin")
     await_standby(new, old)
-    old("site", "orphans", "replay", "--if-unchanged")
+    old("site", "orphans", "replay", "--if-unchanged", says="The primary has changed the tag moved")
+    same([tagged(door, "moved"), tagged(door, "left")], [b"newest", b"orphan 3"], "the tags have")
+    door.get("/team/m/resolve/deleted/a", status=404)
     same((new.pull(NAME), new.pull(f"{NAME}@{orphan}")), (second, first), "the latest version and the orphan have")
 
 

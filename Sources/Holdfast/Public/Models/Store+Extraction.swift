@@ -79,7 +79,10 @@ extension Store {
                 $0.root == version.root.hex && (renamed?.version ?? $0.version) == $0.version
                     && ($0.resolvable.ref == ref || $0.isFetched || $0.version == target.version)
             }
-            let named = present.last { (target.version ?? $0.version) == $0.version }
+            // A tag that has moved stays where it is.
+            let named =
+                present.last { (target.version ?? $0.version) == $0.version }
+                ?? present.last { $0.resolvable.tag != nil && $0.resolvable.ref == ref }
             if let kept = options.isIfAbsent ? named ?? same : options.isDryRun ? same : nil {
                 (result.target, result.unchanged) = (kept.reference.description, 1)
                 if kept.root != version.root.hex { result.hasOtherFiles = true }
