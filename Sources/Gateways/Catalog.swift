@@ -72,9 +72,7 @@ final class Catalog: Sendable {
         guard !Self.isCommit(revision) else { return nil }
         var found = try await version(of: name, revision, as: caller)
         if found == nil, revision == Resolver.main { found = try await version(of: name, nil, as: caller) }
-        guard let found, found.name == name, found.fetchedCommit == nil,
-            found.resolvable.tag != revision
-        else { return nil }
+        guard let found, found.name == name, found.fetchedCommit == nil else { return nil }
         remember(found)
         return found
     }

@@ -146,16 +146,17 @@ package enum Resolver {
             let found = (listings + wholes.reversed()).filter {
                 all[$0].fetched?.commit.hasPrefix(digits) == true || all[$0].root.hasPrefix(digits)
             }
-            return Set(found.map { all[$0].fetched?.commit ?? all[$0].root }).count == 1 ? found.first : nil
+            // A pushed version may have the root of a fetched one.
+            let ids = found.map {
+                all[$0].fetched.flatMap { $0.commit.hasPrefix(digits) ? $0.commit : nil } ?? all[$0].root
+            }
+            return Set(ids).count == 1 ? found.first : nil
         }
         // A pin holds even after somebody has pushed the name.
         if let pinned = commit(digitsMin: 40) { return .version(pinned) }
         for name in [revision, word] {
             let named = wholes.last { all[$0].word == name || all[$0].aliases.contains(name) }
-            if let named, all[named].tag != name { return .version(named) }
-            // A tag that was made again stays where it is, even if somebody undeletes its first version.
-            let again = wholes.last { all[$0].tag == name && $0 != named }
-            if let tag = again ?? named { return .version(tag) }
+            if let named = named ?? wholes.last(where: { all[$0].tag == name }) { return .version(named) }
         }
         if wasPushed, word == "latest" || word == main, let latest { return .version(latest) }
         if let found = commit(digitsMin: 7) { return .version(found) }

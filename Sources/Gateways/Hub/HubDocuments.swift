@@ -152,13 +152,9 @@ struct HubRefs: Codable, Sendable {
             empty.sorted().map { (name: $0, commit: HubUploads.emptyCommit) }
             + (upstream?.branches.map { (name: $0.name, commit: $0.targetCommit) } ?? fetched)
         branches = refs(Resolver.branchPrefix, [(Resolver.main, main)] + aliases.sorted { $0.name < $1.name } + others)
-        // As in the `Resolver`: a version without the tag's label comes first, and then the tag that was made last.
-        let again = Dictionary(versions.filter { $0.tag != $0.version }.map { ($0.tag, $0.commit) }) { $1 }
-        let own = Dictionary(versions.filter { $0.resolvable.tag == nil }.map { ($0.version, $0.commit) }) { $1 }
         tags = refs(
             Resolver.tagPrefix,
-            versions.map { ($0.tag, own[$0.tag] ?? again[$0.tag] ?? $0.commit) }
-                + (upstream?.tags ?? []).map { ($0.name, $0.targetCommit) })
+            versions.map { ($0.tag, $0.commit) } + (upstream?.tags ?? []).map { ($0.name, $0.targetCommit) })
         (converts, pullRequests) = (upstream?.converts ?? [], upstream?.pullRequests ?? [])
     }
 }

@@ -96,10 +96,11 @@ struct Branch: Sendable {
 
     /// A name for a version that sorts just behind this one; nil if it would be too long.
     static func freeWord(after word: String, of author: Author) async throws -> String? {
-        let parts = word.split(separator: Resolver.versionInfix)
-        let last = parts.count == 2 ? UInt32(parts[1]).map { Int($0) } : nil
+        let infix = word.ranges(of: Resolver.versionInfix).last
+        let last = infix.flatMap { UInt32(word[$0.upperBound...]) }.map { Int($0) }
+        let stem = last == nil ? word[...] : word[..<(infix?.lowerBound ?? word.endIndex)]
         for number in (last ?? 0)... {
-            let next = "\(last == nil ? word : String(parts[0]))\(Resolver.versionInfix)\(number + 1)"
+            let next = "\(stem)\(Resolver.versionInfix)\(number + 1)"
             guard Names.isWord(next) else { break }
             if try await author.store.version(next, of: author.name) == nil { return next }
         }

@@ -97,10 +97,30 @@ extension HubUploads {
                 throw Refusal(.conflict, "\(new.name) has changed during the move, so \(old.name) stays.")
             }
             // A version that was committed meanwhile stays under the old name.
-            for version in versions { try await old.store.deleteModel(version.reference, force: true) }
+            for version in versions { try await delete(version, of: old, movedTo: new) }
         }.value
         await newRepositories.remove(of: old.name)
         if versions.isEmpty { _ = await newRepositories.add(new.id) }
+    }
+
+    /// Deletes a version that was copied. An alias that has come to name it since then moves too.
+    private func delete(_ copied: ModelVersion, of old: Author, movedTo new: Author) async throws {
+        for _ in 0..<Limits.commitAttemptsMax {
+            guard let version = try await catalog.version(of: old.name, copied.version, as: old.store),
+                version.reference == copied.reference
+            else { return }
+            for alias in version.aliases { try await new.store.setAlias(alias, of: new.name, to: version.version) }
+            do throws(HoldfastError) {
+                for alias in version.aliases {
+                    try await old.store.deleteAlias(alias, of: old.name, if: .names(version.version))
+                }
+                try await old.store.deleteModel(version.reference)
+                return
+            } catch {
+                guard error.code == .preconditionFailed else { throw error }
+            }
+        }
+        throw Refusal(.conflict, "The aliases of \(old.name) keep changing, so a part of it stays beside \(new.name).")
     }
 
     // MARK: Branches
@@ -157,7 +177,7 @@ extension HubUploads {
         let author = try await Author(of: visit, to: name, in: self)
         let asked = try await visit.json(Question.self)
         try await author.requireNotFetched()
-        var versions = try await versions(of: author, visit)
+        let versions = try await versions(of: author, visit)
         let source = try await version(at: revision, of: author)
         guard Names.isWord(asked.tag), !Catalog.isCommit(asked.tag),
             ![Branch.main, "latest"].contains(Resolver.word(of: asked.tag))
@@ -167,15 +187,8 @@ extension HubUploads {
                 "That cannot be the name of a tag. Use up to 64 letters, digits, '.', '_' and '-', but no commit ID, "
                     + "and neither 'main' nor 'latest'.")
         }
-        // A version never changes. So a tag that is made again gets a version of another name, which only Hub clients know
-        // by the tag. The name is chosen before the search for the tag: a rival is found there, or wants the same name.
-        let old = try await author.store.version(asked.tag, of: author.name)
-        var word = asked.tag
-        if old != nil {
-            word = try await Branch.freeWord(after: word, of: author) ?? word
-            versions = try await self.versions(of: author, visit)
-        }
-        guard !versions.contains(where: { $0.isTag(asked.tag) || $0.aliases.contains(asked.tag) }) else {
+        guard !versions.contains(where: { [$0.version, $0.tag].contains(asked.tag) || $0.aliases.contains(asked.tag) })
+        else {
             throw Self.exists(asked.tag)
         }
         try await author.require("push")
@@ -186,67 +199,53 @@ extension HubUploads {
             try await Branch.pinMain(of: author, in: catalog)
         }
         let message = asked.message.map { Commit.message($0) } ?? source.message
+        // A version never changes. So a tag that moves gets a version of another name, which only Hub clients know by the tag.
+        var word = asked.tag
+        if let old = try await author.store.version(word, of: author.name), old.isDeleted,
+            old.root != source.root || old.freedAfterMilliseconds == nil
+                || old.resolvable.ref != Resolver.tagPrefix + word
+        {
+            word = try await Branch.freeWord(after: word + Resolver.versionInfix + "0", of: author) ?? word
+        }
         let labels = [Resolver.refLabel: Resolver.tagPrefix + asked.tag, Resolver.parentLabel: source.version]
-        do {
-            try await copy(source, as: word, message: message, labels: labels, to: author)
-        } catch let refusal as Refusal where refusal.status == .badRequest {
-            // A rival may have used the name, and have deleted it in the next step.
-            let isThere = try await self.versions(of: author, visit).contains { $0.isTag(asked.tag) }
-            throw isThere ? Self.exists(asked.tag) : refusal
-        }
-        // With its first files, the tag gets its first version back, which all clients know.
-        if let old, word != asked.tag, old.root == source.root, old.resolvable.tag == asked.tag {
-            do throws(HoldfastError) {
-                try await author.store.undeleteModel(old.reference)
-                try await author.store.deleteModel(ModelReference(name: author.name, version: word))
-            } catch {
-                // The tag exists, even if that version was freed, or a right, a quota or an alias is in the way.
-                guard [.notFound, .permissionDenied, .resourceExhausted, .preconditionFailed].contains(error.code)
-                else {
-                    throw error
-                }
-            }
-        }
+        try await copy(source, as: word, message: message, labels: labels, to: author)
         return WebResponse(.ok)
     }
 
-    /// Deletes the tag's versions, unless that would change a branch. They can be undeleted for a day.
+    /// Deletes the version, unless that would change a branch. It can be undeleted for a day.
     func deleteTag(_ tag: String, of asked: String, _ visit: Visit) async throws -> WebResponse {
         let author = try await Author(of: visit, to: asked, in: self)
         let (name, versions) = (author.name, try await versions(of: author, visit))
-        let tagged = versions.filter { $0.isTag(tag) }
-        guard let first = tagged.first else { throw Refusal.noRevision(tag, of: name) }
+        guard let version = versions.first(where: { [$0.version, $0.tag].contains(tag) }) else {
+            throw Refusal.noRevision(tag, of: name)
+        }
         try await author.require("delete")
-        try await author.requireNotFetched(head: first)
+        try await author.requireNotFetched(head: version)
         // Only a name that leaves room for an ending can be used again.
         guard Names.isWord(tag + Resolver.versionInfix + "999") else {
             throw Refusal(
                 .badRequest,
                 "A tag with such a long name could not be created again. To delete it anyway, use: holdfast model delete "
-                    + "\(first.reference)")
+                    + "\(version.reference)")
         }
-        let others = versions.filter { !$0.isTag(tag) }
-        let latest = versions.contains { $0.aliases.contains(Branch.main) } ? nil : versions.latest
-        var moves: [(branch: String, to: String, condition: ModelAlias.Condition)] = []
-        for version in tagged {
-            let isMain = version == latest && others.latest?.root != version.root
-            for branch in version.aliases + (isMain ? [Branch.main] : []) {
-                // A branch that began at the tag can stand at the commit that was tagged.
-                guard let twin = others.first(where: { $0.root == version.root }) else {
-                    throw Refusal(
-                        .conflict,
-                        "The tag \(tag) is the version that the branch \(branch) reads. To delete its files too, use: "
-                            + "holdfast model delete \(version.reference)")
-                }
-                moves.append(
-                    (branch, twin.version, version.aliases.contains(branch) ? .names(version.version) : .absent))
+        let others = versions.filter { $0.version != version.version }
+        let isMain = !versions.contains { $0.aliases.contains(Branch.main) } && versions.latest == version
+        let branches = version.aliases + (isMain && others.latest?.root != version.root ? [Branch.main] : [])
+        if let branch = branches.first {
+            // A branch that began at the tag can stand at the commit that was tagged.
+            guard let twin = others.first(where: { $0.root == version.root }) else {
+                throw Refusal(
+                    .conflict,
+                    "The tag \(tag) is the version that the branch \(branch) reads. To delete its files too, use: "
+                        + "holdfast model delete \(version.reference)")
+            }
+            for branch in branches {
+                let condition: ModelAlias.Condition =
+                    version.aliases.contains(branch) ? .names(version.version) : .absent
+                try await author.store.setAlias(branch, of: name, to: twin.version, if: condition)
             }
         }
-        for move in moves { try await author.store.setAlias(move.branch, of: name, to: move.to, if: move.condition) }
-        // The version that the tag means goes last, so that the tag never means other files.
-        for version in tagged.filter({ $0.version == tag }) + tagged.filter({ $0.version != tag }) {
-            try await author.store.deleteModel(version.reference)
-        }
+        try await author.store.deleteModel(version.reference)
         return WebResponse(.ok)
     }
 
@@ -337,6 +336,8 @@ extension HubUploads {
             guard error.code == .alreadyExists else { throw error }
             let taken = try await store.models(named: target.name, includingDeleted: true).first { $0.version == word }
             if taken?.isDeleted == false { throw Self.exists("\(reference)") }
+            // The name is free, but a tag or an alias is in the way.
+            if try await store.version(word, of: target.name)?.isDeleted != true { throw error }
             // Not 409, which `exist_ok` takes for success.
             guard let taken, taken.root == source.root, taken.resolvable.ref == labels[Resolver.refLabel],
                 !taken.isFetched
@@ -349,8 +350,4 @@ extension HubUploads {
     }
 
     private static func exists(_ what: String) -> Refusal { Refusal(.conflict, "\(what) already exists.") }
-}
-
-extension ModelVersion {
-    fileprivate func isTag(_ name: String) -> Bool { version == name || tag == name }
 }

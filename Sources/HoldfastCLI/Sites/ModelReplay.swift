@@ -31,13 +31,20 @@ struct ModelReplay {
     func delete(despite skipped: [ModelVersion], _ document: inout ReplayDocument) async throws {
         for (reference, step) in branch.models.sorted(by: { "\($0.key)" < "\($1.key)" }) where step == .delete {
             document.models += 1
-            guard case (let there?, true) = try await atPrimary(reference), !there.isDeleted, there.aliases.isEmpty
-            else {
-                StandardError.line("Skipped \(reference), which was deleted here")
+            let found = try await atPrimary(reference)
+            guard case (let there?, true) = found, !there.isDeleted, there.aliases.isEmpty else {
+                // `vacate` may have deleted it.
+                if found.0?.isDeleted != true || found.0?.resolvable.tag == nil {
+                    StandardError.line("Skipped \(reference), which was deleted here")
+                }
                 continue
             }
             // `push --keep` deletes a version because a newer one is there, and a renaming because a copy is.
-            if let successor = skipped.first(where: { $0.name == there.name || $0.root == there.root }) {
+            // A skipped tag holds back only its own versions.
+            if let successor = skipped.first(where: {
+                $0.name == there.name && [nil, there.resolvable.tag].contains($0.resolvable.tag)
+                    || $0.root == there.root
+            }) {
                 StandardError.line("Skipped the deletion of \(reference), because \(successor.reference) is missing.")
                 continue
             }
@@ -50,8 +57,9 @@ struct ModelReplay {
     private func publish(_ model: ModelVersion, _ document: inout ReplayDocument) async throws -> String? {
         let reference = model.reference
         let found = try await atPrimary(reference)
-        if found.0?.isDeleted != false, let tag = model.resolvable.tag, try await hasChanged(tag, of: model.name) {
-            return "The primary has changed the tag \(tag) meanwhile."
+        if found.0?.isDeleted != false, found.0?.root ?? model.root == model.root, let tag = model.resolvable.tag {
+            if try await hasChanged(tag, of: model.name) { return "The primary has changed the tag \(tag) meanwhile." }
+            if try await vacate(tag, for: model) { document.modelsPushed += 1 }
         }
         switch found {
         case (nil, _):
@@ -64,7 +72,11 @@ struct ModelReplay {
         case (let there?, _) where there.root != model.root: return "The primary has other files under that name."
         case (let there?, let isUnchanged) where there.isDeleted:
             guard isUnchanged else { return "The primary has deleted it meanwhile." }
-            _ = try await global.withStore { store in try await store.undeleteModel(reference) }
+            do {
+                _ = try await global.withStore { store in try await store.undeleteModel(reference) }
+            } catch let error as HoldfastError where error.code == .alreadyExists {
+                return error.message
+            }
         case (let there?, _):
             guard model.retired, !there.retired else {
                 StandardError.line("Skipped \(reference). The primary has it already.")
@@ -93,6 +105,18 @@ struct ModelReplay {
         try await global.withStore { try await $0.log(of: name) }.contains {
             $0.revision > branch.parted && $0.alias == nil
                 && ($0.version == tag || $0.version?.hasPrefix(tag + Resolver.versionInfix) == true)
+        }
+    }
+
+    /// Repeats the deletion of the tag's earlier version ahead of time, because a tag has only one.
+    private func vacate(_ tag: String, for model: ModelVersion) async throws -> Bool {
+        try await global.withStore { store in
+            let earlier = try await store.models(named: model.name).first { $0.resolvable.tag ?? $0.version == tag }
+            guard let earlier, earlier.aliases.isEmpty, branch.models[earlier.reference] == .delete else {
+                return false
+            }
+            try await store.deleteModel(earlier.reference)
+            return true
         }
     }
 

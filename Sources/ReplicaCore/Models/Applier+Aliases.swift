@@ -73,7 +73,7 @@ extension Applier {
         guard try model(asked.name, asked.alias, &group) == nil else {
             return Refusal(.alreadyExists, "\(label) is a version. Choose another name for the alias.")
         }
-        return nil
+        return try refusal(ofTaking: asked.alias, in: asked.name, &group)
     }
 
     /// The aliases that a model has now.

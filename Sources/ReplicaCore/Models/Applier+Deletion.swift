@@ -1,3 +1,5 @@
+internal import Primitives
+
 // Deleting versions (`Docs/Design/Models.md`). Only the log decides whether chunks may go, and no clock does. So an undelete comes
 // either before the command that frees the version, and finds every chunk, or after it, and is refused.
 extension Applier {
@@ -25,6 +27,14 @@ extension Applier {
         if hides {
             group.noteDeletion(versions: UInt64(changing.count))
         } else {
+            var words: [String: String] = [:]
+            for version in changing.map(\.resolvable) where featureVersion >= FeatureVersion.fifth {
+                if let refusal = try clash(of: version, in: name, &group) { return .refused(refusal) }
+                let word = version.tag ?? version.word
+                if let other = words.updateValue(version.word, forKey: word), other != version.word {
+                    return .refused(.isTag(name, word, version: other))
+                }
+            }
             var bytes: UInt64 = 0
             for model in changing { bytes = bytes.plus(try model.record.countedBytes(rows: group.overlay)) }
             if let refusal = try refusal(ofAdding: bytes, to: name, &group) { return .refused(refusal) }

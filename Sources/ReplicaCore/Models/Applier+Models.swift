@@ -1,3 +1,5 @@
+internal import Primitives
+
 // Models: a version becomes visible when a quorum holds every byte, and stays as it is until it is deleted.
 extension Applier {
     /// - Parameter time: when a version that comes back from a bucket was first published.
@@ -23,7 +25,8 @@ extension Applier {
         } else if wanted.reusesLatest, let last = try latest(of: wanted.name, &group), last.record.root == wanted.root {
             version = last.version
         } else {
-            let next = try nextWholeNumber(of: wanted.name, &group)
+            var next = try nextWholeNumber(of: wanted.name, &group)
+            while try refusal(ofTaking: String(next), in: wanted.name, &group) != nil { next += 1 }
             guard next <= ModelName.wholeNumberMax else {
                 return .refused(
                     Refusal(.resourceExhausted, "'\(wanted.name)' has the highest number a version can have; name one"))
@@ -46,6 +49,9 @@ extension Applier {
             close(place, as: version, &group)
             return .model(existing)
         }
+        let new = Resolver.Version(
+            name: wanted.name, word: version, labels: wanted.notes.labels, order: 0, isDeleted: false, isRetired: false)
+        if let refusal = try clash(of: new, in: wanted.name, &group) { return .refused(refusal) }
         var counted = upload
         (counted.statedBytes, counted.storedBytes) = (wanted.bytes, wanted.storedBytes)
         if let refusal = try refusal(

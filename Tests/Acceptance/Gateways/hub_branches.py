@@ -6,6 +6,7 @@ from harness.checks import expect, same
 from harness.commands import new_token
 from harness.doors import node_door
 from harness.hub_commits import commit, inline
+from harness.waits import until
 
 API = "/api/models/org/m"
 
@@ -78,9 +79,11 @@ def test_a_tag_moves_by_deleting_it_and_making_it_again(world):
         same([tag for tag in tags if tag[0].startswith("best")], [("best", head)], "the tags")
     door.request("POST", f"{API}/tag/1", {"tag": "best"}, status=409)
     same([name for name in site.versions() if "best" in name], ["org/m@best-0.hub.2"], "the versions of the tag")
+    for earlier in ("best", "best-0.hub.1"):
+        site("model", "undelete", f"org/m@{earlier}", status=2, says="already know org/m@best-0.hub.2 as best")
+    door.request("DELETE", "/api/repos/delete", {"name": "org/m"})
     site("model", "undelete", "org/m")
-    same(read(door, "best"), b"2", "after an undelete of its older versions, the tag has")
-    same({tag["name"]: tag["targetCommit"] for tag in door.get(f"{API}/refs").json["tags"]}["best"], head, "its commit")
+    same([name for name in site.versions() if "best" in name], ["org/m@best-0.hub.2"], "the undeleted tag is")
     means(site, door, b"2", "at the end")
 
 
@@ -96,6 +99,42 @@ def test_a_tag_that_gets_its_old_files_again_is_known_to_all_clients(world):
         same(sorted(site.versions()), ["org/m@1", "org/m@best"], "the versions")
         door.request("DELETE", f"{API}/tag/best")
         same(list(site.versions()), ["org/m@1"], "after the deletion, the versions are")
+
+
+def test_a_moved_tag_keeps_its_name_to_itself(world):
+    """After a move of the model, no deleted version has that name."""
+    site = world.site()
+    door = node_door(site)
+    for text in (b"1", b"2"):
+        commit(door, "org/old", inline("f", text))
+        for tag in ("3", "v1"):
+            door.request("DELETE", f"/api/models/org/old/tag/{tag}", status=None)
+            door.request("POST", "/api/models/org/old/tag/main", {"tag": tag})
+    site("model", "delete", "org/old@4")
+    door.request("POST", "/api/repos/move", {"fromRepo": "org/old", "toRepo": "org/m"})
+    for text in (b"a", b"b"):
+        commit(door, "org/m", inline("f", text))
+    door.request("POST", f"{API}/branch/v1", {}, status=409)
+    site("model", "copy", "org/m@1", "org/m@v1", status=2, says="Hub clients already know")
+    same([read(door, word) for word in ("3", "v1", "main")], [b"2", b"2", b"b"], "the tags and main")
+
+
+def test_a_move_takes_along_the_aliases_that_change_meanwhile(world):
+    """A rollback and a new branch come when the first version has its new name."""
+    site = world.site()
+    door = node_door(site)
+    for number in range(12):
+        commit(door, "org/old", inline("f", b"%d" % (number + 1)))
+    site("model", "alias", "set", "org/old", "prod", 12)
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        move = pool.submit(door.request, "POST", "/api/repos/move", {"fromRepo": "org/old", "toRepo": "org/m"})
+        until("the move had begun", lambda: door.get("/org/m/resolve/1/f", status=None).status == 200)
+        branch = door.request("POST", "/api/models/org/old/branch/dev", {"startingPoint": "11"}, status=None)
+        rollback = site("model", "alias", "set", "org/old", "prod", 11, status=None)
+        move.result()
+    # If the move was quicker, the writes have failed.
+    same(read(door, "prod"), b"11" if rollback.status == 0 else b"12", "prod has")
+    same(door.get("/org/m/resolve/dev/f", status=None).status, 200 if branch.status == 200 else 404, "the branch gives")
 
 
 def test_only_one_of_two_callers_makes_a_tag_again(world):

@@ -180,3 +180,13 @@ def test_a_read_of_a_deleted_commit_does_not_make_it_latest(world):
     load(gateway(site, hub), NAME, commits[1])
     eventually("the commit was whole again", lambda: f"{NAME}@{commits[1]}.2" in site.versions())
     same(site.pull(NAME), good, "latest is")
+
+
+def test_the_commit_of_a_pushed_twin_of_a_fetched_model_is_found(world):
+    """Both have the same root. A gateway that has not served main knows the ID only from the versions."""
+    hub, store, files = FakeHub(world), Local(world), model("main")
+    hub.commit(NAME, files)
+    imports(store, hub, NAME)
+    imports(store, hub, NAME, "--as", f"{NAME}@1")
+    pinned = Gateway(store).get(f"/api/models/{NAME}/revision/main").json["sha"]
+    same(load(Gateway(store), NAME, pinned), files, "the commit has")

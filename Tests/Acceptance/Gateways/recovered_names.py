@@ -85,12 +85,30 @@ def test_an_import_from_a_bucket_moves_no_branch_of_the_upstream(world):
     same((other.pull(NAME), other.pull(f"{NAME}@{old}")), (second, first), "the latest version and the old one have")
 
 
+def test_an_import_from_a_bucket_moves_no_tag_of_the_cluster(world):
+    """The other cluster has made the same tag, and moved it."""
+    site, other = world.site(settings=QUICK), world.site(settings=QUICK)
+    home, doors = Home(site), [node_door(site), node_door(other)]
+    for door in doors:
+        move_tag(door, "moved", b"base")
+    for tag in ("moved", "new"):
+        move_tag(doors[0], tag, b"later")
+    stored(site)
+    site("bucket", "check")
+    site.kill_all()
+    other("bucket", "import", home.url, "--key", home.key, status=1, says="already know team/m@moved as moved")
+    same([tagged(doors[1], "moved"), tagged(doors[1], "new")], [b"base", b"later"], "the tags have")
+    other("model", "delete", "team/m@moved")
+    other("bucket", "import", home.url, "--key", home.key)
+    same(tagged(doors[1], "moved"), b"later", "after the advice, the tag has")
+
+
 def test_a_replay_does_not_take_main_or_a_tag_back(world):
     """The new primary moves one tag, deletes one, and leaves one alone."""
     hub, old, new = FakeHub(world), world.site(), world.site()
     follow(new, old)
     for tag in ("moved", "deleted", "left"):
-        move_tag(node_door(old), tag, b"base")
+        move_tag(node_door(old), tag, b"base of " + tag.encode())
     new.token = old.token
     await_standby(old, new)
     new.kill_all()
@@ -112,6 +130,7 @@ def test_a_replay_does_not_take_main_or_a_tag_back(world):
     old("site", "orphans", "replay", "--if-unchanged", says="The primary has changed the tag moved")
     same([tagged(door, "moved"), tagged(door, "left")], [b"newest", b"orphan 3"], "the tags have")
     door.get("/team/m/resolve/deleted/a", status=404)
+    same([name for name in new.versions() if "left" in name], ["team/m@left-0.hub.1"], "the versions of that tag are")
     same((new.pull(NAME), new.pull(f"{NAME}@{orphan}")), (second, first), "the latest version and the orphan have")
 
 

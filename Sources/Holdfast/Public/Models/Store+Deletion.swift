@@ -92,15 +92,23 @@ extension Store {
         return old.isEmpty ? nil : try await delete(old, of: newest.name, now: now, force: false)
     }
 
-    /// Brings a deleted version back, or all of them if the reference names none. Deleted aliases do not come back.
+    /// Brings a deleted version back, or all of them if the reference names none. Deleted aliases do not come back,
+    /// and neither do the earlier versions of a Hub client's tag.
     ///
     /// - Returns: the versions. A version that is named and was not deleted counts too.
-    /// - Throws: `notFound` if there is nothing to bring back, or the bytes were freed.
+    /// - Throws: `notFound` if there is nothing to bring back, or the bytes were freed. `alreadyExists` if
+    ///   its name or tag now means another version to Hub clients.
     @discardableResult
     public func undeleteModel(_ reference: ModelReference) async throws(HoldfastError) -> [String] {
         var versions = reference.version.map { [$0] } ?? []
         if versions.isEmpty {
-            versions = try await storedVersions(of: reference.name).filter(\.isDeleted).map(\.version)
+            // A tag of a Hub client may have had several versions. Only the one that it meant last comes back.
+            let all = try await storedVersions(of: reference.name)
+            let meanings = Dictionary(all.map { ($0.resolvable.tag ?? $0.version, $0) }) {
+                $0.freedAfterMilliseconds ?? .max > $1.freedAfterMilliseconds ?? .max ? $0 : $1
+            }
+            let meant = Set(meanings.values.map(\.version))
+            versions = all.filter { $0.isDeleted && meant.contains($0.version) }.map(\.version)
         }
         guard !versions.isEmpty else {
             throw HoldfastError(

@@ -127,7 +127,9 @@ extension Store {
                         upload, name: target.name, version: word, root: version.root, totals: totals)
                 } catch {
                     // The name of a deleted version is never used again.
-                    guard error.code == .alreadyExists, mayRenumber, word != nil else { throw error }
+                    guard error.code == .alreadyExists, mayRenumber, let taken = word,
+                        try await self.version(taken, of: target.name) != nil
+                    else { throw error }
                     // With a plain number, a fetched version would count as pushed, and gateways would fetch no more.
                     number += 1
                     let isTag = version.notes.labels[Resolver.refLabel]?.hasPrefix(Resolver.tagPrefix) == true

@@ -1,0 +1,36 @@
+internal import Primitives
+
+// Tags of Hub clients. A tag that is made again is a version of another name, with the tag in a label.
+//
+// Invariant, from feature version 5: a word is the name, the alias or the tag of at most one version that is not deleted.
+// So the word never means different files to different clients, however a version comes or comes back.
+extension Applier {
+    /// Why a version cannot become visible now, if so. The caller checks the aliases and versions of its own name.
+    func clash(of version: Resolver.Version, in name: String, _ group: inout ApplyGroup) throws(RowError) -> Refusal? {
+        if let refusal = try refusal(ofTaking: version.word, in: name, &group) { return refusal }
+        guard featureVersion >= FeatureVersion.fifth, let tag = version.tag, tag != version.word, Names.isWord(tag)
+        else { return nil }
+        if try aliases(of: name, &group)[tag] != nil { return .isAlias(name, tag) }
+        if try model(name, tag, &group)?.record.isDeleted == false { return .isTag(name, tag, version: tag) }
+        return try refusal(ofTaking: tag, in: name, &group)
+    }
+
+    /// Refuses a word that is the tag of a version of another name.
+    func refusal(ofTaking word: String, in name: String, _ group: inout ApplyGroup) throws(RowError) -> Refusal? {
+        guard featureVersion >= FeatureVersion.fifth else { return nil }
+        group.overlay.settle()
+        let keys = ModelName.key(name, word + Resolver.versionInfix)
+        return try ModelReader.models(.prefix(keys), at: readPoint, rows: group.overlay).first {
+            $0.name == name && !$0.record.isDeleted && $0.resolvable.tag == word
+        }.map { .isTag(name, word, version: $0.version) }
+    }
+}
+
+extension Refusal {
+    static func isTag(_ name: String, _ tag: String, version: String) -> Refusal {
+        Refusal(
+            .alreadyExists,
+            "Hub clients already know \(name)@\(version) as \(tag). To free that name, use: holdfast model delete "
+                + "\(name)@\(version)")
+    }
+}
