@@ -20,7 +20,7 @@ package struct FetchedVersion: Sendable {
     package let commit: String
     package let date: String
     package let isPartial: Bool
-    /// For a listing: the branch, tag or commit that was asked for, as `Resolver.word(of:)` spells it.
+    /// For a listing: the branch, tag or commit that was asked for, as `Resolver.spelling(of:)` spells it.
     package let revision: String?
     /// For a listing: what the upstream calls the model. Release 0.2.0 does not record it.
     package let upstreamName: String?
@@ -34,7 +34,7 @@ package struct FetchedVersion: Sendable {
         guard isPartial || version.hasPrefix(commit) else { return nil }
         self.commit = commit
         date = labels[Self.dateLabel] ?? ""
-        revision = version.hasPrefix(Self.listingPrefix) ? Resolver.word(of: labels[Self.revisionLabel] ?? "") : nil
+        revision = version.hasPrefix(Self.listingPrefix) ? Resolver.spelling(of: labels[Self.revisionLabel] ?? "") : nil
         upstreamName = labels[Self.upstreamNameLabel]
         sameAs = version.hasPrefix(Self.pointerName) ? labels[Self.sameAsLabel] : nil
     }

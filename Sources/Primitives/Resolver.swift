@@ -44,7 +44,7 @@ package enum Resolver {
 
         /// The tag as which a Hub client has made it.
         package var tag: String? {
-            ref.flatMap { $0.hasPrefix(tagPrefix) ? String($0.dropFirst(tagPrefix.count)) : nil }
+            ref.flatMap { fetched == nil && $0.hasPrefix(tagPrefix) ? String($0.dropFirst(tagPrefix.count)) : nil }
         }
     }
 
@@ -129,6 +129,12 @@ package enum Resolver {
         return Hex.isDigits(word.lowercased(), count: 40) ? word.lowercased() : word
     }
 
+    /// The spelling in which the upstream is asked. It keeps a prefix, because a branch and a tag may have one name.
+    package static func spelling(of revision: String) -> String {
+        let word = word(of: revision)
+        return word == main && !revision.hasPrefix(tagPrefix) || Hex.isDigits(word, count: 40) ? word : revision
+    }
+
     /// What a revision means among all versions of one model.
     ///
     /// - Parameters:
@@ -162,13 +168,19 @@ package enum Resolver {
         if let found = commit(digitsMin: 7) { return .version(found) }
         guard !wasPushed else { return word == main && wholes.contains { all[$0].ref != nil } ? .empty : .nothing }
         var commits: Set<String?> = []
-        let listed = listings.filter { all[$0].fetched?.revision == word }
+        let spelling = spelling(of: revision)
+        var listed = listings.filter { all[$0].fetched?.revision == spelling }
+        // What was fetched in another spelling comes next, so that a look in this one breaks nothing.
+        if word != main {
+            let others = spelling == word ? [branchPrefix + word, tagPrefix + word] : [word]
+            listed += listings.filter { others.contains(all[$0].fetched?.revision ?? "") }
+        }
         // The upstream may have a branch or a tag called `latest`, which comes first.
-        let meansLatest = word == main || revision == "latest" && listed.isEmpty
+        let meansLatest = spelling == main || spelling == "latest" && listed.isEmpty
         let other = meansLatest ? latest : commit(digitsMin: 5)
         // It stands where its newest listing stood, even if that was deleted.
         let place = all.filter {
-            $0.fetched?.revision == word && $0.fetched?.commit == other.flatMap { all[$0].fetched?.commit }
+            $0.fetched?.revision == spelling && $0.fetched?.commit == other.flatMap { all[$0].fetched?.commit }
         }.map(\.order).max()
         var kept = listed
         if let other { kept.insert(other, at: listed.count { all[$0].order >= place ?? 0 }) }

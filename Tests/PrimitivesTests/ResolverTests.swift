@@ -80,6 +80,16 @@ import Testing
         #expect(model.latest == "22")
     }
 
+    @Test func `a revision means its own spelling first, and a tag never means what only a branch has named`() {
+        var model = Model()
+        model.fetch("1", as: "refs/heads/v")
+        #expect(model.meaning("v") == ["upstream", "11"] && model.meaning("refs/tags/v") == ["upstream"])
+        model.fetch("2", as: "refs/tags/v", whole: false)
+        model.fetch("3", as: "v")
+        #expect(model.meaning("refs/tags/v") == ["upstream", "22", "33"])
+        #expect(model.meaning("refs/heads/v") == ["upstream", "11", "33"])
+    }
+
     @Test func `branches and tags of Hub clients are never latest`() {
         var model = Model()
         model.add("1", ["holdfast.ref": "refs/heads/dev"])

@@ -138,6 +138,8 @@ class FakeHub:
     def commit_at(self, name, revision):
         word = "main" if revision == "HEAD" else revision.removeprefix("refs/heads/")
         found = [sha for known, sha in list(self.commits) if known == name and sha.startswith(word.lower())]
+        if revision.startswith("refs/heads/"):
+            return self.branches.get((name, word))
         return (self.branches.get((name, word)) or self.tags.get((name, word.removeprefix("refs/tags/")))
                 or (found[0] if len(found) == 1 and len(word) >= 5 else None))
 

@@ -146,7 +146,7 @@ struct HubRefs: Codable, Sendable {
         let aliases = versions.flatMap { version in version.aliases.map { (name: $0, commit: version.commit) } }
         let listings = history.wasPushed ? [] : history.versions.filter { !$0.isDeleted }
         let fetched = listings.sorted { $0.revision > $1.revision }.compactMap { version in
-            version.fetched?.revision.map { (name: $0, commit: version.commit) }
+            version.fetched?.revision.map { (name: Resolver.word(of: $0), commit: version.commit) }
         }.filter { !$0.name.hasPrefix("refs/") && !$0.commit.hasPrefix($0.name) }
         let others =
             empty.sorted().map { (name: $0, commit: HubUploads.emptyCommit) }

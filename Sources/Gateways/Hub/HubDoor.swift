@@ -143,7 +143,8 @@ struct HubDoor: Sendable {
             switch history.meaning(of: revision) {
             case .version(let version): found = version
             case .upstream(let kept) where !isNew:
-                found = try await pullThrough.version(at: word, kept: kept, in: history, for: caller)
+                found = try await pullThrough.version(
+                    at: Resolver.spelling(of: revision), kept: kept, in: history, for: caller)
             case .empty: return .empty
             case .upstream, .nothing: break
             }

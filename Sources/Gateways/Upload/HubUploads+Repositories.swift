@@ -97,30 +97,32 @@ extension HubUploads {
                 throw Refusal(.conflict, "\(new.name) has changed during the move, so \(old.name) stays.")
             }
             // A version that was committed meanwhile stays under the old name.
-            for version in versions { try await delete(version, of: old, movedTo: new) }
+            guard !versions.isEmpty else { return }
+            _ = try await old.store.delete(versions, of: old.name, now: false, force: true)
+            try await moveLateAliases(of: versions, from: old, to: new)
         }.value
         await newRepositories.remove(of: old.name)
         if versions.isEmpty { _ = await newRepositories.add(new.id) }
     }
 
-    /// Deletes a version that was copied. An alias that has come to name it since then moves too.
-    private func delete(_ copied: ModelVersion, of old: Author, movedTo new: Author) async throws {
-        for _ in 0..<Limits.commitAttemptsMax {
-            guard let version = try await catalog.version(of: old.name, copied.version, as: old.store),
-                version.reference == copied.reference
-            else { return }
-            for alias in version.aliases { try await new.store.setAlias(alias, of: new.name, to: version.version) }
+    /// Repeats under the new name the moves of aliases that came between the copy and the deletion of these versions.
+    private func moveLateAliases(of versions: [ModelVersion], from old: Author, to new: Author) async throws {
+        let (moved, events) = (Set(versions.map(\.version)), try await old.store.log(of: old.name))
+        let deletions = Dictionary(
+            events.filter { $0.kind == .deleted }.map { ($0.version, $0.revision) }, uniquingKeysWith: max)
+        for event in events where event.kind == .aliasDeleted && event.revision == deletions[event.previous] {
+            guard let alias = event.alias, let last = event.previous, moved.contains(last) else { continue }
+            let copied = versions.first { $0.aliases.contains(alias) }?.version
+            guard copied != last else { continue }
             do throws(HoldfastError) {
-                for alias in version.aliases {
-                    try await old.store.deleteAlias(alias, of: old.name, if: .names(version.version))
-                }
-                try await old.store.deleteModel(version.reference)
-                return
+                try await new.store.setAlias(alias, of: new.name, to: last, if: copied.map { .names($0) } ?? .absent)
             } catch {
                 guard error.code == .preconditionFailed else { throw error }
+                throw Refusal(
+                    .conflict,
+                    "The model has moved, but \(alias) was set to \(last) under the old name. \(error.message)")
             }
         }
-        throw Refusal(.conflict, "The aliases of \(old.name) keep changing, so a part of it stays beside \(new.name).")
     }
 
     // MARK: Branches

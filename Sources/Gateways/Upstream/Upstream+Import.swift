@@ -33,7 +33,7 @@ extension Upstream {
         where isWanted: (String) -> Bool = { _ in true },
         progress: (@Sendable (TransferProgress) -> Void)? = nil
     ) async throws(HoldfastError) -> Fetched {
-        let revision = Resolver.word(of: revision)
+        let revision = Resolver.spelling(of: revision)
         return try await importing(name, at: revision) { upstream in
             guard Names.isModel(name) else {
                 throw HoldfastError(
@@ -81,7 +81,7 @@ extension Upstream {
     public func files(
         of name: String, at revision: String = "main", where isWanted: (String) -> Bool = { _ in true }
     ) async throws(HoldfastError) -> (commit: String, files: [FileSource]) {
-        let revision = Resolver.word(of: revision)
+        let revision = Resolver.spelling(of: revision)
         return try await importing(name, at: revision) { upstream in
             let commit = try await upstream.commit(of: name, at: revision)
             let listing = try await upstream.listing(of: commit)

@@ -29,8 +29,10 @@ extension Upstream {
 
     /// Whether a branch, a tag or a commit of the upstream can have this name.
     static func isRevision(_ text: String) -> Bool {
-        // A listing keeps the short spelling, so that must not have a shorter one.
-        Resolver.word(of: text) == text && text.utf8.count <= Limits.labelBytesMax && text.utf8.allSatisfy { $0 > 0x20 }
+        // The short spelling must not have a shorter one.
+        let word = Resolver.word(of: text)
+        return Resolver.word(of: word) == word && text.utf8.count <= Limits.labelBytesMax
+            && text.utf8.allSatisfy { $0 > 0x20 }
             && text.utf8.split(separator: .slash, omittingEmptySubsequences: false).allSatisfy {
                 !"..".utf8.starts(with: $0)
             }

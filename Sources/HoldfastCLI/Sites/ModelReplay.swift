@@ -33,7 +33,7 @@ struct ModelReplay {
             document.models += 1
             let found = try await atPrimary(reference)
             guard case (let there?, true) = found, !there.isDeleted, there.aliases.isEmpty else {
-                // `vacate` may have deleted it.
+                // `replacingTag` may have deleted it.
                 if found.0?.isDeleted != true || found.0?.resolvable.tag == nil {
                     StandardError.line("Skipped \(reference), which was deleted here")
                 }
@@ -57,14 +57,15 @@ struct ModelReplay {
     private func publish(_ model: ModelVersion, _ document: inout ReplayDocument) async throws -> String? {
         let reference = model.reference
         let found = try await atPrimary(reference)
-        if found.0?.isDeleted != false, found.0?.root ?? model.root == model.root, let tag = model.resolvable.tag {
-            if try await hasChanged(tag, of: model.name) { return "The primary has changed the tag \(tag) meanwhile." }
-            if try await vacate(tag, for: model) { document.modelsPushed += 1 }
+        if found.0?.isDeleted != false, found.0?.root ?? model.root == model.root, let tag = model.resolvable.tag,
+            try await hasChanged(tag, of: model.name)
+        {
+            return "The primary has changed the tag \(tag) meanwhile."
         }
         switch found {
         case (nil, _):
             do {
-                try await push(model)
+                try await replacingTag(with: model, &document) { try await push(model) }
             } catch let error as HoldfastError where error.code == .alreadyExists {
                 if rescueDirectory == nil { document.modelsLacking.append("\(reference)") }
                 return error.message
@@ -73,7 +74,9 @@ struct ModelReplay {
         case (let there?, let isUnchanged) where there.isDeleted:
             guard isUnchanged else { return "The primary has deleted it meanwhile." }
             do {
-                _ = try await global.withStore { store in try await store.undeleteModel(reference) }
+                try await replacingTag(with: model, &document) {
+                    _ = try await global.withStore { store in try await store.undeleteModel(reference) }
+                }
             } catch let error as HoldfastError where error.code == .alreadyExists {
                 return error.message
             }
@@ -108,15 +111,31 @@ struct ModelReplay {
         }
     }
 
-    /// Repeats the deletion of the tag's earlier version ahead of time, because a tag has only one.
-    private func vacate(_ tag: String, for model: ModelVersion) async throws -> Bool {
-        try await global.withStore { store in
-            let earlier = try await store.models(named: model.name).first { $0.resolvable.tag ?? $0.version == tag }
-            guard let earlier, earlier.aliases.isEmpty, branch.models[earlier.reference] == .delete else {
-                return false
+    /// Brings a version to the primary. A tag has only one, so this repeats the deletion of the earlier one if nothing
+    /// else is in the way.
+    private func replacingTag(
+        with model: ModelVersion, _ document: inout ReplayDocument, bring: () async throws -> Void
+    )
+        async throws
+    {
+        do {
+            try await bring()
+        } catch let error as HoldfastError where error.code == .alreadyExists {
+            guard let tag = model.resolvable.tag,
+                let earlier = try await global.withStore({ try await $0.models(named: model.name) }).first(where: {
+                    $0.resolvable.tag ?? $0.version == tag
+                }), earlier.aliases.isEmpty, branch.models[earlier.reference] == .delete
+            else { throw error }
+            _ = try await global.withStore { try await $0.deleteModel(earlier.reference) }
+            StandardError.line("Deleted \(earlier.reference), because \(model.reference) takes its place as \(tag).")
+            // A task of its own, so that the tag comes back even if the command is cancelled.
+            do { try await bring() } catch {
+                _ = try await Task { [global] in
+                    try await global.withStore { try await $0.undeleteModel(earlier.reference) }
+                }.value
+                throw error
             }
-            try await store.deleteModel(earlier.reference)
-            return true
+            document.modelsPushed += 1
         }
     }
 

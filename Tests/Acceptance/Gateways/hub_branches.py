@@ -137,6 +137,19 @@ def test_a_move_takes_along_the_aliases_that_change_meanwhile(world):
     same(door.get("/org/m/resolve/dev/f", status=None).status, 200 if branch.status == 200 else 404, "the branch gives")
 
 
+def test_main_names_no_other_version_while_a_model_is_deleted(world):
+    """The versions are too many for one step, and main is the oldest."""
+    site = world.site()
+    door = node_door(site)
+    for number in range(34):
+        commit(door, "org/old", inline("f", b"%d" % number))
+    site("model", "alias", "set", "org/old", "main", 1)
+    door.request("DELETE", "/api/repos/delete", {"name": "org/old"})
+    deleted = {each["version"]: each["revision"] for each in site.json("model", "log", "org/old")["events"]
+               if each["event"] == "deleted"}
+    same([deleted["1"], deleted["34"]], [max(deleted.values())] * 2, "main and latest went at the revisions")
+
+
 def test_only_one_of_two_callers_makes_a_tag_again(world):
     """One of them brings the files that the tag had first."""
     site = world.site()

@@ -190,3 +190,16 @@ def test_the_commit_of_a_pushed_twin_of_a_fetched_model_is_found(world):
     imports(store, hub, NAME, "--as", f"{NAME}@1")
     pinned = Gateway(store).get(f"/api/models/{NAME}/revision/main").json["sha"]
     same(load(Gateway(store), NAME, pinned), files, "the commit has")
+
+
+def test_a_tag_and_a_branch_of_one_name_stay_apart(world):
+    """Also without the upstream, and for an import."""
+    hub, store, tag, branch = FakeHub(world), Local(world), model("tag"), model("branch")
+    hub.tags[NAME, "v1"] = hub.commit(NAME, tag)
+    hub.commit(NAME, branch, branch="v1")
+    door = gateway(store, hub)
+    imports(store, hub, f"{NAME}@refs/tags/v1", "--as", "copy")
+    same(store.pull("copy"), tag, "the import has")
+    for hub.is_down in (False, True):
+        for revision, files in (("v1", branch), ("refs/tags/v1", tag), ("refs/heads/v1", branch)):
+            same(load(door, NAME, revision), files, f"{revision} is")

@@ -156,7 +156,7 @@ extension Store {
         return try await router.call(SpaceRequests.cost, CostQuestion(groups: groups, isNow: isNow), deadline: deadline)
     }
 
-    private func delete(
+    package func delete(
         _ models: [ModelVersion], of name: String, now: Bool, force: Bool
     ) async throws(HoldfastError) -> ModelDeletion {
         // The cluster checks each step. This check keeps the first steps from being done when a later one must fail.
@@ -166,7 +166,14 @@ extension Store {
         }
         let versions = models.map(\.version)
         let cost = try await cost(of: name, versions, isNow: now)
-        let changed = try await change(versions, of: name, to: now ? .freed : .deleted, force: force)
+        // What `main` and `latest` name goes in the last step, so that they never name another version meanwhile.
+        let latest = models.latest?.version
+        let heads = Set(models.filter { $0.aliases.contains(Resolver.main) || $0.version == latest }.map(\.version))
+        let steps =
+            versions.count > Limits.deletionVersionsMax
+            ? [versions.filter { !heads.contains($0) }, versions.filter(heads.contains)] : [versions]
+        var changed: [ModelVersion] = []
+        for step in steps { changed += try await change(step, of: name, to: now ? .freed : .deleted, force: force) }
         return ModelDeletion(
             name: name, versions: versions, aliases: models.flatMap(\.aliases), bytes: cost.bytes.first,
             freedAfterMilliseconds: now ? nil : (changed + models).compactMap(\.freedAfterMilliseconds).min(),
