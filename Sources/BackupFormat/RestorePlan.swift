@@ -246,10 +246,11 @@ extension BackupContents {
             // A backup lists the versions in their order.
             return Resolver.latest(among: known) { _, _ in true }.map { all[$0] }
         }
-        let named = own.first { $0.version == word || $0.aliases.contains(word) }
-        let tagged = own.filter { $0.notes.labels[Resolver.refLabel] == Resolver.tagPrefix + word }
-        if let named, !named.deleted || !tagged.contains(where: { $0.version == word }) { return named }
-        // A tag of a Hub client has a new version each time it is made.
-        return tagged.last { !$0.deleted } ?? tagged.max { $0.upload < $1.upload }
+        // A tag of a Hub client has a new version each time it is made. A backup does not say which was deleted last.
+        let named = own.filter {
+            $0.version == word || $0.aliases.contains(word)
+                || $0.notes.labels[Resolver.refLabel] == Resolver.tagPrefix + word
+        }
+        return named.first { !$0.deleted } ?? (named.allSatisfy { $0.root == named[0].root } ? named.first : nil)
     }
 }

@@ -169,12 +169,8 @@ package enum Resolver {
         guard !wasPushed else { return word == main && wholes.contains { all[$0].ref != nil } ? .empty : .nothing }
         var commits: Set<String?> = []
         let spelling = spelling(of: revision)
-        var listed = listings.filter { all[$0].fetched?.revision == spelling }
-        // What was fetched in another spelling comes next, so that a look in this one breaks nothing.
-        if word != main {
-            let others = spelling == word ? [branchPrefix + word, tagPrefix + word] : [word]
-            listed += listings.filter { others.contains(all[$0].fetched?.revision ?? "") }
-        }
+        let spellings = spellings(of: spelling, among: listings.compactMap { all[$0].fetched })
+        let listed = listings.filter { spellings.contains(all[$0].fetched?.revision ?? "") }
         // The upstream may have a branch or a tag called `latest`, which comes first.
         let meansLatest = spelling == main || spelling == "latest" && listed.isEmpty
         let other = meansLatest ? latest : commit(digitsMin: 5)
@@ -185,6 +181,20 @@ package enum Resolver {
         var kept = listed
         if let other { kept.insert(other, at: listed.count { all[$0].order >= place ?? 0 }) }
         return .upstream(kept: kept.filter { commits.insert(all[$0].fetched?.commit).inserted })
+    }
+
+    /// The spellings that mean the same branch or tag as this one, as far as these listings show. The newest is first.
+    private static func spellings(of spelling: String, among listings: [FetchedVersion]) -> [String] {
+        let word = word(of: spelling)
+        guard word != main else { return [spelling] }
+        let (branch, tag) = (branchPrefix + word, tagPrefix + word)
+        let tagged = listings.filter { $0.revision == tag }.map(\.commit)
+        let short = listings.first { $0.revision == word } ?? listings.first { $0.revision == branch }
+        // The short spelling goes with the branch, unless it has last named a commit of the tag.
+        let isTag = !tagged.isEmpty && short.map { tagged.contains($0.commit) } != false
+        if spelling == tag { return isTag || tagged.isEmpty ? [tag, word] : [tag] }
+        guard isTag else { return [branch, word] }
+        return spelling == word ? [tag, word] : listings.contains { $0.revision == branch } ? [branch] : [word]
     }
 
     // MARK: Without the upstream

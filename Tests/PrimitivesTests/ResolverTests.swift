@@ -80,14 +80,16 @@ import Testing
         #expect(model.latest == "22")
     }
 
-    @Test func `a revision means its own spelling first, and a tag never means what only a branch has named`() {
+    @Test func `the spellings of a branch go on together, and a tag of that name stays apart`() {
         var model = Model()
         model.fetch("1", as: "refs/heads/v")
         #expect(model.meaning("v") == ["upstream", "11"] && model.meaning("refs/tags/v") == ["upstream"])
         model.fetch("2", as: "refs/tags/v", whole: false)
         model.fetch("3", as: "v")
-        #expect(model.meaning("refs/tags/v") == ["upstream", "22", "33"])
-        #expect(model.meaning("refs/heads/v") == ["upstream", "11", "33"])
+        #expect(model.meaning("refs/tags/v") == ["upstream", "22"])
+        for revision in ["v", "refs/heads/v"] { #expect(model.meaning(revision) == ["upstream", "33", "11"]) }
+        model.fetch("2", as: "v", whole: false)
+        #expect(model.meaning("refs/heads/v") == ["upstream", "11"], "the short spelling has turned out to be the tag")
     }
 
     @Test func `branches and tags of Hub clients are never latest`() {

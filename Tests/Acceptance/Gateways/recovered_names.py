@@ -58,6 +58,8 @@ def test_an_extraction_moves_no_tag_and_brings_back_its_last_place(world):
     same(tagged(door, "v1"), b"good", "the tag has")
     site.back_up()
     door.request("DELETE", "/api/models/team/m/tag/v1")
+    # This backup has both versions as deleted, so the one before decides.
+    site.back_up()
     site("backup", "extract", "--model", "team/m@v1")
     same(tagged(door, "v1"), b"good", "the extracted tag has")
 
