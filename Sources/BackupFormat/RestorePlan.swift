@@ -249,7 +249,7 @@ extension BackupContents {
         // A tag of a Hub client has a new version each time it is made. A backup does not say which was deleted last.
         let named = own.filter {
             $0.version == word || $0.aliases.contains(word)
-                || $0.notes.labels[Resolver.refLabel] == Resolver.tagPrefix + word
+                || $0.fetched == nil && $0.notes.labels[Resolver.refLabel] == Resolver.tagPrefix + word
         }
         return named.first { !$0.deleted } ?? (named.allSatisfy { $0.root == named[0].root } ? named.first : nil)
     }

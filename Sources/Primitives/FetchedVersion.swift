@@ -46,7 +46,8 @@ package struct FetchedVersion: Sendable {
     ///   - newer: the listings of its model where it arrives that were published after it, the last one last.
     package func labels(leaving left: [FetchedVersion], joining newer: [FetchedVersion]) -> [String: String] {
         if let revision {
-            var labels = newer.contains { $0.revision == revision } ? [Self.revisionLabel: commit] : [:]
+            let spellings = Resolver.spellings(of: revision, among: newer.reversed() + [self])
+            var labels = newer.contains { spellings.contains($0.revision ?? "") } ? [Self.revisionLabel: commit] : [:]
             labels[Self.upstreamNameLabel] = newer.compactMap(\.upstreamName).last
             return labels
         }

@@ -165,7 +165,7 @@ package enum Resolver {
             if let named = named ?? wholes.last(where: { all[$0].tag == name }) { return .version(named) }
         }
         if wasPushed, word == "latest" || word == main, let latest { return .version(latest) }
-        if let found = commit(digitsMin: 7) { return .version(found) }
+        if wasPushed, revision == word, let found = commit(digitsMin: 7) { return .version(found) }
         guard !wasPushed else { return word == main && wholes.contains { all[$0].ref != nil } ? .empty : .nothing }
         var commits: Set<String?> = []
         let spelling = spelling(of: revision)
@@ -173,7 +173,8 @@ package enum Resolver {
         let listed = listings.filter { spellings.contains(all[$0].fetched?.revision ?? "") }
         // The upstream may have a branch or a tag called `latest`, which comes first.
         let meansLatest = spelling == main || spelling == "latest" && listed.isEmpty
-        let other = meansLatest ? latest : commit(digitsMin: 5)
+        // A stranger can choose the first digits of a pull request's commit, so a tag such as 20240101 comes first too.
+        let other = meansLatest ? latest : listed.isEmpty && revision == word ? commit(digitsMin: 5) : nil
         // It stands where its newest listing stood, even if that was deleted.
         let place = all.filter {
             $0.fetched?.revision == spelling && $0.fetched?.commit == other.flatMap { all[$0].fetched?.commit }
@@ -183,8 +184,9 @@ package enum Resolver {
         return .upstream(kept: kept.filter { commits.insert(all[$0].fetched?.commit).inserted })
     }
 
-    /// The spellings that mean the same branch or tag as this one, as far as these listings show. The newest is first.
-    private static func spellings(of spelling: String, among listings: [FetchedVersion]) -> [String] {
+    /// The spellings that mean the same branch or tag as this one, as far as these listings show, which
+    /// come newest first.
+    package static func spellings(of spelling: String, among listings: [FetchedVersion]) -> [String] {
         let word = word(of: spelling)
         guard word != main else { return [spelling] }
         let (branch, tag) = (branchPrefix + word, tagPrefix + word)

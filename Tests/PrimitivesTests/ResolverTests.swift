@@ -92,6 +92,14 @@ import Testing
         #expect(model.meaning("refs/heads/v") == ["upstream", "11"], "the short spelling has turned out to be the tag")
     }
 
+    @Test func `the first digits of a commit do not hide a tag of that name`() {
+        var model = Model()
+        model.fetch("1", as: "22222222")
+        model.fetch("2", as: "refs/pr/7")
+        for revision in ["22222222", "refs/tags/22222222"] { #expect(model.meaning(revision) == ["upstream", "11"]) }
+        #expect(model.meaning("refs/tags/2222222") == ["upstream"] && model.meaning("2222222") == ["upstream", "22"])
+    }
+
     @Test func `branches and tags of Hub clients are never latest`() {
         var model = Model()
         model.add("1", ["holdfast.ref": "refs/heads/dev"])
@@ -109,7 +117,8 @@ import Testing
         for revision in ["main", "refs/heads/main", "HEAD"] {
             #expect(model.meaning(revision) == ["upstream", "bb", "aa"])
         }
-        for revision in [String(repeating: "B", count: 40), "bbbbbbb"] { #expect(model.meaning(revision) == ["bb"]) }
+        #expect(model.meaning(String(repeating: "B", count: 40)) == ["bb"])
+        #expect(model.meaning("bbbbbbb") == ["upstream", "bb"])
         #expect(model.meaning("bbbbb") == ["upstream", "bb"] && model.meaning("dev") == ["upstream"])
         model.add("1")
         #expect(model.meaning("main", wasPushed: true) == ["1"] && model.meaning("dev", wasPushed: true).isEmpty)

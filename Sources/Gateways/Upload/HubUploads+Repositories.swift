@@ -342,7 +342,7 @@ extension HubUploads {
             if try await store.version(word, of: target.name)?.isDeleted != true { throw error }
             // Not 409, which `exist_ok` takes for success.
             guard let taken, taken.root == source.root, taken.resolvable.ref == labels[Resolver.refLabel],
-                !taken.isFetched
+                !taken.isFetched, !taken.retired || source.retired || taken.resolvable.tag != nil
             else {
                 throw Refusal(
                     .badRequest, "\(reference) was deleted, and its name cannot be used again. Choose another.")

@@ -12,8 +12,15 @@ struct Sighting: Sendable {
     func listing(among versions: [ModelVersion]) -> ModelVersion? {
         let newest = versions.filter { $0.fetched?.revision == revision }.max { $0.revision < $1.revision }
         guard let newest, !newest.isDeleted, let fetched = newest.fetched else { return nil }
-        return newest.revision > askedAt || (fetched.commit, fetched.upstreamName) == (commit.sha, commit.name)
-            ? newest : nil
+        if newest.revision > askedAt { return newest }
+        // Another spelling of the branch may have named another commit since then.
+        let listings = versions.filter { !$0.isDeleted && $0.fetched?.revision != nil }.sorted {
+            $0.revision > $1.revision
+        }
+        let spellings = Resolver.spellings(of: revision, among: listings.compactMap(\.fetched))
+        let last = listings.first { $0.revision <= askedAt && spellings.contains($0.fetched?.revision ?? "") }
+        let isSame = (fetched.commit, fetched.upstreamName) == (commit.sha, commit.name)
+        return isSame && last?.fetchedCommit == commit.sha ? newest : nil
     }
 
     /// Keeps the listing, and lets both the name that was asked for and the upstream's own name mean its model.

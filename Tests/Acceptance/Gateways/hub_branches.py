@@ -150,6 +150,18 @@ def test_main_names_no_other_version_while_a_model_is_deleted(world):
     same([deleted["1"], deleted["34"]], [max(deleted.values())] * 2, "main and latest went at the revisions")
 
 
+def test_a_move_does_not_bring_back_a_retired_version(world):
+    """The new name once had the same files as version 2."""
+    site = world.site()
+    for name in ("org/old", "org/m"):
+        for version in "12":
+            site.publish(f"{name}@{version}", content={"f": version.encode()})
+    site("model", "retire", "org/m@2")
+    site("model", "delete", "org/m")
+    node_door(site).request("POST", "/api/repos/move", {"fromRepo": "org/old", "toRepo": "org/m"}, status=400)
+    same(list(site.versions()), ["org/old@1", "org/old@2"], "the versions")
+
+
 def test_only_one_of_two_callers_makes_a_tag_again(world):
     """One of them brings the files that the tag had first."""
     site = world.site()

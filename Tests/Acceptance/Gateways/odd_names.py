@@ -3,7 +3,7 @@
 import threading
 
 from harness.checks import expect, same
-from harness.doors import Gateway
+from harness.doors import Gateway, node_door
 from harness.fake_hub import GO_ON, FakeHub
 from harness.folders import files_in
 from harness.hub_commits import commit, inline
@@ -203,3 +203,15 @@ def test_a_tag_and_a_branch_of_one_name_stay_apart(world):
     for hub.is_down in (False, True):
         for revision, files in (("v1", branch), ("refs/tags/v1", tag), ("refs/heads/v1", branch)):
             same(load(door, NAME, revision), files, f"{revision} is")
+
+
+def test_an_import_sees_a_rollback_that_another_spelling_has_missed(world):
+    hub, site, good = FakeHub(world), world.site(), model("good")
+    first = hub.commit(NAME, good, branch="dev")
+    imports(site, hub, f"{NAME}@dev")
+    hub.commit(NAME, model("bad"), branch="dev")
+    imports(site, hub, f"{NAME}@refs/heads/dev")
+    hub.branches[NAME, "dev"] = first
+    imports(site, hub, f"{NAME}@dev")
+    for revision in ("dev", "refs/heads/dev"):
+        same(load(node_door(site), NAME, revision), good, f"{revision} has")

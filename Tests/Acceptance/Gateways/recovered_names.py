@@ -116,6 +116,8 @@ def test_a_replay_does_not_take_main_or_a_tag_back(world):
     new.kill_all()
     orphan = hub.commit(NAME, first := model("first"))
     imports(old, hub, NAME)
+    hub.commit(NAME, model("old dev"), branch="dev")
+    imports(old, hub, f"{NAME}@refs/heads/dev")
     for number, tag in enumerate(("moved", "moved", "deleted", "left")):
         move_tag(node_door(old), tag, b"orphan %d" % number)
     old.kill_all()
@@ -123,6 +125,8 @@ def test_a_replay_does_not_take_main_or_a_tag_back(world):
     new("site", "promote", "--force", "--accept-loss", "unknown")
     hub.commit(NAME, second := model("second"))
     imports(new, hub, NAME)
+    hub.commit(NAME, dev := model("new dev"), branch="dev")
+    imports(new, hub, f"{NAME}@dev")
     move_tag(door := node_door(new), "moved", b"newest")
     door.request("DELETE", "/api/models/team/m/tag/deleted")
     old.start_all()
@@ -136,6 +140,7 @@ def test_a_replay_does_not_take_main_or_a_tag_back(world):
     old("site", "orphans", "replay", "--if-unchanged", says="The primary has changed the tag moved")
     same([tagged(door, "moved"), tagged(door, "left")], [b"newest", b"orphan 3"], "the tags have")
     door.get("/team/m/resolve/deleted/a", status=404)
+    same(load(door, NAME, "refs/heads/dev"), dev, "the upstream's other branch has")
     same([name for name in new.versions() if "left" in name], ["team/m@left-0.hub.1"], "the versions of that tag are")
     same((new.pull(NAME), new.pull(f"{NAME}@{orphan}")), (second, first), "the latest version and the orphan have")
 
