@@ -146,7 +146,13 @@ extension HubUploads {
             return WebResponse(.ok)
         }
         let version = try await version(at: start ?? Branch.main, of: author)
-        guard try await branch.move(from: Branch.Head(isAlias: false), to: version) else { throw exists }
+        do {
+            guard try await branch.move(from: Branch.Head(isAlias: false), to: version) else { throw exists }
+        } catch let error as HoldfastError where error.code == .alreadyExists {
+            if case .version = try await meaning(of: branch.name, to: author) { throw exists }
+            // Not 409, which `exist_ok` takes for success.
+            throw Refusal(.badRequest, "\(branch.name) was the name of a tag or a version. Choose another name.")
+        }
         return WebResponse(.ok)
     }
 

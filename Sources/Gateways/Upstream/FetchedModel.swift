@@ -146,8 +146,9 @@ struct FetchedModel: Sendable {
         var seen = first
         for _ in 0..<Limits.commitAttemptsMax {
             let kept = try await keepListing(seen, from: upstream)
+            let word = Resolver.word(of: seen.revision)
             let since = try await catalog.everyVersion(of: name, as: store).filter {
-                $0.fetched?.revision == seen.revision && $0.revision > seen.askedAt
+                $0.fetched?.revision.map(Resolver.word) == word && $0.revision > seen.askedAt
             }
             guard since.contains(where: { $0.fetchedCommit != seen.commit.sha }), let last = since.map(\.revision).max()
             else { return kept }

@@ -99,6 +99,7 @@ def test_a_tag_that_gets_its_old_files_again_is_known_to_all_clients(world):
         same(sorted(site.versions()), ["org/m@1", "org/m@best"], "the versions")
         door.request("DELETE", f"{API}/tag/best")
         same(list(site.versions()), ["org/m@1"], "after the deletion, the versions are")
+    door.request("POST", f"{API}/branch/best", {}, status=400)
 
 
 def test_a_moved_tag_keeps_its_name_to_itself(world):

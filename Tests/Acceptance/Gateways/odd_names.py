@@ -215,3 +215,23 @@ def test_an_import_sees_a_rollback_that_another_spelling_has_missed(world):
     imports(site, hub, f"{NAME}@dev")
     for revision in ("dev", "refs/heads/dev"):
         same(load(node_door(site), NAME, revision), good, f"{revision} has")
+
+
+def test_a_late_listing_in_another_spelling_does_not_take_a_branch_back(world):
+    """The first import has asked before the commit, and keeps its listing after the second one has ended."""
+    hub, site, new = FakeHub(world), world.site(), model("new")
+    has_asked, may_list = threading.Event(), threading.Event()
+
+    def held(request, _):
+        has_asked.set()
+        may_list.wait(50)
+        return GO_ON
+    hub.faults[f"tree/{hub.commit(NAME, model('old'), branch='dev')}"] = held
+    late = site.begin("model", "import", f"hf://{NAME}@dev", "--upstream", hub.url)
+    until("the import had asked for the listing", has_asked.is_set)
+    hub.commit(NAME, new, branch="dev")
+    imports(site, hub, f"{NAME}@refs/heads/dev")
+    may_list.set()
+    late.end()
+    for revision in ("dev", "refs/heads/dev"):
+        same(load(node_door(site), NAME, revision), new, f"{revision} has")
