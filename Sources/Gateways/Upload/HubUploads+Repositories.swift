@@ -1,6 +1,5 @@
 internal import Primitives
 internal import Holdfast
-internal import Logging
 internal import NIOHTTP1
 
 // Repositories, branches and tags: models, aliases and versions.
@@ -74,7 +73,7 @@ extension HubUploads {
         return WebResponse(.ok)
     }
 
-    /// Another process may make the same move. So neither side is deleted unless the other was just seen whole.
+    /// Another process may make the same move. So nothing under the new name is ever deleted.
     private func move(_ old: Author, to new: Author, _ visit: Visit) async throws {
         let versions = try await versions(of: old, visit).sorted { $0.revision < $1.revision }
         try await old.require("delete")
@@ -301,34 +300,47 @@ extension HubUploads {
         try await catalog.history(of: author.name, as: author.store)?.meaning(of: revision) ?? .nothing
     }
 
-    /// Whether a model has versions of all these names.
+    /// Whether a model has all these versions, with the same files.
     private func hasAll(_ versions: [ModelVersion], _ author: Author) async throws(HoldfastError) -> Bool {
-        Set(try await author.store.models(named: author.name).map(\.version)).isSuperset(of: versions.map(\.version))
+        let roots = Dictionary(try await author.store.models(named: author.name).map { ($0.version, $0.root) }) { $1 }
+        return versions.allSatisfy { roots[$0.version] == $0.root }
     }
 
-    /// Copies a whole model. If that fails, it deletes the copies, unless they may be all that is left.
+    /// Copies a whole model. After a failure, the copies stay: another process may make the same move, and rely on them.
     private func copy(_ versions: [ModelVersion], of source: Author, to target: Author) async throws {
-        var copies: [ModelReference] = []
+        for version in versions {
+            guard let taken = try await target.store.version(version.version, of: target.name), taken.isDeleted else {
+                continue
+            }
+            try Self.requireUndeletable(taken, as: version, ref: version.resolvable.ref)
+        }
+        var hasCopied = false
         do {
             for version in versions {
-                let reference = ModelReference(name: target.name, version: version.version)
                 try await copy(
                     version, as: version.version, message: version.message, labels: version.labels, to: target)
-                copies.append(reference)
-                if version.retired { try await target.store.retire(reference) }
-                for alias in version.aliases {
-                    try await target.store.setAlias(alias, of: target.name, to: version.version, if: .absent)
+                hasCopied = true
+                if version.retired {
+                    try await target.store.retire(ModelReference(name: target.name, version: version.version))
                 }
+                for alias in version.aliases { try await copy(alias, naming: version.version, to: target) }
             }
-        } catch let failure {
-            do throws(HoldfastError) {
-                if try await hasAll(versions, source) {
-                    for reference in copies { try await target.store.deleteModel(reference, force: true) }
-                }
-            } catch {
-                logger.warning("A move has left a part of \(target.name).", metadata: ["error": "\(error)"])
-            }
-            throw failure
+        } catch  where hasCopied {
+            var refusal = Refusal(error)
+            refusal.message +=
+                " The move has stopped, and \(target.name) has some of the versions. If \(source.name) still has them all, "
+                + "delete \(target.name) before you try again."
+            throw refusal
+        }
+    }
+
+    private func copy(_ alias: String, naming version: String, to target: Author) async throws {
+        do throws(HoldfastError) {
+            try await target.store.setAlias(alias, of: target.name, to: version, if: .absent)
+        } catch {
+            guard error.code == .preconditionFailed,
+                try await target.store.version(alias, of: target.name)?.version == version
+            else { throw error }
         }
     }
 
@@ -342,18 +354,21 @@ extension HubUploads {
             _ = try await store.copy(source.reference, to: reference, message: message, labels: labels)
         } catch {
             guard error.code == .alreadyExists else { throw error }
-            let taken = try await store.models(named: target.name, includingDeleted: true).first { $0.version == word }
-            if taken?.isDeleted == false { throw Self.exists("\(reference)") }
-            // The name is free, but a tag or an alias is in the way.
-            if try await store.version(word, of: target.name)?.isDeleted != true { throw error }
-            // Not 409, which `exist_ok` takes for success.
-            guard let taken, taken.root == source.root, taken.resolvable.ref == labels[Resolver.refLabel],
-                !taken.isFetched, !taken.retired || source.retired || taken.resolvable.tag != nil
-            else {
-                throw Refusal(
-                    .badRequest, "\(reference) was deleted, and its name cannot be used again. Choose another.")
-            }
+            // If the name is free, a tag is in the way.
+            guard let taken = try await store.version(word, of: target.name) else { throw error }
+            guard taken.isDeleted else { throw Self.exists("\(reference)") }
+            try Self.requireUndeletable(taken, as: source, ref: labels[Resolver.refLabel])
             try await store.undeleteModel(reference)
+        }
+    }
+
+    private static func requireUndeletable(_ taken: ModelVersion, as source: ModelVersion, ref: String?) throws {
+        guard taken.freedAfterMilliseconds != nil, taken.root == source.root, taken.resolvable.ref == ref,
+            !taken.isFetched, !taken.retired || source.retired || taken.resolvable.tag != nil
+        else {
+            // Not 409, which `exist_ok` takes for success.
+            throw Refusal(
+                .badRequest, "\(taken.reference) was deleted, and its name cannot be used again. Choose another.")
         }
     }
 

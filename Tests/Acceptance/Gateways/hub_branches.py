@@ -4,7 +4,7 @@ import concurrent.futures
 
 from harness.checks import expect, same
 from harness.commands import new_token
-from harness.doors import node_door
+from harness.doors import Gateway, node_door
 from harness.hub_commits import commit, inline
 from harness.waits import until
 
@@ -136,6 +136,42 @@ def test_a_move_takes_along_the_aliases_that_change_meanwhile(world):
     # If the move was quicker, the writes have failed.
     same(read(door, "prod"), b"11" if rollback.status == 0 else b"12", "prod has")
     same(door.get("/org/m/resolve/dev/f", status=None).status, 200 if branch.status == 200 else 404, "the branch gives")
+
+
+def test_two_processes_that_make_the_same_move_lose_nothing(world):
+    """Both copy the versions and the branch, and each may find the other's."""
+    site = world.site()
+    doors = [node_door(site), Gateway(site).acting(site.token)]
+
+    def move(door, number):
+        names = {"fromRepo": f"old/m{number}", "toRepo": f"new/m{number}"}
+        return door.request("POST", "/api/repos/move", names, status=None).status
+
+    with concurrent.futures.ThreadPoolExecutor(2) as pool:
+        for number in range(8):
+            for text in (b"1", b"2", b"3", b"4"):
+                commit(doors[0], f"old/m{number}", inline("f", text))
+            doors[0].request("POST", f"/api/models/old/m{number}/branch/dev", {"startingPoint": "3"})
+            statuses = list(pool.map(move, doors, [number] * 2))
+            expect(200 in statuses, f"both moves failed: {statuses}")
+            same([doors[0].get(f"/new/m{number}/resolve/{word}/f").body for word in ("1", "2", "dev", "main")],
+                 [b"1", b"2", b"3", b"4"], "the new name has")
+
+
+def test_a_move_that_stops_midway_deletes_nothing_and_says_how_to_go_on(world):
+    """The quota of the new name has room for one version."""
+    site = world.site()
+    for version in "12":
+        site.publish(f"old/m@{version}", content={"f": version.encode() * 100_000})
+    site("access", "quota", "set", "org/*", "150kB")
+    door, names = node_door(site), {"fromRepo": "old/m", "toRepo": "org/m"}
+    answer = door.request("POST", "/api/repos/move", names, status=None)
+    expect(answer.status >= 400 and b"delete org/m before you try again" in answer.body, f"the answer is {answer.body}")
+    same(list(site.versions()), ["old/m@1", "old/m@2", "org/m@1"], "the versions")
+    site("access", "quota", "delete", "org/*")
+    door.request("DELETE", "/api/repos/delete", {"name": "org/m"})
+    door.request("POST", "/api/repos/move", names)
+    same(list(site.versions()), ["org/m@1", "org/m@2"], "after the advice, the versions are")
 
 
 def test_main_names_no_other_version_while_a_model_is_deleted(world):
