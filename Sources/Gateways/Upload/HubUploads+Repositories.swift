@@ -59,71 +59,6 @@ extension HubUploads {
         return try .json(["private": true])
     }
 
-    /// Copies all versions and aliases, and only then deletes the old ones. It moves no bytes.
-    func moveRepository(_ visit: Visit) async throws -> WebResponse {
-        struct Move: Decodable {
-            var fromRepo, toRepo: String
-            var type: String?
-        }
-        let asked = try await read(Move.self, visit)
-        let old = try await author(of: visit, to: asked.fromRepo, type: asked.type, isExact: true)
-        let isRespelling = asked.fromRepo.lowercased() == asked.toRepo.lowercased()
-        let new = try await author(of: visit, to: asked.toRepo, type: asked.type, isExact: isRespelling)
-        try await queue.inTurn(of: old.name) { try await move(old, to: new, visit.renewed()) }
-        return WebResponse(.ok)
-    }
-
-    /// Another process may make the same move. So nothing under the new name is ever deleted.
-    private func move(_ old: Author, to new: Author, _ visit: Visit) async throws {
-        let versions = try await versions(of: old, visit).sorted { $0.revision < $1.revision }
-        try await old.require("delete")
-        try await new.require("push", "pull")
-        try await old.requireNotFetched(head: versions.first(where: \.isFetched))
-        try await new.requireNotFetched()
-        guard try await catalog.versions(of: new.name, as: new.store).isEmpty,
-            await !newRepositories.has(Branch.main, of: new.id)
-        else {
-            throw Self.exists("A model repository called \(new.name)")
-        }
-        if versions.contains(where: { !$0.aliases.isEmpty }) {
-            try await old.require("alias")
-            try await new.require("alias")
-        }
-        // A task of its own, so that a lost connection does not leave half of the model under each name.
-        try await Task {
-            try await copy(versions, of: old, to: new)
-            guard try await hasAll(versions, new) else {
-                throw Refusal(.conflict, "\(new.name) has changed during the move, so \(old.name) stays.")
-            }
-            // A version that was committed meanwhile stays under the old name.
-            guard !versions.isEmpty else { return }
-            _ = try await old.store.delete(versions, of: old.name, now: false, force: true)
-            try await moveLateAliases(of: versions, from: old, to: new)
-        }.value
-        await newRepositories.remove(of: old.name)
-        if versions.isEmpty { _ = await newRepositories.add(new.id) }
-    }
-
-    /// Repeats under the new name the moves of aliases that came between the copy and the deletion of these versions.
-    private func moveLateAliases(of versions: [ModelVersion], from old: Author, to new: Author) async throws {
-        let (moved, events) = (Set(versions.map(\.version)), try await old.store.log(of: old.name))
-        let deletions = Dictionary(
-            events.filter { $0.kind == .deleted }.map { ($0.version, $0.revision) }, uniquingKeysWith: max)
-        for event in events where event.kind == .aliasDeleted && event.revision == deletions[event.previous] {
-            guard let alias = event.alias, let last = event.previous, moved.contains(last) else { continue }
-            let copied = versions.first { $0.aliases.contains(alias) }?.version
-            guard copied != last else { continue }
-            do throws(HoldfastError) {
-                try await new.store.setAlias(alias, of: new.name, to: last, if: copied.map { .names($0) } ?? .absent)
-            } catch {
-                guard error.code == .preconditionFailed else { throw error }
-                throw Refusal(
-                    .conflict,
-                    "The model has moved, but \(alias) was set to \(last) under the old name. \(error.message)")
-            }
-        }
-    }
-
     // MARK: Branches
 
     func createBranch(_ word: String, of name: String, _ visit: Visit) async throws -> WebResponse {
@@ -259,12 +194,12 @@ extension HubUploads {
     // MARK: Within
 
     /// The body of a request that names its model there. The token is checked first.
-    private func read<Question: Decodable & Sendable>(_ type: Question.Type, _ visit: Visit) async throws -> Question {
+    func read<Question: Decodable & Sendable>(_ type: Question.Type, _ visit: Visit) async throws -> Question {
         _ = try await visit.inTime { try await visit.writer() }
         return try await visit.json(type)
     }
 
-    private func author(of visit: Visit, to repository: String, type: String?, isExact: Bool = false) async throws
+    func author(of visit: Visit, to repository: String, type: String?, isExact: Bool = false) async throws
         -> Author
     {
         guard type ?? "model" == "model" else {
@@ -274,7 +209,7 @@ extension HubUploads {
     }
 
     /// Empty for a new repository. Throws for one that is missing or hidden.
-    private func versions(of author: Author, _ visit: Visit) async throws -> [ModelVersion] {
+    func versions(of author: Author, _ visit: Visit) async throws -> [ModelVersion] {
         let versions = try await visit.inTime { try await catalog.versions(of: author.name, as: author.store) }
         if versions.isEmpty, await !newRepositories.has(Branch.main, of: author.id) {
             throw Refusal.noModel(author.name)
@@ -300,52 +235,8 @@ extension HubUploads {
         try await catalog.history(of: author.name, as: author.store)?.meaning(of: revision) ?? .nothing
     }
 
-    /// Whether a model has all these versions, with the same files.
-    private func hasAll(_ versions: [ModelVersion], _ author: Author) async throws(HoldfastError) -> Bool {
-        let roots = Dictionary(try await author.store.models(named: author.name).map { ($0.version, $0.root) }) { $1 }
-        return versions.allSatisfy { roots[$0.version] == $0.root }
-    }
-
-    /// Copies a whole model. After a failure, the copies stay: another process may make the same move, and rely on them.
-    private func copy(_ versions: [ModelVersion], of source: Author, to target: Author) async throws {
-        for version in versions {
-            guard let taken = try await target.store.version(version.version, of: target.name), taken.isDeleted else {
-                continue
-            }
-            try Self.requireUndeletable(taken, as: version, ref: version.resolvable.ref)
-        }
-        var hasCopied = false
-        do {
-            for version in versions {
-                try await copy(
-                    version, as: version.version, message: version.message, labels: version.labels, to: target)
-                hasCopied = true
-                if version.retired {
-                    try await target.store.retire(ModelReference(name: target.name, version: version.version))
-                }
-                for alias in version.aliases { try await copy(alias, naming: version.version, to: target) }
-            }
-        } catch  where hasCopied {
-            var refusal = Refusal(error)
-            refusal.message +=
-                " The move has stopped, and \(target.name) has some of the versions. If \(source.name) still has them all, "
-                + "delete \(target.name) before you try again."
-            throw refusal
-        }
-    }
-
-    private func copy(_ alias: String, naming version: String, to target: Author) async throws {
-        do throws(HoldfastError) {
-            try await target.store.setAlias(alias, of: target.name, to: version, if: .absent)
-        } catch {
-            guard error.code == .preconditionFailed,
-                try await target.store.version(alias, of: target.name)?.version == version
-            else { throw error }
-        }
-    }
-
     /// The name of a deleted version can be used again only for the same content on the same branch, by undeleting it.
-    private func copy(
+    func copy(
         _ source: ModelVersion, as word: String, message: String, labels: [String: String], to target: Author
     ) async throws {
         let reference = ModelReference(name: target.name, version: word)
@@ -362,7 +253,7 @@ extension HubUploads {
         }
     }
 
-    private static func requireUndeletable(_ taken: ModelVersion, as source: ModelVersion, ref: String?) throws {
+    static func requireUndeletable(_ taken: ModelVersion, as source: ModelVersion, ref: String?) throws {
         guard taken.freedAfterMilliseconds != nil, taken.root == source.root, taken.resolvable.ref == ref,
             !taken.isFetched, !taken.retired || source.retired || taken.resolvable.tag != nil
         else {
@@ -372,5 +263,5 @@ extension HubUploads {
         }
     }
 
-    private static func exists(_ what: String) -> Refusal { Refusal(.conflict, "\(what) already exists.") }
+    static func exists(_ what: String) -> Refusal { Refusal(.conflict, "\(what) already exists.") }
 }
