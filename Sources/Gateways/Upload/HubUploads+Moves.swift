@@ -37,12 +37,21 @@ extension HubUploads {
         // A task of its own, so that a lost connection does not leave half of the model under each name.
         try await Task {
             try await copy(versions, of: old, to: new)
-            guard try await hasAll(versions, new) else {
+            let moved = Dictionary(versions.map { ($0.version, $0.root) }) { $1 }
+            guard try await roots(of: new) == moved else {
                 throw Refusal(.conflict, "\(new.name) has changed during the move, so \(old.name) stays.")
             }
             // A version that was committed meanwhile stays under the old name.
             guard !versions.isEmpty else { return }
             _ = try await old.store.delete(versions, of: old.name, now: false, force: true)
+            // A move in the other direction may have deleted the copies just now. At least one of the two sees that.
+            let held = try await roots(of: new)
+            guard moved.allSatisfy({ held[$0] == $1 }) else {
+                for version in versions { try await old.store.undeleteModel(version.reference) }
+                throw Refusal(
+                    .conflict,
+                    "\(new.name) has lost versions during the move, so \(old.name) stays. Set its aliases again.")
+            }
             try await moveLateAliases(of: versions, from: old, to: new)
         }.value
         await newRepositories.remove(of: old.name)
@@ -69,10 +78,9 @@ extension HubUploads {
         }
     }
 
-    /// Whether a model has all these versions, with the same files.
-    private func hasAll(_ versions: [ModelVersion], _ author: Author) async throws(HoldfastError) -> Bool {
-        let roots = Dictionary(try await author.store.models(named: author.name).map { ($0.version, $0.root) }) { $1 }
-        return versions.allSatisfy { roots[$0.version] == $0.root }
+    /// The root of each version of a model, by the version's name.
+    private func roots(of author: Author) async throws -> [String: String] {
+        Dictionary(try await catalog.versions(of: author.name, as: author.store).map { ($0.version, $0.root) }) { $1 }
     }
 
     /// Copies a whole model. After a failure, the copies stay: another process may make the same move, and rely on them.

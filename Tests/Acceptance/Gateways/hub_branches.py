@@ -158,6 +158,21 @@ def test_two_processes_that_make_the_same_move_lose_nothing(world):
                  [b"1", b"2", b"3", b"4"], "the new name has")
 
 
+def test_two_models_that_move_to_one_name_are_not_both_deleted(world):
+    """Their versions have different names."""
+    site = world.site()
+    door = node_door(site)
+    site.publish("old/a@1")
+    site.publish("old/b@2")
+
+    def move(name): return door.request("POST", "/api/repos/move", {"fromRepo": name, "toRepo": "org/m"}, status=None)
+
+    with concurrent.futures.ThreadPoolExecutor(2) as pool:
+        statuses = [answer.status for answer in pool.map(move, ["old/a", "old/b"])]
+    expect(sorted(statuses) in ([200, 409], [409, 409]), f"the answers are {statuses}")
+    same([name in site.versions() for name in ("old/a@1", "old/b@2")], [each == 409 for each in statuses], "who stays")
+
+
 def test_a_move_that_stops_midway_deletes_nothing_and_says_how_to_go_on(world):
     """The quota of the new name has room for one version."""
     site = world.site()
