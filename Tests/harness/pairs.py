@@ -35,6 +35,12 @@ def await_site(site: Cluster, what: str, condition: Callable[[Any], object], sec
     return last
 
 
+def pause_link(standby: Cluster) -> None:
+    """Also waits for the poll that is under way, which would bring the next write."""
+    standby.run("site", "pause")
+    await_site(standby, "paused", lambda status: status["link"] == "paused")
+
+
 def start_pair(program, work, network):
     """Starts two new sites of three nodes. The second follows the first, and clients have only the first's token."""
     first, second = sites = [Cluster(program, work / name, prefix=network.prefix(place))

@@ -2,7 +2,7 @@
 
 from harness.checks import expect, same
 from harness.homes import QUICK, Home, stored
-from harness.pairs import await_standby, follow
+from harness.pairs import await_standby, follow, pause_link
 from harness.waits import eventually
 
 from .doubles import attached, fresh, holding, names_only, new_repository, owner_of, restored, wake
@@ -32,7 +32,7 @@ def test_a_check_at_a_standby_that_lacks_a_deletion_warns(world):
     primary.publish("m@1")
     await_standby(primary, standby)
     stored(standby)
-    standby("site", "pause")
+    pause_link(standby)
     primary.delete("m@1")
     standby("bucket", "check", says="NOT erased here. This site is behind")
     standby("site", "resume")

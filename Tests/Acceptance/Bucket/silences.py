@@ -8,7 +8,7 @@ from harness.checks import expect, same
 from harness.copies import UNNEEDED
 from harness.homes import QUICK, Home, drop_cache, stored
 from harness.node import Node
-from harness.pairs import await_standby, follow
+from harness.pairs import await_standby, follow, pause_link
 from harness.ports import free_ports
 from harness.waits import eventually, seldom
 
@@ -148,7 +148,7 @@ def test_a_paused_standby_does_not_count_what_the_primary_has_deleted(world):
         copies = standby.json("model", "show", "m@1", "--stale")["copies"]["places"]
         return next(each["state"] for each in copies if each["kind"] == "site")
     seldom("the primary had looked", lambda: at_primary() == "whole")
-    standby("site", "pause")
+    pause_link(standby)
     primary.delete("m@1")
     same(at_primary(), "unknown", "the other site is")
 
@@ -160,7 +160,7 @@ def test_the_primary_does_not_count_an_undeleted_version_that_the_standby_has_lo
     primary.publish("m@1")
     primary("model", "delete", "m@1")
     await_standby(primary, standby)
-    standby("site", "pause")
+    pause_link(standby)
     drop_cache(standby, standby.nodes[0])
     primary("model", "undelete", "m@1")
     seldom("the primary knew of the loss", lambda: places(primary, "m@1")["site"][0] == "lacking")

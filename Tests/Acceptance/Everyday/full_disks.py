@@ -3,7 +3,7 @@
 from harness.checks import expect, same
 from harness.conditions import condition, no_condition
 from harness.full_disks import ballast, fill, with_fillable_disks
-from harness.pairs import follow
+from harness.pairs import follow, pause_link
 from harness.waits import eventually, seldom
 
 
@@ -35,7 +35,7 @@ def test_a_full_standby_is_stuck_at_both_sites(world):
     """Its progress counts only what it has stored, and nobody advises deleting models."""
     primary, standby = world.site(), with_fillable_disks(world.site())
     follow(standby, primary)
-    standby("site", "pause")
+    pause_link(standby)
     primary.publish("model@1")
     fill(standby, standby.nodes[0])
     standby("site", "resume")

@@ -2,7 +2,7 @@
 
 from harness.checks import expect, same
 from harness.conditions import condition, no_condition
-from harness.pairs import follow
+from harness.pairs import follow, pause_link
 from harness.ports import free_ports
 from harness.waits import eventually
 
@@ -71,7 +71,7 @@ def test_a_verification_checks_what_it_has_waited_for(world):
     """The first key reaches the standby only after the command has begun. On a slow machine the wait may end first."""
     primary, standby = world.site(), world.site()
     follow(standby, primary)
-    standby("site", "pause")
+    pause_link(standby)
     primary.write("key")
     verify = standby.begin("site", "verify")
     eventually("the standby had the request",

@@ -123,7 +123,7 @@ extension ClusterTests.SiteTests {
             try await here.put("a", "1")
             try await caughtUp(here, there)
             #expect(try await there.withTimeout(milliseconds: 60_000).drillSite().hasPassed)
-            try await there.pauseSite(true)
+            try await pause(there)
             for number in 0..<3 { try await here.put("a", "\(number)") }
             let behind = try await there.withTimeout(milliseconds: 60_000).drillSite()
             #expect(!behind.hasPassed && behind.failure.contains("revision 2; the primary was at revision 5"))
@@ -146,7 +146,7 @@ extension ClusterTests.SiteTests {
             let scratch = try ScratchDirectory()
             let file = scratch("weights")
             try Data((0..<3).flatMap { [UInt8](repeating: $0, count: 4 << 20) }).write(to: URL(fileURLWithPath: file))
-            try await there.pauseSite(true)
+            try await pause(there)
             _ = try await here.push(file, as: "m")
             try await there.paceSite(LinkPace(bytesPerSecond: 1))
             try await there.pauseSite(false)
@@ -180,7 +180,7 @@ extension ClusterTests.SiteTests {
             let directory = try scratch.model("model", seed: 14)
             try await here.put("a", "1")
             try await caughtUp(here, there)
-            try await there.pauseSite(true)
+            try await pause(there)
             _ = try await here.push(directory, as: "m", options: PushOptions(version: "1"))
             try primary.removeChunks(1)
             try await here.put("a", "2")
@@ -215,8 +215,7 @@ extension ClusterTests.SiteTests {
         try await withSites(3) { _, standby, here, there in
             try await here.put("a", "1")
             try await caughtUp(here, there)
-            try await there.pauseSite(true)
-            try await eventually("the link is paused") { try await there.siteStatus().link == .paused }
+            try await pause(there)
             #expect(try await there.status().conditions.contains { $0.id == "site-paused" })
             try await here.put("b", "1")
             try await eventually("the primary says that the standby is behind") {

@@ -249,7 +249,7 @@ extension ClusterTests.SiteTests {
             let directory = try scratch.model("model", seed: 3)
             try await here.put("a", "1")
             try await caughtUp(here, there)
-            try await there.pauseSite(true)
+            try await pause(there)
             let written = try await here.put("a", "2").revision
             _ = try await here.push(directory, as: "m")
             let last = try await here.status().revision

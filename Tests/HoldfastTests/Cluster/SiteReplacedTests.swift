@@ -177,9 +177,7 @@ extension ClusterTests.SiteTests {
         try await withSites { primary, standby, here, there in
             try await here.put("a", "1")
             try await caughtUp(here, there)
-            try await there.pauseSite(true)
-            // A poll from before the pause may still be under way, and would bring the next write.
-            try await eventually("the link is paused") { try await there.siteStatus().link == .paused }
+            try await pause(there)
             let newest = try await here.put("a", "2").revision
             let scratch = try ScratchDirectory()
             let stale = try await standby.client().saveSnapshot(to: scratch("stale"), consistency: .stale)

@@ -44,6 +44,13 @@ extension ClusterTests {
             }
         }
 
+        /// A poll from before the pause may still be under way, and would bring the next write. The link says "paused"
+        /// once a later poll has its answer.
+        func pause(_ standby: Store) async throws {
+            try await standby.pauseSite(true)
+            try await eventually("the link is paused") { try await standby.siteStatus().link == .paused }
+        }
+
         @Test func `a standby follows, refuses writes, and its clients go to the primary by themselves`() async throws {
             try await withSites(3) { primary, standby, here, there in
                 for number in 0..<100 { try await here.put(Key("key-\(number)"), "value") }
