@@ -246,7 +246,7 @@ extension BackupContents {
             // A backup lists the versions in their order.
             return Resolver.latest(among: known) { _, _ in true }.map { all[$0] }
         }
-        // A tag of a Hub client has a new version each time it is made. A backup does not say which was deleted last.
+        // Moving a Hub tag creates a new version. A backup does not record which of these was deleted last.
         let named = own.filter {
             $0.version == word || $0.aliases.contains(word)
                 || $0.fetched == nil && $0.notes.labels[Resolver.refLabel] == Resolver.tagPrefix + word

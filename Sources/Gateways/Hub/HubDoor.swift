@@ -45,7 +45,8 @@ struct HubDoor: Sendable {
         guard let file = snapshot.files.file(at: address.path) else { throw Self.lacks("file", address, snapshot) }
         try await pullThrough.doubts.check(file, of: snapshot, range: visit.headers.first(name: "Range"))
         var headers: HTTPHeaders = ["X-Repo-Commit": snapshot.commit, "ETag": "\"\(file.etag)\""]
-        // Hub clients download and resume at this address, and check only the size. A branch could move meanwhile.
+        // Hub clients download from `Location`, and check only the size. It names the commit, so that a client never
+        // mixes two versions if the branch moves.
         if visit.method == .HEAD, address.revision != snapshot.commit, visit.knowsOrigin {
             let path = file.path.percentEncoded(keeping: "/")
             headers.add(

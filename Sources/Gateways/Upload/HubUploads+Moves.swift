@@ -18,7 +18,7 @@ extension HubUploads {
         return WebResponse(.ok)
     }
 
-    /// Another process may make the same move. So nothing under the new name is ever deleted.
+    /// Never deletes versions under the new name, because another process may be making the same move and need them.
     private func move(_ old: Author, to new: Author, _ visit: Visit) async throws {
         let versions = try await versions(of: old, visit).sorted { $0.revision < $1.revision }
         try await old.require("delete")
@@ -44,7 +44,8 @@ extension HubUploads {
             // A version that was committed meanwhile stays under the old name.
             guard !versions.isEmpty else { return }
             _ = try await old.store.delete(versions, of: old.name, now: false, force: true)
-            // A move in the other direction may have deleted the copies just now. At least one of the two sees that.
+            // A concurrent move back to the old name may have deleted the copies. Both moves check after deleting, so at
+            // least one of them notices, and undeletes its source.
             let held = try await roots(of: new)
             guard moved.allSatisfy({ held[$0] == $1 }) else {
                 for version in versions { try await old.store.undeleteModel(version.reference) }

@@ -60,7 +60,7 @@ struct ModelReplay {
         if found.0?.isDeleted != false, found.0?.root ?? model.root == model.root, let tag = model.resolvable.tag,
             try await hasChanged(tag, of: model.name)
         {
-            return "The primary has changed the tag \(tag) meanwhile."
+            return "The primary has changed the tag \(tag) since the failover."
         }
         switch found {
         case (nil, _):
@@ -103,7 +103,7 @@ struct ModelReplay {
         }
     }
 
-    /// A tag of a Hub client has a new version each time it is made.
+    /// True if the primary has created, moved or deleted this Hub tag since the failover.
     private func hasChanged(_ tag: String, of name: String) async throws -> Bool {
         try await global.withStore { try await $0.log(of: name) }.contains {
             $0.revision > branch.parted && $0.alias == nil
@@ -127,7 +127,7 @@ struct ModelReplay {
                 }), earlier.aliases.isEmpty, branch.models[earlier.reference] == .delete
             else { throw error }
             _ = try await global.withStore { try await $0.deleteModel(earlier.reference) }
-            StandardError.line("Deleted \(earlier.reference), because \(model.reference) takes its place as \(tag).")
+            StandardError.line("Deleted \(earlier.reference) to move the tag \(tag) to \(model.reference).")
             // A task of its own, so that the tag comes back even if the command is cancelled.
             do { try await bring() } catch {
                 _ = try await Task { [global] in

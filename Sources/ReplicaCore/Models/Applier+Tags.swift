@@ -2,8 +2,8 @@ internal import Primitives
 
 // Tags of Hub clients. A tag that is made again is a version of another name, with the tag in a label.
 //
-// Invariant, from feature version 5: a word is the name, the alias or the tag of at most one version that is not deleted.
-// So the word never means different files to different clients, however a version comes or comes back.
+// Invariant, from feature version 5: a visible version's tag is not the name, alias or tag of any other visible version.
+// Pushes, undeletes and imports all check this, so two clients never get different files for the same tag.
 extension Applier {
     /// Why a version cannot become visible now, if so. The caller checks the aliases and versions of its own name.
     func clash(of version: Resolver.Version, in name: String, _ group: inout ApplyGroup) throws(RowError) -> Refusal? {

@@ -93,7 +93,7 @@ extension Store {
     }
 
     /// Brings a deleted version back, or all of them if the reference names none. Deleted aliases do not come back,
-    /// and neither do the earlier versions of a Hub client's tag.
+    /// and of a Hub tag's versions, only the last one that was not freed does.
     ///
     /// - Returns: the versions. A version that is named and was not deleted counts too.
     /// - Throws: `notFound` if there is nothing to bring back, or the bytes were freed. `alreadyExists` if
