@@ -89,6 +89,28 @@ import Testing
         }
     }
 
+    @Test(arguments: UInt64(0)..<4) func `a list that ignores case begins anywhere`(seed: UInt64) throws {
+        var dice = SeededRandom(seed: seed)
+        func name() -> String {
+            "aA1".map(String.init)[Int(dice.next() % 3)]
+                + (0..<dice.next() % 6).map { _ in "aAbZz_1-".map(String.init)[Int(dice.next() % 8)] }.joined()
+        }
+        var (site, names) = (try TestSite(1), Set<String>())
+        for number in UInt64(1)...200 {
+            let name = name()
+            guard names.insert(name).inserted else { continue }
+            try site.publish(name, "1", upload: UploadID(number, 1), chunks: [Digest(number, 0, 0, 0)])
+        }
+        for from in [""] + (0..<20).map({ _ in name().lowercased() }) {
+            var page = NamePage(prefix: "", from: from, limit: 256, ending: "", delimiter: "", onlyMain: true)
+            page.ignoresCase = true
+            let found = try ModelReader.named(page, for: .member, at: site.replica.point, rows: site.replica.rows)
+            #expect(
+                found.map { $0.version.name.lowercased() }
+                    == names.map { $0.lowercased() }.filter { $0 >= from }.sorted())
+        }
+    }
+
     @Test func `digests of layers need feature version 5, and make no revision`() throws {
         var site = try TestSite(1)
         let layers = LayerDigests(key: Digest(1, 0, 0, 0), digests: [Digest(2, 0, 0, 0)])
