@@ -1,6 +1,17 @@
 internal import Testing
 
 /// Seeds that die where a safety check is missing. Each shows what `Tests/mutations` finds when it takes that check out.
+///
+/// For these mutations, a scripted test fails, but no seed is known:
+/// - One cluster: `commit-told-before-it-is-durable`, `damaged-log-asked-in-circles`, `rejections-of-any-stream` and
+///   `unconfirmed-writes-count-on`. No seed can show `sole-voter-reads-early`, because the engine has a second check.
+/// - A bucket: `bucket-batch-applied-twice`, `bucket-inherited-objects-count` and `bucket-keeps-an-abandoned-put`.
+/// - Two sites: `compacted-taken-for-different`, `write-of-a-standby-answered-unlooked`, `forced-again-holds-nothing`,
+///   `one-revision-not-seeded`, `served-version-not-pinned-under-a-seed`, `own-promotion-not-believed`,
+///   `recovery-point-of-a-later-answer` and `seed-of-another-history`.
+///
+/// The position, the revisions and the hash of a shipment each stop the same faults. So `ShipmentTests` asks each for its
+/// own refusal.
 struct KeptSeedsTests {
     @Test(
         "a seed that dies without a safety check lives with it",
