@@ -147,7 +147,11 @@ struct S3Door: Sendable {
         func time(_ name: String, unless stronger: String) -> Int? {
             headers.contains(name: stronger) ? nil : headers.first(name: name).flatMap(UTCTime.init(httpDate:))?.seconds
         }
-        if let limit = time("if-unmodified-since", unless: "if-match"), modified > limit {
+        // A range of another version would be joined to the bytes that the client has.
+        let needsSameTime = canGoBack && headers.contains(name: "range")
+        if let limit = time("if-unmodified-since", unless: "if-match"),
+            needsSameTime ? modified != limit : modified > limit
+        {
             throw Refusal(.preconditionFailed, "The object has changed since the time in If-Unmodified-Since.")
         }
         guard let known = time("if-modified-since", unless: "if-none-match") else { return false }

@@ -30,6 +30,13 @@ extension HubUploads {
         else {
             throw Self.exists("A model repository called \(new.name)")
         }
+        // Readers of the new spelling get the old one until the first copy is there, and would then get the oldest version.
+        guard versions.count < 2 || old.name.lowercased() != new.name.lowercased() else {
+            throw Refusal(
+                .badRequest,
+                "During this move, readers of \(new.name) would get old versions. Stop them, move \(old.name) to a "
+                    + "third name, and from there to \(new.name).")
+        }
         if versions.contains(where: { !$0.aliases.isEmpty }) {
             try await old.require("alias")
             try await new.require("alias")
@@ -91,6 +98,9 @@ extension HubUploads {
                 continue
             }
             try Self.requireUndeletable(taken, as: version, ref: version.resolvable.ref)
+            guard taken.message == version.message, taken.labels == version.labels else {
+                throw Self.usedUp(taken)
+            }
         }
         var hasCopied = false
         do {

@@ -211,10 +211,13 @@ extension HubUploads {
     /// Empty for a new repository. Throws for one that is missing or hidden.
     func versions(of author: Author, _ visit: Visit) async throws -> [ModelVersion] {
         let versions = try await visit.inTime { try await catalog.versions(of: author.name, as: author.store) }
-        if versions.isEmpty, await !newRepositories.has(Branch.main, of: author.id) {
+        guard versions.isEmpty else { return versions }
+        // Since the repository was made, a push or a fetch may have given its name to another model.
+        let isTaken = author.home.map { $0.wasPushed ? $0.name != author.name : $0.fetched != nil } == true
+        guard !isTaken, await newRepositories.has(Branch.main, of: author.id) else {
             throw Refusal.noModel(author.name)
         }
-        return versions
+        return []
     }
 
     private func version(at revision: String, of author: Author) async throws -> ModelVersion {
@@ -256,11 +259,12 @@ extension HubUploads {
     static func requireUndeletable(_ taken: ModelVersion, as source: ModelVersion, ref: String?) throws {
         guard taken.freedAfterMilliseconds != nil, taken.root == source.root, taken.resolvable.ref == ref,
             !taken.isFetched, !taken.retired || source.retired || taken.resolvable.tag != nil
-        else {
-            // Not 409, which `exist_ok` takes for success.
-            throw Refusal(
-                .badRequest, "\(taken.reference) was deleted, and its name cannot be used again. Choose another.")
-        }
+        else { throw usedUp(taken) }
+    }
+
+    /// Not 409, which `exist_ok` takes for success.
+    static func usedUp(_ deleted: ModelVersion) -> Refusal {
+        Refusal(.badRequest, "\(deleted.reference) was deleted, and its name cannot be used again. Choose another.")
     }
 
     static func exists(_ what: String) -> Refusal { Refusal(.conflict, "\(what) already exists.") }

@@ -202,6 +202,49 @@ def test_main_names_no_other_version_while_a_model_is_deleted(world):
     same([deleted["1"], deleted["34"]], [max(deleted.values())] * 2, "main and latest went at the revisions")
 
 
+def move_model(door, old, new, status=200):
+    return door.request("POST", "/api/repos/move", {"fromRepo": old, "toRepo": new}, status=status)
+
+
+def test_a_change_of_letter_case_gives_no_reader_an_old_version(world):
+    site = world.site()
+    door = node_door(site)
+    for name in ("org/One@1", "org/M@1", "org/M@2"):
+        site.publish(name, content={"f": name.encode()})
+    move_model(door, "org/One", "org/one")
+    expect(b"third name" in move_model(door, "org/M", "org/m", 400).body, "the refusal gives no advice")
+    same(list(site.versions()), ["org/M@1", "org/M@2", "org/one@1"], "the versions")
+    move_model(door, "org/M", "org/third")
+    move_model(door, "org/third", "org/m")
+    means(site, door, b"org/M@2", "after the advice")
+
+
+def test_a_move_keeps_messages_and_labels(world):
+    """The new name once had the same files. A move back finds its own versions."""
+    site = world.site()
+    door = node_door(site)
+    site.publish("org/old@1", content={"f": b"1"})
+    for name, notes in (("org/a", ["--message", "a trial"]), ("org/b", ["--label", "approved=no"])):
+        site("model", "copy", "org/old@1", f"{name}@1", *notes)
+        site("model", "delete", name)
+        move_model(door, "org/old", name, 400)
+    commit(door, "org/old", inline("f", b"2"))
+    move_model(door, "org/old", "org/m")
+    move_model(door, "org/m", "org/old")
+    same(list(site.versions()), ["org/old@1", "org/old@2"], "the versions")
+
+
+def test_an_empty_repository_gives_way_to_a_push_in_another_letter_case(world):
+    """A move or a deletion of the empty one would succeed, and the name would still give the files."""
+    site = world.site()
+    door = node_door(site)
+    door.request("POST", "/api/repos/create", {"name": "Org/M"})
+    site.publish("org/m@1", content={"f": b"1"})
+    move_model(door, "Org/M", "org/other", 404)
+    door.request("DELETE", "/api/repos/delete", {"name": "Org/M"}, status=404)
+    means(site, door, b"1", "after the refusals")
+
+
 def test_a_move_does_not_bring_back_a_retired_version(world):
     """The new name once had the same files as version 2."""
     site = world.site()

@@ -98,6 +98,9 @@ def test_s3_lists_and_reads_as_s3_does(world):
                             ({"If-Modified-Since": date, "If-None-Match": '"0"'}, 200)]:
         door.get("/models/m@10/x", headers, status)
     door.get("/models/m@latest/x", {"If-Modified-Since": future})  # An alias may have moved to an older version.
+    latest = door.request("HEAD", "/models/m@latest/x").headers["Last-Modified"]
+    for path, since, status in [("m@latest", latest, 206), ("m@latest", future, 412), ("m@10", future, 206)]:
+        door.get(f"/models/{path}/x", {"If-Unmodified-Since": since, "Range": "bytes=1-"}, status)
     same(door.get(f"{door.url}/models/m%4010/x", {"Range": "bytes=1-"}, 206).body, b"en", "a range by a whole URL")
     same(door.get("/models/m@10/x?partNumber=1", status=206).headers["Content-Range"], "bytes 0-2/3", "the only part")
     named = door.get("/models/m@10/x?response-content-disposition=attachment%0D%0AX-Other:%201").headers
