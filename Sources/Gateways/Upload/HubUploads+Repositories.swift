@@ -69,7 +69,11 @@ extension HubUploads {
         let body = try await visit.request.body.collect(upTo: Limits.jsonBytesMax)
         let start = body.readableBytes == 0 ? nil : try Visit.decode(Question.self, from: body).startingPoint
         let exists = Self.exists("Reference \(Resolver.branchPrefix)\(branch.name)")
-        guard !branch.isMain, try await branch.named() == nil else { throw exists }
+        // Not 409, which `exist_ok` takes for success.
+        let isTag = Refusal(
+            .badRequest, "\(branch.name) is or was the name of a tag or a version. Choose another name.")
+        guard !branch.isMain else { throw exists }
+        if let named = try await branch.named() { throw named.version == branch.name ? isTag : exists }
         var beginsEmpty = isEmpty
         if start ?? Branch.main == Branch.main, case .empty = try await meaning(of: Branch.main, to: author) {
             beginsEmpty = true
@@ -83,9 +87,7 @@ extension HubUploads {
         do {
             guard try await branch.move(from: Branch.Head(isAlias: false), to: version) else { throw exists }
         } catch let error as HoldfastError where error.code == .alreadyExists {
-            if case .version = try await meaning(of: branch.name, to: author) { throw exists }
-            // Not 409, which `exist_ok` takes for success.
-            throw Refusal(.badRequest, "\(branch.name) was the name of a tag or a version. Choose another name.")
+            throw isTag
         }
         return WebResponse(.ok)
     }
@@ -129,9 +131,11 @@ extension HubUploads {
                 "That cannot be the name of a tag. Use up to 64 letters, digits, '.', '_' and '-', but no commit ID, "
                     + "and neither 'main' nor 'latest'.")
         }
-        guard !versions.contains(where: { [$0.version, $0.tag].contains(asked.tag) || $0.aliases.contains(asked.tag) })
-        else {
+        guard !versions.contains(where: { [$0.version, $0.tag].contains(asked.tag) }) else {
             throw Self.exists(asked.tag)
+        }
+        guard !versions.contains(where: { $0.aliases.contains(asked.tag) }) else {
+            throw Refusal(.badRequest, "\(asked.tag) is the name of a branch. Choose another name for the tag.")
         }
         try await author.require("push")
         // Below feature version 5, the tag may become `latest`, unless that is a whole number and the tag is none.

@@ -115,7 +115,7 @@ def test_a_moved_tag_keeps_its_name_to_itself(world):
     door.request("POST", "/api/repos/move", {"fromRepo": "org/old", "toRepo": "org/m"})
     for text in (b"a", b"b"):
         commit(door, "org/m", inline("f", text))
-    door.request("POST", f"{API}/branch/v1", {}, status=409)
+    door.request("POST", f"{API}/branch/v1", {}, status=400)
     site("model", "copy", "org/m@1", "org/m@v1", status=2, says="Hub clients already know")
     same([read(door, word) for word in ("3", "v1", "main")], [b"2", b"2", b"b"], "the tags and main")
 

@@ -125,7 +125,8 @@ def test_branches_tags_and_repositories_are_aliases_versions_and_models(world):
     door.request("POST", f"{api}/tag/1", {"tag": "v1"})
     door.request("POST", f"{api}/branch/dev", {"startingPoint": "v1"})
     for method, path, body, status in [
-            ("POST", "tag/main", {"tag": "v1"}, 409), ("POST", "tag/main", {"tag": "dev"}, 409),
+            ("POST", "tag/main", {"tag": "v1"}, 409), ("POST", "tag/main", {"tag": "dev"}, 400),
+            ("POST", "branch/v1", {}, 400),
             ("POST", "tag/none", {"tag": "v2"}, 404), ("POST", "branch/dev", {}, 409),
             ("POST", "branch/a%2Fb", {}, 400), ("DELETE", "branch/main", None, 400),
             ("DELETE", "branch/none", None, 404), ("DELETE", "tag/dev", None, 404), ("DELETE", "tag/3", None, 409),
