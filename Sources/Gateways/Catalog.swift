@@ -88,6 +88,12 @@ final class Catalog: Sendable {
         }
     }
 
+    /// Whether the model with exactly this name has a version that a reader can get.
+    func hasVersions(_ name: String, as caller: Store) async throws -> Bool {
+        try await !named(as: caller) { try await $0.namedVersions(startingWith: name + "@", limit: 1, consistency: $1) }
+            .isEmpty
+    }
+
     /// Up to `count` models from `from` on, each under the name `main`, or else `latest`, or else its first.
     func models(
         from: String = "", count: Int = .max, as caller: Store, where isWanted: (NamedVersion) -> Bool = { _ in true }

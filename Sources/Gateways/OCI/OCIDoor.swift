@@ -98,10 +98,7 @@ struct OCIDoor: Sendable {
             guard let home = try await catalog.home(of: name, as: caller) else { continue }
             guard home.pushed.count < 2 else { throw Refusal.ambiguous(name, home) }
             guard let model = home.wasPushed ? home.name : home.fetched else { continue }
-            let first = try await catalog.named(as: caller) {
-                try await $0.namedVersions(startingWith: model + "@", limit: 1, consistency: $1)
-            }
-            if !first.isEmpty { return (model, home.name ?? name) }
+            if try await catalog.hasVersions(model, as: caller) { return (model, home.name ?? name) }
         }
         throw Refusal(.notFound, code: "NAME_UNKNOWN", "There is no model '\(name)', or your token may not read it.")
     }

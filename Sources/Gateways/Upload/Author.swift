@@ -13,6 +13,8 @@ struct Author: Sendable {
     let store: Store
     /// What the name means; nil if the token may not pull it.
     let home: ModelHome?
+    /// Whether readers of `name` get another model: a fetched one, or one in another letter case.
+    let isShadowed: Bool
 
     /// The model, in its own letter case.
     var name: String { id.name }
@@ -37,8 +39,16 @@ struct Author: Sendable {
             throw Refusal(.badRequest, reason)
         }
         let made = await uploads.newRepositories.spelling(of: ID(token: token.id, name: name))
-        let known = home?.name.flatMap { $0.lowercased() == name.lowercased() ? $0 : nil } ?? made
-        (self.store, self.home, id) = (store, home, ID(token: token.id, name: isExact ? name : known ?? name))
+        var held = home?.name.flatMap { $0.lowercased() == name.lowercased() ? $0 : nil }
+        // A deleted model keeps no other spelling from beginning a model of its own.
+        if let twin = held, twin != name, home?.wasPushed == true,
+            try await !visit.inTime({ try await uploads.catalog.hasVersions(twin, as: store) })
+        {
+            held = nil
+        }
+        let own = isExact ? name : held ?? made ?? name
+        (self.store, self.home, id) = (store, home, ID(token: token.id, name: own))
+        isShadowed = home.map { $0.wasPushed ? $0.name == nil || held ?? own != own : $0.fetched != nil } == true
     }
 
     /// Throws for a model of the upstream. A commit would change it for everybody, and end its fetching.

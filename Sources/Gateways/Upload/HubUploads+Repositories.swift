@@ -74,7 +74,9 @@ extension HubUploads {
             .badRequest, "\(branch.name) is or was the name of a tag or a version. Choose another name.")
         guard !branch.isMain else { throw exists }
         if let named = try await branch.named() { throw named.version == branch.name ? isTag : exists }
-        var beginsEmpty = isEmpty
+        let from = Resolver.word(of: start ?? Branch.main)
+        let hasNoCommit = await newRepositories.has(from, of: author.id)
+        var beginsEmpty = isEmpty && (hasNoCommit || from == Self.emptyCommit)
         if start ?? Branch.main == Branch.main, case .empty = try await meaning(of: Branch.main, to: author) {
             beginsEmpty = true
         }
@@ -134,9 +136,9 @@ extension HubUploads {
         guard !versions.contains(where: { [$0.version, $0.tag].contains(asked.tag) }) else {
             throw Self.exists(asked.tag)
         }
-        guard !versions.contains(where: { $0.aliases.contains(asked.tag) }) else {
-            throw Refusal(.badRequest, "\(asked.tag) is the name of a branch. Choose another name for the tag.")
-        }
+        guard !versions.contains(where: { $0.aliases.contains(asked.tag) }),
+            await !newRepositories.has(asked.tag, of: author.id)
+        else { throw Self.isBranch(asked.tag) }
         try await author.require("push")
         // Below feature version 5, the tag may become `latest`, unless that is a whole number and the tag is none.
         if author.home?.keepsBranchesApart != true, let latest = versions.latest, latest.root != source.root,
@@ -148,7 +150,7 @@ extension HubUploads {
         // A version never changes. So a tag that moves gets a version of another name, which only Hub clients know by the tag.
         var word = asked.tag
         if let old = try await author.store.version(word, of: author.name), old.isDeleted,
-            old.root != source.root || old.freedAfterMilliseconds == nil
+            old.root != source.root || old.message != message || old.freedAfterMilliseconds == nil
                 || old.resolvable.ref != Resolver.tagPrefix + word
         {
             word = try await Branch.freeWord(after: word + Resolver.versionInfix + "0", of: author) ?? word
@@ -217,8 +219,7 @@ extension HubUploads {
         let versions = try await visit.inTime { try await catalog.versions(of: author.name, as: author.store) }
         guard versions.isEmpty else { return versions }
         // Since the repository was made, a push or a fetch may have given its name to another model.
-        let isTaken = author.home.map { $0.wasPushed ? $0.name != author.name : $0.fetched != nil } == true
-        guard !isTaken, await newRepositories.has(Branch.main, of: author.id) else {
+        guard !author.isShadowed, await newRepositories.has(Branch.main, of: author.id) else {
             throw Refusal.noModel(author.name)
         }
         return []
@@ -254,6 +255,7 @@ extension HubUploads {
             guard error.code == .alreadyExists else { throw error }
             // If the name is free, a tag is in the way.
             guard let taken = try await store.version(word, of: target.name) else { throw error }
+            guard taken.version == word else { throw Self.isBranch(word) }
             guard taken.isDeleted else { throw Self.exists("\(reference)") }
             try Self.requireUndeletable(taken, as: source, ref: labels[Resolver.refLabel])
             try await store.undeleteModel(reference)
@@ -266,7 +268,11 @@ extension HubUploads {
         else { throw usedUp(taken) }
     }
 
-    /// Not 409, which `exist_ok` takes for success.
+    /// This and `usedUp` are not 409, which `exist_ok` takes for success.
+    private static func isBranch(_ word: String) -> Refusal {
+        Refusal(.badRequest, "\(word) is the name of a branch. Choose another name.")
+    }
+
     static func usedUp(_ deleted: ModelVersion) -> Refusal {
         Refusal(.badRequest, "\(deleted.reference) was deleted, and its name cannot be used again. Choose another.")
     }

@@ -216,7 +216,39 @@ def test_a_change_of_letter_case_gives_no_reader_an_old_version(world):
     same(list(site.versions()), ["org/M@1", "org/M@2", "org/one@1"], "the versions")
     move_model(door, "org/M", "org/third")
     move_model(door, "org/third", "org/m")
+    same(list(site.versions()), ["org/m@1", "org/m@2", "org/one@1"], "after the advice, the versions are")
     means(site, door, b"org/M@2", "after the advice")
+
+
+def test_a_deleted_model_takes_no_write_of_another_letter_case(world):
+    site = world.site()
+    door = node_door(site)
+    site.publish("Org/M@1")
+    site("model", "delete", "Org/M")
+    door.request("POST", "/api/repos/create", {"name": "org/m"})
+    door.get(API)
+    door.request("POST", f"{API}/branch/dev", {})
+    commit(door, "org/m", inline("f", b"new"))
+    same(list(site.versions()), ["org/m@1"], "the versions")
+
+
+def test_tags_and_branches_are_made_as_asked_or_refused(world):
+    site = world.site()
+    door = node_door(site)
+    door.request("POST", "/api/repos/create", {"name": "org/m"})
+    door.request("POST", f"{API}/branch/dev", {"startingPoint": "missing"}, status=404)
+    door.request("POST", f"{API}/branch/dev", {"startingPoint": "main"})
+    commit(door, "org/m", inline("f", b"1"))
+    door.request("POST", f"{API}/tag/main", {"tag": "dev"}, status=400)
+    door.request("POST", f"{API}/tag/main", {"tag": "v1", "message": "trial"})
+    door.request("DELETE", f"{API}/tag/v1")
+    door.request("POST", f"{API}/tag/main", {"tag": "v1", "message": "release"})
+    same(site.json("model", "show", "org/m@v1-0.hub.1")["message"], "release", "the message")
+    with concurrent.futures.ThreadPoolExecutor(2) as pool:
+        for word in "abcde":
+            answers = [pool.submit(door.request, "POST", f"{API}/{path}", body, status=None)
+                       for path, body in (("tag/1", {"tag": word}), (f"branch/{word}", {}))]
+            same(sorted(answer.result().status for answer in answers), [200, 400], "a tag and a branch at once get")
 
 
 def test_a_move_keeps_messages_and_labels(world):
