@@ -111,13 +111,15 @@ private final class ApplyWorker: @unchecked Sendable {
         let entries = queued.joined().map { CommittedEntry($0) }
         var output = ApplyOutput()
         batch.reset(keepingCapacity: true)
-        let access = applier.access
+        let (access, certificates) = (applier.access, applier.site.trust.certificates)
         reader.refresh()
         do {
             try applier.apply(entries, reader: reader, hash: SHA256.self, into: &batch, output: &output)
             state.newest.withLock { $0.pause() }
             guard try write() else { return }
-            if applier.access.withdraws(from: access) { try keepWithdrawal() }
+            let withdraws = applier.access.withdraws(from: access)
+            if withdraws { inbox.member?.withdrew(applier.access) }
+            if withdraws || applier.site.trust.certificates != certificates { try flushForRestart() }
         } catch {
             return fail(error)
         }
@@ -129,13 +131,13 @@ private final class ApplyWorker: @unchecked Sendable {
         sweepStep()
     }
 
-    /// Flushes the rows after a revocation. After a crash, the node may not know that the end of its log was committed.
-    private func keepWithdrawal() throws(RowStoreError) {
-        inbox.member?.withdrew(applier.access)
+    /// Flushes what a node must know as soon as it starts: a revocation, or the primary's signature by which clients
+    /// recognise this site. After a crash, the node answers before it has applied its log again.
+    private func flushForRestart() throws(RowStoreError) {
         do throws(RowStoreError) {
             try rows.flush()
         } catch {
-            // A revocation must work on a full disk. The log has it.
+            // Both must work on a full disk. The log has them.
             guard error.cause == .noSpace else { throw error }
         }
     }
