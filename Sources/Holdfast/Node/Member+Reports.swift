@@ -86,7 +86,7 @@ extension Member {
         parts.events.note(
             kind: "rebuild", "Node \(parts.identity.node) has copied its database from another node.",
             reasons: state.now.quarantine.map { ["It was quarantined: \($0)."] } ?? [],
-            isAutomatic: stores.directory.repairMarks.last(where: { $0.concernsRows })?.cause == .rows)
+            isAutomatic: stores.directory.quarantineMark?.cause == .rows)
         show(rows)
         inbox.post { $0.replica.take(.rebuilt(rows)) }
         shelf.forgetAll()

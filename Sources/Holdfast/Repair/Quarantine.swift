@@ -14,6 +14,7 @@ internal import Synchronization
 /// 1. From the moment `enter` is called nothing more is answered from the rows.
 /// 2. When `enter` returns the mark is durable, or the node is stopping because it could not be written.
 /// 3. Only a repair that has replaced the rows calls `leave`.
+/// 4. Clients hear of the most serious finding, in whatever order the findings come.
 final class Quarantine: Sendable {
     private let directory: DataDirectory
     private let state: MemberState
@@ -23,6 +24,8 @@ final class Quarantine: Sendable {
     private let fault: Member.Fault
     private let figures: NodeFigures
     private let logger: Logger
+    /// The cause that clients hear of.
+    private let shown = Mutex<RepairMark.Cause?>(nil)
 
     /// Takes up what the directory says; on the control loop's thread or before anything runs.
     init(
@@ -37,8 +40,7 @@ final class Quarantine: Sendable {
         self.fault = fault
         self.figures = figures
         self.logger = logger
-        // The most serious mark comes last.
-        if let mark = directory.repairMarks.last(where: { $0.concernsRows }) { shut(mark) }
+        if let mark = directory.quarantineMark { shut(mark) }
     }
 
     /// Whether the rows are served to nobody.
@@ -59,10 +61,13 @@ final class Quarantine: Sendable {
     /// Serves the rows again, which were replaced. Keeps (3). Blocks on the disk.
     func leave() throws(DirectoryError) {
         try directory.clearRepairMarks([.feed, .rows])
-        state.update { $0.quarantine = nil }
-        replica.loop.execute { [replica, watches] in
-            replica.setQuarantine(nil)
-            watches.resume()
+        shown.withLock { shown in
+            shown = nil
+            state.update { $0.quarantine = nil }
+            replica.loop.execute { [replica, watches] in
+                replica.setQuarantine(nil)
+                watches.resume()
+            }
         }
         chunks.quarantineChanged()
         logger.notice("The quarantine has ended, because the database was rebuilt.")
@@ -78,31 +83,49 @@ final class Quarantine: Sendable {
         }
     }
 
+    /// Keeps (4).
     private func shut(_ mark: RepairMark) {
         let node = directory.identity.node
         let command = mark.cause.command(on: node)
-        logger.critical(
-            "This node is quarantined: its data may be wrong, so it serves no clients.",
-            metadata: ["cause": "\(mark.cause.rawValue)", "found": "\(mark.detail)", "command": "\(command)"])
-        state.update { $0.quarantine = mark.detail }
         let error = HoldfastError(
             .unavailable,
             "Node \(node) is quarantined (\(mark.detail)) and serves nothing. To repair it, type: "
                 + "\(command)", details: ["quarantined": String(node)])
-        replica.loop.execute { [replica, watches] in
-            replica.setQuarantine(error)
-            watches.suspend(error)
+        shown.withLock { shown in
+            if let shown, shown.severity > mark.cause.severity { return }
+            shown = mark.cause
+            logger.critical(
+                "This node is quarantined: its data may be wrong, so it serves no clients.",
+                metadata: ["cause": "\(mark.cause.rawValue)", "found": "\(mark.detail)", "command": "\(command)"])
+            state.update { $0.quarantine = mark.detail }
+            replica.loop.execute { [replica, watches] in
+                replica.setQuarantine(error)
+                watches.suspend(error)
+            }
         }
         chunks.quarantineChanged()
     }
 }
 
-extension RepairMark {
-    /// Whether the rows may not be served.
-    var concernsRows: Bool { cause != .log }
+extension DataDirectory {
+    /// The most serious mark that forbids serving the rows; nil if there is none.
+    var quarantineMark: RepairMark? {
+        repairMarks.filter { $0.cause != .log }.max { $0.cause.severity < $1.cause.severity }
+    }
 }
 
 extension RepairMark.Cause {
+    /// Of two causes, an operator must deal with the higher one.
+    fileprivate var severity: Int {
+        switch self {
+        case .log: 0
+        case .feed: 1
+        case .rows: 2
+        case .history: 3
+        case .renewal: 4
+        }
+    }
+
     /// The command that an operator must type next.
     func command(on node: NodeID) -> String {
         switch self {

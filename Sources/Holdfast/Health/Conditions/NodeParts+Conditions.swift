@@ -34,7 +34,7 @@ extension NodeParts {
         let now = state.now
         var facts = ConditionFacts(node: identity.node, knowsLeader: now.leadership.leader != noNode)
         if let reason = now.quarantine {
-            let cause = seal.directory.repairMarks.last { $0.concernsRows }?.cause ?? .rows
+            let cause = seal.directory.quarantineMark?.cause ?? .rows
             facts.quarantine = (reason, cause.command(on: identity.node))
         }
         (facts.isDiskFull, facts.freeBytes) = space.report
