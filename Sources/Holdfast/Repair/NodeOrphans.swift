@@ -129,22 +129,50 @@ final class NodeOrphans: Sendable {
         }
     }
 
-    /// Notes whether a member that is to leave has committed writes that this leader lacks. It may have returned a moment ago, and not know
-    /// it yet.
-    func look(at leaver: NodeID) async {
+    /// Refuses to let a member leave that has committed writes which this leader lacks. It may have returned a moment
+    /// ago, and not know it yet. Keeps (2).
+    func checkRemoval(of leaver: NodeID) async throws(HoldfastError) {
+        guard await hasOrphans(leaver) else { return }
+        // This protects the member if it goes down now. The refusal cannot rely on it: until the member has compared
+        // itself with the others, each of its new connections says that it has no such writes.
+        await onLoop { $0.memory.note(leaver, holdsOrphans: true) }
+        throw HoldfastError(
+            .preconditionFailed,
+            "Node \(leaver) has acknowledged writes that the leader lacks. Save them before it leaves: "
+                + RepairMark.Cause.history.command(on: leaver))
+    }
+
+    /// False too if the member does not answer, or nobody can tell.
+    private func hasOrphans(_ member: NodeID) async -> Bool {
+        guard let committed = await lastCommitted(at: member), committed.term != 0 else { return false }
+        let isLacking = await onLoop { replica -> Bool? in
+            guard replica.raft.role == .leader else { return false }
+            guard replica.raft.mayHold(committed) else { return true }
+            return replica.raft.term(at: committed.index) == nil ? nil : false
+        }
+        if let isLacking { return isLacking }
+        // The log does not reach back that far, so the member must compare its feed with those of the others.
+        let question = OrphanQuestion(node: member, after: 0)
+        guard case .success(let list) = await ask(member, NodeRequests.orphans, question, patience: Self.patience * 2)
+        else { return false }
+        return !list.orphans.isEmpty
+    }
+
+    private func lastCommitted(at member: NodeID) async -> EntryID? {
         let end = NIODeadline.now() + Self.patience
-        let start = FeedPlace(revision: 0, index: 0)
-        var answer = await ask(leaver, NodeRequests.position, start)
-        // A node that has just started first looks who asks.
-        while case .failure(let failure) = answer, failure.isAnswer, failure.error.code == .unavailable, .now() < end {
+        var failedCalls = 0
+        repeat {
+            switch await ask(member, NodeRequests.position, FeedPlace(revision: 0, index: 0)) {
+            case .success(let position): return position.committed
+            // A node that has just started first looks who asks.
+            case .failure(let failure) where failure.isAnswer: if failure.error.code != .unavailable { return nil }
+            // The first call may have used a connection or a dial from before the member's start.
+            case .failure: failedCalls += 1
+            }
+            // Cancellation ends the pause, and then the loop.
             try? await Task.sleep(nanoseconds: 20_000_000)
-            answer = await ask(leaver, NodeRequests.position, start)
-        }
-        guard case .success(let position) = answer, position.committed.term != 0 else { return }
-        await onLoop { replica in
-            guard replica.raft.role == .leader, !replica.raft.mayHold(position.committed) else { return }
-            replica.memory.note(leaver, holdsOrphans: true)
-        }
+        } while failedCalls < 2 && .now() < end && !Task.isCancelled
+        return nil
     }
 
     /// Whether the snapshot's feed continues these rows, as far as it shows that.

@@ -82,7 +82,7 @@ enum ClusterRequests {
         }
         call.parts.spares.operations.add(1, ordering: .relaxed)
         defer { call.parts.spares.operations.subtract(1, ordering: .relaxed) }
-        if let leaver = request.leaver { await call.parts.orphans.look(at: leaver) }
+        if let leaver = request.leaver { try await call.parts.orphans.checkRemoval(of: leaver) }
         // The answer must be on its way before the caller gives up.
         let patience = (call.deadline - .milliseconds(300)).patience
         try await call.parts.services.answering { () throws(ReplicaCore.Refusal) in

@@ -62,7 +62,7 @@ enum JoinRequests {
         // After a removal, the same disk is another applicant.
         let removals = now.roster.records.count { $0.incarnation == disk && $0.isRemoved }
         try await useToken(of: call, by: key, as: "disk \(disk.hex) \(removals)")
-        if let old = asked.replaces, wish != .spare { await call.parts.orphans.look(at: old) }
+        if let old = asked.replaces, wish != .spare { try await call.parts.orphans.checkRemoval(of: old) }
         try await TrustKeeper(node: call.parts.services).catchUp(deadline: call.deadline)
         let report = try await ClusterRequests.carryOut(.join(endpoint: asked.endpoint, disk: disk, wish: wish), call)
         guard let node = report.addresses.first(where: { $0.incarnation == disk })?.node else {

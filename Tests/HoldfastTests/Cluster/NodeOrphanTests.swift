@@ -47,6 +47,11 @@ extension ClusterTests {
                         return error.message.contains("cluster orphans export \(holder)")
                     }
                 }
+                // A comparison of the feeds may end later, and must not change the advice.
+                await (try #require(try cluster.node(holder).member)).quarantine
+                    .enterDiffering(at: 30, own: .zero, right: Digest(1, 2, 3, 4))
+                let advice = await refusal { _ = try await own.get("k29", consistency: .stale) }
+                #expect(advice?.message.contains("cluster orphans export") == true, "\(advice?.message ?? "")")
                 #expect(await refusal { try await rest.rebuild(holder) }?.code == .preconditionFailed)
                 // The nodes record this a moment after they have heard it.
                 try await eventually("the others know") {
@@ -111,24 +116,42 @@ extension ClusterTests {
             #expect(found == "acknowledged")
         }
 
+        /// Leaves one node down with 20 writes that the others lack. Their logs no longer reach back to these writes.
+        private func goOnPastCompaction(_ cluster: TestCluster) async throws -> (holder: UInt64, others: [UInt64]) {
+            let client = try await cluster.client()
+            for number in 0..<10 { try await client.put(Key("k\(number)"), "both") }
+            try await cluster.agree()
+            let (holder, copied, away) = try await cluster.copyOneAndGoOnInTwo()
+            let others = [copied, away]
+            for number in 10..<30 { try await client.put(Key("k\(number)"), "acknowledged") }
+            let had = try await cluster.applied(holder)
+            for id in cluster.running { try await cluster.stop(id) }
+            try cluster.setBack(copied, to: "copy")
+            for id in others { try await cluster.start(id) }
+            let rest = try await cluster.client(others)
+            // Into a later term than that of the lost writes: else the node that has them would lead, and take no snapshot.
+            for id in 0..<12 { try await rest.transferLeadership(to: others[id % 2]) }
+            for number in 0..<200 { try await rest.put(Key("other\(number)"), "new") }
+            try await cluster.compacted(past: had)
+            try await cluster.agree()
+            return (holder, others)
+        }
+
+        @Test func `a node that has just returned with them cannot be removed, also after a compaction`() async throws {
+            try await withCluster(configure: Snapshots.impatient) { cluster in
+                let (holder, others) = try await goOnPastCompaction(cluster)
+                let rest = try await cluster.client(others)
+                try await cluster.start(holder)
+                let haste = await refusal { _ = try await rest.removeMember(holder) }
+                #expect(haste?.message.contains("cluster orphans export \(holder)") == true, "\(haste?.message ?? "")")
+            }
+        }
+
         @Test func aStateSnapshotDoesNotReplaceThemWhileOnlyOneOtherAnswers() async throws {
             try await withCluster(configure: Snapshots.impatient) { cluster in
-                let client = try await cluster.client()
-                for number in 0..<10 { try await client.put(Key("k\(number)"), "both") }
-                try await cluster.agree()
-                let (holder, copied, away) = try await cluster.copyOneAndGoOnInTwo()
-                let others = [copied, away]
-                for number in 10..<30 { try await client.put(Key("k\(number)"), "acknowledged") }
-                let had = try await cluster.applied(holder)
-                for id in cluster.running { try await cluster.stop(id) }
-                try cluster.setBack(copied, to: "copy")
-                for id in others { try await cluster.start(id) }
+                let (holder, others) = try await goOnPastCompaction(cluster)
+                let away = others[1]
                 let rest = try await cluster.client(others)
-                // Into a later term than that of the lost writes: else the node that has them would lead, and take no snapshot.
-                for id in 0..<12 { try await rest.transferLeadership(to: others[id % 2]) }
-                for number in 0..<200 { try await rest.put(Key("other\(number)"), "new") }
-                try await cluster.compacted(past: had)
-                try await cluster.agree()
 
                 // One of those that went on is away. The other one leads with the vote of the node that has the writes.
                 try await cluster.stop(away)
