@@ -24,7 +24,7 @@ HOMES = {
     "formats": ("BackupTests.", "ModelTests.", "GatewaysTests."),
     "disasters": tuple(f"{CLUSTERS}{suite}/" for suite in (
         "SiteTests", "SeedTests", "Outsiders", "HostileFrames", "SetBackTests", "QuarantineTests", "NodeOrphanTests",
-        "FoundingTests")),
+        "LateOrphanTests", "FoundingTests")),
     "processes": ("EndToEndTests.", "FaultTests.", "RepairTests.", "CLITests.SuggestedCommandTests/"),
     "cli": ("CLITests.",),
 }

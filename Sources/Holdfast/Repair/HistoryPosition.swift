@@ -11,6 +11,9 @@ struct HistoryPosition: Codable, Sendable, Equatable {
     /// The member's chain hash after the revision in the question. Zero if it never made that revision; nil if it no
     /// longer knows.
     var hash: Digest?
+    /// The members that have acknowledged nothing in the term of `committed`, as far as this member knows. Nil unless its
+    /// log ends before the index in the question. Release 0.2.0 does not send it.
+    var absent: [NodeID]?
 
     /// Whether this member has the last committed entry of another one. Nil if nobody can tell.
     ///
@@ -19,15 +22,25 @@ struct HistoryPosition: Codable, Sendable, Equatable {
     /// - Parameters:
     ///   - own: the chain hash after that entry.
     ///   - there: the term of the other one's entry at the index of `committed`; nil if it has none there, or no longer knows.
-    func holds(_ entry: EntryID, hash own: Digest, there: Term?) -> Bool? {
+    ///   - node: the other one.
+    func holds(_ entry: EntryID, hash own: Digest, there: Term?, of node: NodeID) -> Bool? {
         if term != 0 { return term == entry.term }
         if committed.index < entry.index {
             // Two committed entries at one index belong to two histories, and no leader of a later term lacks a committed entry.
-            let hasParted = there.map { $0 != committed.term } ?? (committed.term > entry.term)
+            // If neither shows it, a member that lacks the entry and committed others without that node went on alone.
+            let wentOn = committed.term > entry.term || absent?.contains(node) == true
+            let hasParted = there.map { $0 != committed.term } ?? wentOn
             return hasParted ? false : nil
         }
         // This member's log no longer reaches back that far.
         if committed.term == entry.term { return true }
         return hash.map { $0 == own }
+    }
+}
+
+extension Replica {
+    /// The other members that have acknowledged nothing in a term or later, as far as this node knows.
+    func absent(since term: Term) -> [NodeID] {
+        raft.confState.members.filter { $0 != raft.id && memory[$0].entry.term < term }
     }
 }

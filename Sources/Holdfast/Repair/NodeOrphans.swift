@@ -20,6 +20,8 @@ internal import Synchronization
 /// 2. Until an operator has exported the writes or given them up, nobody overwrites or rebuilds this node, or removes
 ///    it from the cluster.
 /// 3. As long as too few members can say whether they have the writes of this node, nobody replaces its rows.
+/// 4. The node that has such writes may win an election. Its state does not replace the newer writes of a quorum.
+/// 5. A list of these writes is whole, or there is no list.
 final class NodeOrphans: Sendable {
     private let node: NodeID
     private let directory: DataDirectory
@@ -86,21 +88,44 @@ final class NodeOrphans: Sendable {
     }
 
     /// Whether a state snapshot may replace the rows of this node. It may not if it lacks revisions that they have. Keeps
-    /// (3).
+    /// (3) and (4).
     func mayReplace(with staged: StagedRows) async -> Bool {
         let own = state.now.applied
         guard objection == nil else { return false }
         guard own.revision > 0 else { return true }
-        let isContinued = await LaneThread.run("hf-compare") { (try? Self.continues(own, staged)) ?? false }
-        if isContinued { return true }
+        let isContinued = await LaneThread.run("hf-compare") { Result { try Self.continues(own, staged) } }
+        if case .success(true?) = isContinued { return true }
         // Right after an upgrade, the same history has another chain hash at a member that has compacted it.
         if await read({ rows throws(RowError) in try EarlyRows.isUpgrading(rows) }) == true { return true }
+        if case .success(nil) = isContinued {
+            let wasAbsent = await onLoop { $0.absent(since: own.term).contains($0.raft.leader) }
+            return wasAbsent ? await isConfirmed(staged.manifest.head) : true
+        }
         logger.critical(
             "Another node offers a state snapshot that lacks revisions of this node. This node now asks all members who is right.",
             metadata: [
                 "revision": "\(own.revision)", "snapshot": "\(staged.manifest.head.state.revision)",
             ])
-        return await judge() == .shared
+        // Each member of a quorum would give up its writes because the others have them too.
+        return await judge() == .shared ? await isConfirmed(staged.manifest.head) : false
+    }
+
+    /// Whether the leader has the writes of this node, or so many members have the history of its snapshot that the rest
+    /// is no quorum. If not, the leader is told to compare itself with the others.
+    private func isConfirmed(_ head: SnapshotHead) async -> Bool {
+        let leader = await onLoop { $0.raft.leader }
+        if await holds(leader, state.now.applied) == true { return true }
+        var rest = head.members.everyone
+        for other in head.members.everyone where other != node {
+            guard await holds(other, head.state) == true else { continue }
+            rest.removeAll { $0 == other }
+            if !head.members.isQuorum(rest) { return true }
+        }
+        logger.critical(
+            "This node keeps its data, because too few members confirm the leader's history. Start all members.",
+            metadata: ["leader": "\(leader)", "unconfirmed": "\(rest)"])
+        _ = await ask(leader, NodeRequests.compare, Nothing())
+        return false
     }
 
     /// Why the rows may not be fetched anew; nil if nothing would be lost with them. Keeps (3).
@@ -153,9 +178,11 @@ final class NodeOrphans: Sendable {
         if let isLacking { return isLacking }
         // The log does not reach back that far, so the member must compare its feed with those of the others.
         let question = OrphanQuestion(node: member, after: 0)
-        guard case .success(let list) = await ask(member, NodeRequests.orphans, question, patience: Self.patience * 2)
-        else { return false }
-        return !list.orphans.isEmpty
+        switch await ask(member, NodeRequests.orphans, question, patience: Self.patience * 2) {
+        case .success(let list): return !list.orphans.isEmpty
+        // It has such writes, and cannot list them all.
+        case .failure(let failure): return failure.isAnswer && failure.error.code == .preconditionFailed
+        }
     }
 
     private func lastCommitted(at member: NodeID) async -> EntryID? {
@@ -175,12 +202,12 @@ final class NodeOrphans: Sendable {
         return nil
     }
 
-    /// Whether the snapshot's feed continues these rows, as far as it shows that.
-    private static func continues(_ own: AppliedState, _ staged: StagedRows) throws -> Bool {
+    /// Whether the snapshot's feed continues these rows; nil if it does not show that.
+    private static func continues(_ own: AppliedState, _ staged: StagedRows) throws -> Bool? {
         let new = staged.manifest.head.state
         // The cluster itself has undone revisions since then, or the snapshot's feed begins later.
-        if try SiteView(loading: staged.rows).record.rewoundIndex > own.index { return true }
-        if own.revision + 1 < new.feedFloor { return true }
+        if try SiteView(loading: staged.rows).record.rewoundIndex > own.index { return nil }
+        if own.revision + 1 < new.feedFloor { return nil }
         if own.revision == new.revision { return own.feedHash == new.feedHash }
         return own.revision < new.revision
             ? try FeedReader.hash(after: own.revision, rows: staged.rows) == own.feedHash : false
@@ -192,23 +219,19 @@ final class NodeOrphans: Sendable {
         let committed = await onLoop { $0.raft.commitIndex }
         guard await isApplied(committed, deadline: .now() + Self.patience) else { return .unknown }
         let own = state.now.applied
-        let last = EntryID(term: own.term, index: own.index)
-        let members = state.now.members
-        var dissenter: NodeID?
-        var ballot = HistoryBallot(on: node, members: members)
-        for other in members.everyone where other != node {
-            guard let position = await position(of: other, at: own.index, own.revision) else { continue }
-            let there = await onLoop { $0.raft.term(at: position.committed.index) }
-            guard let holds = position.holds(last, hash: own.feedHash, there: there) else { continue }
-            ballot.add(holds: holds, other)
-            if !holds { dissenter = other }
+        var words: [NodeID: Bool] = [:]
+        var verdict = await ballot(among: state.now.members, on: own, words: &words)
+        if verdict == .unknown, let dissenter = words.first(where: { !$0.value })?.key,
+            let present = await members(at: dissenter)
+        {
+            // The others may have replaced members since. Keeps (1): the dissenter could name itself alone.
+            let second = await ballot(among: present, on: own, words: &words)
+            if case .parted(let lacking) = second, lacking.count > 1 { verdict = second }
         }
-        if ballot.verdict == .unknown, let dissenter { await useAddresses(of: dissenter) }
         // Keeps (1).
-        guard case .parted(let lacking) = ballot.verdict, let other = lacking.first else {
-            logger.notice(
-                "No quorum says that this node has another history.", metadata: ["words": "\(ballot.verdict)"])
-            return ballot.verdict
+        guard case .parted(let lacking) = verdict, let other = lacking.first else {
+            logger.notice("No quorum says that this node has another history.", metadata: ["words": "\(verdict)"])
+            return verdict
         }
         let common = await lastCommon(with: other, own)
         await part(
@@ -217,17 +240,38 @@ final class NodeOrphans: Sendable {
                 "it has committed writes after revision \(common) that nodes \(lacking) lack, because they went on "
                     + "without it",
                 milliseconds: WallClock.milliseconds, revision: common))
+        return verdict
+    }
+
+    /// Asks the members that have not said yet whether they have what is applied here, and counts the answers.
+    private func ballot(among members: Members, on own: AppliedState, words: inout [NodeID: Bool]) async
+        -> HistoryBallot.Verdict
+    {
+        var ballot = HistoryBallot(on: node, members: members)
+        for other in members.everyone where other != node {
+            if words[other] == nil { words[other] = await holds(other, own) }
+            if let holds = words[other] { ballot.add(holds: holds, other) }
+        }
         return ballot.verdict
     }
 
-    /// The move of a member may be among the writes that the others lack. It then answers only where they know it.
-    private func useAddresses(of other: NodeID) async {
-        guard case .success(let report) = await ask(other, ClusterRequests.members, Nothing()) else { return }
+    /// Whether another member has everything that led to a state. Nil if it does not answer, or nobody can tell.
+    private func holds(_ other: NodeID, _ end: AppliedState) async -> Bool? {
+        guard let position = await position(of: other, at: end.index, end.revision) else { return nil }
+        let there = await onLoop { $0.raft.term(at: position.committed.index) }
+        return position.holds(EntryID(term: end.term, index: end.index), hash: end.feedHash, there: there, of: node)
+    }
+
+    /// The members as another one knows them. This node dials them there: the move of a member may be among the writes
+    /// that the others lack, and it then answers only where they know it.
+    private func members(at other: NodeID) async -> Members? {
+        guard case .success(let report) = await ask(other, ClusterRequests.members, Nothing()) else { return nil }
         await onLoop { [peers] _ in
             for member in report.addresses {
                 if let endpoint = Endpoint(member.endpoint) { peers.follow(member.node, to: endpoint) }
             }
         }
+        return report.members
     }
 
     private func part(_ mark: RepairMark) async {
@@ -243,12 +287,13 @@ final class NodeOrphans: Sendable {
         try? await ask(other, NodeRequests.position, FeedPlace(revision: revision, index: index)).get()
     }
 
-    /// The last revision that the other member has too. If two histories agree after one revision, they agree before
-    /// it.
+    /// The last revision that the other member is proven to have too; 0 if the feeds no longer show one. If two histories
+    /// agree after one revision, they agree before it.
     private func lastCommon(with other: NodeID, _ own: AppliedState) async -> Revision {
         // The logs may differ only in entries that made no revision.
         if await position(of: other, at: 0, own.revision)?.hash == own.feedHash { return own.revision }
         var (low, high) = (own.feedFloor == 0 ? 0 : own.feedFloor - 1, own.revision)
+        var proven: Revision = 0
         while low + 1 < high {
             let middle = low + (high - low) / 2
             let found = await read { rows throws(RowError) -> (Revision, Digest)? in
@@ -260,11 +305,12 @@ final class NodeOrphans: Sendable {
                 high = middle
                 continue
             }
-            guard let position = await position(of: other, at: 0, revision) else { return low }
-            // If the other member no longer knows a revision, that revision is older than the difference.
+            guard let position = await position(of: other, at: 0, revision) else { break }
+            if position.hash == hash { proven = revision }
+            // If the other member no longer knows a revision, only later ones can prove anything.
             if position.hash ?? hash == hash { low = revision } else { high = middle }
         }
-        return low
+        return proven
     }
 
     // MARK: Answers
@@ -284,7 +330,7 @@ final class NodeOrphans: Sendable {
     /// An operator has exported the orphans of a node, this one or another, or given them up.
     func settle(_ node: NodeID) async throws(HoldfastError) {
         if node == self.node { return try await settle() }
-        switch await ask(node, NodeRequests.settleOrphans, NodeNumber(node)) {
+        switch await ask(node, NodeRequests.settleOrphans, NodeNumber(node), patience: Self.patience * 4) {
         case .success: return
         case .failure(let failure) where failure.isAnswer: throw failure.error
         case .failure: break
@@ -308,9 +354,10 @@ final class NodeOrphans: Sendable {
     func position(at index: LogIndex, _ revision: Revision, deadline: NIODeadline) async -> HistoryPosition {
         var position = await onLoop { replica in
             let commit = replica.raft.commitIndex
+            let committed = EntryID(term: replica.raft.term(at: commit) ?? 0, index: commit)
             return HistoryPosition(
-                term: index <= commit ? replica.raft.term(at: index) ?? 0 : 0,
-                committed: EntryID(term: replica.raft.term(at: commit) ?? 0, index: commit), hash: nil)
+                term: index <= commit ? replica.raft.term(at: index) ?? 0 : 0, committed: committed, hash: nil,
+                absent: replica.raft.lastIndex < index ? replica.absent(since: committed.term) : nil)
         }
         // An entry that is committed but not yet applied makes no difference.
         if !quarantine.isOn, position.committed.index >= index,
@@ -339,15 +386,28 @@ final class NodeOrphans: Sendable {
         }
     }
 
-    private func list(after revision: Revision) async throws(HoldfastError) -> [Orphan] {
-        // A node that has just started does not know yet that the others lack its writes.
+    /// The mark, if the others lack writes of this node. A node that has just started must first find that out.
+    private func decidedMark() async throws(HoldfastError) -> RepairMark? {
         if objection == nil, await judgePatiently() != .shared, objection == nil {
             throw HoldfastError(
                 .unavailable,
                 "Too few of the other members confirm that they have all writes of node \(node). Start them, and try again."
             )
         }
-        guard let mark else { return [] }
+        return mark
+    }
+
+    private func list(after revision: Revision) async throws(HoldfastError) -> [Orphan] {
+        guard let mark = try await decidedMark() else { return [] }
+        // Keeps (5).
+        guard max(mark.revision, 1) >= state.now.applied.feedFloor else {
+            throw HoldfastError(
+                .preconditionFailed,
+                "Node \(node) cannot list all writes that the others lack, because old history was compacted. It still "
+                    + "has its data. Stop it, copy its directory, and run 'holdfast cluster recover' on the copy. Take "
+                    + "what you need from there. Then start the node, and give up its writes with 'cluster orphans drop'."
+            )
+        }
         let epoch = state.now.site.epoch
         let orphans = await read { rows throws(RowError) in
             try Orphan.revisions(
@@ -366,7 +426,7 @@ final class NodeOrphans: Sendable {
     ///
     /// - Throws: `resourceExhausted` if that cannot be recorded. Then nothing changes.
     private func settle() async throws(HoldfastError) {
-        guard mark != nil else {
+        guard try await decidedMark() != nil else {
             throw HoldfastError(
                 .notFound, "Node \(node) has no writes that the others lack, so there is nothing to do.")
         }

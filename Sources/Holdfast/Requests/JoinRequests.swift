@@ -59,10 +59,10 @@ enum JoinRequests {
         {
             throw HoldfastError(refusal)
         }
+        if let old = asked.replaces, wish != .spare { try await call.parts.orphans.checkRemoval(of: old) }
         // After a removal, the same disk is another applicant.
         let removals = now.roster.records.count { $0.incarnation == disk && $0.isRemoved }
         try await useToken(of: call, by: key, as: "disk \(disk.hex) \(removals)")
-        if let old = asked.replaces, wish != .spare { try await call.parts.orphans.checkRemoval(of: old) }
         try await TrustKeeper(node: call.parts.services).catchUp(deadline: call.deadline)
         let report = try await ClusterRequests.carryOut(.join(endpoint: asked.endpoint, disk: disk, wish: wish), call)
         guard let node = report.addresses.first(where: { $0.incarnation == disk })?.node else {

@@ -27,7 +27,10 @@ extension Store {
     /// Revisions that only this node has and a quorum of the others lacks, in order, from the one after `last` on. They
     /// were acknowledged. The others lost them while every node that knew of them was down. Most nodes have none.
     ///
-    /// Throws `unavailable` if the node does not answer.
+    /// The list may begin with revisions that the others have too, if their history no longer shows that.
+    ///
+    /// Throws `unavailable` if the node does not answer. Throws `preconditionFailed` if the node's own history no longer
+    /// has all these revisions; then recover a copy of its directory.
     public func nodeOrphans(
         of node: UInt64, after last: SiteOrphan? = nil
     ) async throws(HoldfastError) -> [SiteOrphan] {
