@@ -234,5 +234,7 @@ extension Member {
     func foundDamage(_ error: HoldfastError) { Task { [damage] in await damage.found(error.message) } }
 
     /// Whether the rows of a state snapshot may take the place of those here.
-    func mayReplaceRows(with rows: StagedRows) async -> Bool { await orphans.mayReplace(with: rows) }
+    func mayReplaceRows(with rows: StagedRows, from leader: NodeID) async -> Bool {
+        await orphans.mayReplace(with: rows, from: leader)
+    }
 }

@@ -1,5 +1,6 @@
 internal import RaftCore
 internal import ReplicaCore
+internal import Storage
 
 /// A member's position in its history. Another member compares it with its own.
 struct HistoryPosition: Codable, Sendable, Equatable {
@@ -11,9 +12,9 @@ struct HistoryPosition: Codable, Sendable, Equatable {
     /// The member's chain hash after the revision in the question. Zero if it never made that revision; nil if it no
     /// longer knows.
     var hash: Digest?
-    /// The members that have acknowledged nothing in the term of `committed`, as far as this member knows. Nil unless its
-    /// log ends before the index in the question. Release 0.2.0 does not send it.
-    var absent: [NodeID]?
+    /// Where the member's feed ends. Nil unless its log ends before the index in the question. Release 0.2.0 does not
+    /// send it.
+    var end: FeedEnd?
 
     /// Whether this member has the last committed entry of another one. Nil if nobody can tell.
     ///
@@ -22,14 +23,11 @@ struct HistoryPosition: Codable, Sendable, Equatable {
     /// - Parameters:
     ///   - own: the chain hash after that entry.
     ///   - there: the term of the other one's entry at the index of `committed`; nil if it has none there, or no longer knows.
-    ///   - node: the other one.
-    func holds(_ entry: EntryID, hash own: Digest, there: Term?, of node: NodeID) -> Bool? {
+    func holds(_ entry: EntryID, hash own: Digest, there: Term?) -> Bool? {
         if term != 0 { return term == entry.term }
         if committed.index < entry.index {
             // Two committed entries at one index belong to two histories, and no leader of a later term lacks a committed entry.
-            // If neither shows it, a member that lacks the entry and committed others without that node went on alone.
-            let wentOn = committed.term > entry.term || absent?.contains(node) == true
-            let hasParted = there.map { $0 != committed.term } ?? wentOn
+            let hasParted = there.map { $0 != committed.term } ?? (committed.term > entry.term)
             return hasParted ? false : nil
         }
         // This member's log no longer reaches back that far.
@@ -38,9 +36,22 @@ struct HistoryPosition: Codable, Sendable, Equatable {
     }
 }
 
-extension Replica {
-    /// The other members that have acknowledged nothing in a term or later, as far as this node knows.
-    func absent(since term: Term) -> [NodeID] {
-        raft.confState.members.filter { $0 != raft.id && memory[$0].entry.term < term }
+/// The last revision that a member has applied.
+struct FeedEnd: Codable, Sendable, Equatable {
+    var index: LogIndex
+    var revision: Revision
+    var hash: Digest
+
+    init(_ state: AppliedState) { (index, revision, hash) = (state.index, state.revision, state.feedHash) }
+
+    /// Whether the feed of other rows, which are at `state`, continues this one; nil if it does not show that.
+    func isContinued(by rows: RowStore, at state: AppliedState) throws(RowError) -> Bool? {
+        guard revision > 0 else { return true }
+        // The cluster itself has undone revisions since then.
+        if try SiteView(loading: rows).record.rewoundIndex > index { return nil }
+        guard revision < state.revision else { return revision == state.revision && hash == state.feedHash }
+        guard revision + 1 >= state.feedFloor else { return nil }
+        let found = try FeedReader.hash(after: revision, rows: rows)
+        return found == nil && revision < state.feedFloor ? nil : found == hash
     }
 }

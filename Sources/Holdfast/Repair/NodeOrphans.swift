@@ -89,17 +89,23 @@ final class NodeOrphans: Sendable {
 
     /// Whether a state snapshot may replace the rows of this node. It may not if it lacks revisions that they have. Keeps
     /// (3) and (4).
-    func mayReplace(with staged: StagedRows) async -> Bool {
+    func mayReplace(with staged: StagedRows, from leader: NodeID) async -> Bool {
         let own = state.now.applied
         guard objection == nil else { return false }
         guard own.revision > 0 else { return true }
-        let isContinued = await LaneThread.run("hf-compare") { Result { try Self.continues(own, staged) } }
+        let isContinued = await LaneThread.run("hf-compare") {
+            Result { try FeedEnd(own).isContinued(by: staged.rows, at: staged.manifest.head.state) }
+        }
         if case .success(true?) = isContinued { return true }
         // Right after an upgrade, the same history has another chain hash at a member that has compacted it.
         if await read({ rows throws(RowError) in try EarlyRows.isUpgrading(rows) }) == true { return true }
         if case .success(nil) = isContinued {
-            let wasAbsent = await onLoop { $0.absent(since: own.term).contains($0.raft.leader) }
-            return wasAbsent ? await isConfirmed(staged.manifest.head) : true
+            // Nothing shows whether the leader has these writes, so the others must, if it was away when they were made.
+            // That also holds up a node that is only far behind, for as long as another member is down.
+            let wasAbsent = await onLoop { replica in
+                replica.raft.confState.members.contains(leader) && replica.memory[leader].entry.term < own.term
+            }
+            return wasAbsent ? await isConfirmed(staged.manifest.head, from: leader) : true
         }
         logger.critical(
             "Another node offers a state snapshot that lacks revisions of this node. This node now asks all members who is right.",
@@ -107,13 +113,12 @@ final class NodeOrphans: Sendable {
                 "revision": "\(own.revision)", "snapshot": "\(staged.manifest.head.state.revision)",
             ])
         // Each member of a quorum would give up its writes because the others have them too.
-        return await judge() == .shared ? await isConfirmed(staged.manifest.head) : false
+        return await judge() == .shared ? await isConfirmed(staged.manifest.head, from: leader) : false
     }
 
     /// Whether the leader has the writes of this node, or so many members have the history of its snapshot that the rest
     /// is no quorum. If not, the leader is told to compare itself with the others.
-    private func isConfirmed(_ head: SnapshotHead) async -> Bool {
-        let leader = await onLoop { $0.raft.leader }
+    private func isConfirmed(_ head: SnapshotHead, from leader: NodeID) async -> Bool {
         if await holds(leader, state.now.applied) == true { return true }
         var rest = head.members.everyone
         for other in head.members.everyone where other != node {
@@ -122,7 +127,7 @@ final class NodeOrphans: Sendable {
             if !head.members.isQuorum(rest) { return true }
         }
         logger.critical(
-            "This node keeps its data, because too few members confirm the leader's history. Start all members.",
+            "This node keeps its data, because too few members confirm the leader's history. Start all members. If that does not help, use 'cluster recover'.",
             metadata: ["leader": "\(leader)", "unconfirmed": "\(rest)"])
         _ = await ask(leader, NodeRequests.compare, Nothing())
         return false
@@ -202,17 +207,6 @@ final class NodeOrphans: Sendable {
         return nil
     }
 
-    /// Whether the snapshot's feed continues these rows; nil if it does not show that.
-    private static func continues(_ own: AppliedState, _ staged: StagedRows) throws -> Bool? {
-        let new = staged.manifest.head.state
-        // The cluster itself has undone revisions since then, or the snapshot's feed begins later.
-        if try SiteView(loading: staged.rows).record.rewoundIndex > own.index { return nil }
-        if own.revision + 1 < new.feedFloor { return nil }
-        if own.revision == new.revision { return own.feedHash == new.feedHash }
-        return own.revision < new.revision
-            ? try FeedReader.hash(after: own.revision, rows: staged.rows) == own.feedHash : false
-    }
-
     /// Asks the others whether they have what is committed here. If a quorum of them lacks something, marks this node.
     private func judge() async -> HistoryBallot.Verdict {
         guard objection == nil else { return .parted([]) }
@@ -259,7 +253,17 @@ final class NodeOrphans: Sendable {
     private func holds(_ other: NodeID, _ end: AppliedState) async -> Bool? {
         guard let position = await position(of: other, at: end.index, end.revision) else { return nil }
         let there = await onLoop { $0.raft.term(at: position.committed.index) }
-        return position.holds(EntryID(term: end.term, index: end.index), hash: end.feedHash, there: there, of: node)
+        if let holds = position.holds(EntryID(term: end.term, index: end.index), hash: end.feedHash, there: there) {
+            return holds
+        }
+        // The other member is behind, and the log here no longer reaches back to it. The feed may.
+        guard let theirs = position.end else { return nil }
+        let own = state.now.applied
+        let hasParted = await read { rows throws(RowError) -> Bool in
+            if try EarlyRows.isUpgrading(rows) { return false }
+            return try theirs.isContinued(by: rows, at: own) == false
+        }
+        return hasParted == true ? false : nil
     }
 
     /// The members as another one knows them. This node dials them there: the move of a member may be among the writes
@@ -352,12 +356,13 @@ final class NodeOrphans: Sendable {
 
     /// What this node has at a log index and after a revision.
     func position(at index: LogIndex, _ revision: Revision, deadline: NIODeadline) async -> HistoryPosition {
+        let end = FeedEnd(state.now.applied)
         var position = await onLoop { replica in
             let commit = replica.raft.commitIndex
             let committed = EntryID(term: replica.raft.term(at: commit) ?? 0, index: commit)
             return HistoryPosition(
                 term: index <= commit ? replica.raft.term(at: index) ?? 0 : 0, committed: committed, hash: nil,
-                absent: replica.raft.lastIndex < index ? replica.absent(since: committed.term) : nil)
+                end: replica.raft.lastIndex < index ? end : nil)
         }
         // An entry that is committed but not yet applied makes no difference.
         if !quarantine.isOn, position.committed.index >= index,
@@ -399,7 +404,11 @@ final class NodeOrphans: Sendable {
 
     private func list(after revision: Revision) async throws(HoldfastError) -> [Orphan] {
         guard let mark = try await decidedMark() else { return [] }
-        // Keeps (5).
+        // Both checks keep (5). After a crash, the rows lack the end of the log for a moment.
+        let last = await onLoop { $0.raft.lastIndex }
+        guard await isApplied(last, deadline: .now() + Self.patience) else {
+            throw HoldfastError(.unavailable, "Node \(node) has not applied its whole log yet. Try again in a moment.")
+        }
         guard max(mark.revision, 1) >= state.now.applied.feedFloor else {
             throw HoldfastError(
                 .preconditionFailed,

@@ -74,7 +74,7 @@ extension Replica {
             let result: Result<StagedRows, HoldfastError>
             do throws(HoldfastError) {
                 let rows = try await fetch.run(.exactly(manifest, from: message.from))
-                guard await inbox.member?.mayReplaceRows(with: rows) ?? false else {
+                guard await inbox.member?.mayReplaceRows(with: rows, from: message.from) ?? false else {
                     rows.discard()
                     fetch.counters.count { $0.failed += 1 }
                     throw HoldfastError(.unavailable, "The snapshot may lack writes that are committed here.")

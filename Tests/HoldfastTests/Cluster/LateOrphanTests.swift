@@ -38,6 +38,14 @@ extension ClusterTests {
             }
         }
 
+        private func waitForDecision(of node: UInt64, _ cluster: TestCluster) async throws {
+            try await eventually("node \(node) has decided about a state snapshot") {
+                let installed = try await cluster.figure("snapshots_installed", at: node) ?? 0
+                let failed = try await cluster.figure("snapshots_failed", at: node) ?? 0
+                return installed + failed > 0
+            }
+        }
+
         @Test(arguments: [false, true])
         func `a returning node that wins an election does not overwrite the others`(_ isFeedCompacted: Bool)
             async throws
@@ -55,15 +63,16 @@ extension ClusterTests {
                 // Beside the node that was away, nobody else can be elected.
                 try await cluster.stop(copied)
                 try await cluster.start(holder)
-                try await eventually("node \(away) has decided about a state snapshot") {
-                    let installed = try await cluster.figure("snapshots_installed", at: away) ?? 0
-                    let failed = try await cluster.figure("snapshots_failed", at: away) ?? 0
-                    return installed + failed > 0
-                }
+                try await waitForDecision(of: away, cluster)
                 try await cluster.start(copied)
-                try await waitForQuarantine(holder, cluster)
-                try await rest.put("afterwards", "new")
-                for id in others { #expect(try await cluster.store(id).text("other4") == "new") }
+                if isFeedCompacted {
+                    // Nothing proves that the histories have parted, so all three keep their data.
+                    try await waitForDecision(of: copied, cluster)
+                } else {
+                    try await waitForQuarantine(holder, cluster)
+                    try await rest.put("afterwards", "new")
+                }
+                for id in others { #expect(try await cluster.store(id).text("other4", consistency: .stale) == "new") }
             }
         }
 

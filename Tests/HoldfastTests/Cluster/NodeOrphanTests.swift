@@ -183,18 +183,9 @@ extension ClusterTests {
     private static let other = Digest(5, 6, 7, 8)
 
     /// Whether a member has entry 100 of term 3. `there` is the asking member's term at the index of the last entry that this one has committed.
-    private func holds(
-        _ term: Term, _ last: EntryID, _ hash: Digest? = nil, there: Term? = nil, absent: [NodeID]? = nil
-    ) -> Bool? {
-        HistoryPosition(term: term, committed: last, hash: hash, absent: absent)
-            .holds(EntryID(term: 3, index: 100), hash: Self.own, there: there, of: 1)
-    }
-
-    @Test
-    func `if the logs no longer tell, a member that went on without the asking one lacks its entry`() {
-        #expect(holds(0, EntryID(term: 2, index: 80), absent: [1]) == false)
-        #expect(holds(0, EntryID(term: 2, index: 80), absent: [3]) == nil)
-        #expect(holds(0, EntryID(term: 2, index: 80), there: 2, absent: [1]) == nil, "it is behind")
+    private func holds(_ term: Term, _ last: EntryID, _ hash: Digest? = nil, there: Term? = nil) -> Bool? {
+        HistoryPosition(term: term, committed: last, hash: hash)
+            .holds(EntryID(term: 3, index: 100), hash: Self.own, there: there)
     }
 
     @Test
