@@ -21,7 +21,7 @@ internal import Synchronization
 ///    it from the cluster.
 /// 3. As long as too few members can say whether they have the writes of this node, nobody replaces its rows.
 /// 4. The node that has such writes may win an election. Its state does not replace the newer writes of a quorum.
-/// 5. A list of these writes is whole, or there is no list.
+/// 5. The node lists all of these writes, or refuses to list any.
 final class NodeOrphans: Sendable {
     private let node: NodeID
     private let directory: DataDirectory
@@ -100,7 +100,7 @@ final class NodeOrphans: Sendable {
         // Right after an upgrade, the same history has another chain hash at a member that has compacted it.
         if await read({ rows throws(RowError) in try EarlyRows.isUpgrading(rows) }) == true { return true }
         if case .success(nil) = isContinued {
-            // Nothing shows whether the leader has these writes, so the others must, if it was away when they were made.
+            // The feeds cannot be compared. If the leader missed this node's last term, the others must confirm it.
             // That also holds up a node that is only far behind, for as long as another member is down.
             let wasAbsent = await onLoop { replica in
                 replica.raft.confState.members.contains(leader) && replica.memory[leader].entry.term < own.term
@@ -112,7 +112,7 @@ final class NodeOrphans: Sendable {
             metadata: [
                 "revision": "\(own.revision)", "snapshot": "\(staged.manifest.head.state.revision)",
             ])
-        // Each member of a quorum would give up its writes because the others have them too.
+        // The ballot alone is not enough: two members could each drop their writes, relying on the other.
         return await judge() == .shared ? await isConfirmed(staged.manifest.head, from: leader) : false
     }
 
@@ -127,7 +127,7 @@ final class NodeOrphans: Sendable {
             if !head.members.isQuorum(rest) { return true }
         }
         logger.critical(
-            "This node keeps its data, because too few members confirm the leader's history. Start all members. If that does not help, use 'cluster recover'.",
+            "This node refuses the leader's snapshot, because too few members confirm it. Start all members. If the cluster stays down, run 'cluster recover'.",
             metadata: ["leader": "\(leader)", "unconfirmed": "\(rest)"])
         _ = await ask(leader, NodeRequests.compare, Nothing())
         return false
@@ -163,8 +163,8 @@ final class NodeOrphans: Sendable {
     /// ago, and not know it yet. Keeps (2).
     func checkRemoval(of leaver: NodeID) async throws(HoldfastError) {
         guard await hasOrphans(leaver) else { return }
-        // This protects the member if it goes down now. The refusal cannot rely on it: until the member has compared
-        // itself with the others, each of its new connections says that it has no such writes.
+        // This protects the member if it goes down now. The refusal does not read this note, because a
+        // member that has just started reports no orphans, and that report clears the note.
         await onLoop { $0.memory.note(leaver, holdsOrphans: true) }
         throw HoldfastError(
             .preconditionFailed,
@@ -172,7 +172,7 @@ final class NodeOrphans: Sendable {
                 + RepairMark.Cause.history.command(on: leaver))
     }
 
-    /// False too if the member does not answer, or nobody can tell.
+    /// Returns false if the member does not answer, or if the histories cannot be compared.
     private func hasOrphans(_ member: NodeID) async -> Bool {
         guard let committed = await lastCommitted(at: member), committed.term != 0 else { return false }
         let isLacking = await onLoop { replica -> Bool? in
@@ -224,7 +224,7 @@ final class NodeOrphans: Sendable {
         }
         // Keeps (1).
         guard case .parted(let lacking) = verdict, let other = lacking.first else {
-            logger.notice("No quorum says that this node has another history.", metadata: ["words": "\(verdict)"])
+            logger.notice("This node found no quorum that lacks its writes.", metadata: ["words": "\(verdict)"])
             return verdict
         }
         let common = await lastCommon(with: other, own)
@@ -266,8 +266,8 @@ final class NodeOrphans: Sendable {
         return hasParted == true ? false : nil
     }
 
-    /// The members as another one knows them. This node dials them there: the move of a member may be among the writes
-    /// that the others lack, and it then answers only where they know it.
+    /// Asks another node for the members, and dials them at the addresses that it names. This node's addresses may be
+    /// wrong, because the others may have lost a change of address.
     private func members(at other: NodeID) async -> Members? {
         guard case .success(let report) = await ask(other, ClusterRequests.members, Nothing()) else { return nil }
         await onLoop { [peers] _ in

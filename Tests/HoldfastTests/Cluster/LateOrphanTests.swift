@@ -10,7 +10,7 @@ import Testing
 extension ClusterTests {
     /// A node returns with writes that the others lack, after a compaction or a change of the members.
     @Suite struct LateOrphanTests {
-        /// Leaves one node down with writes that the others lack. `write` makes them, through two running nodes.
+        /// Runs `write` on two nodes. Then one stays down with those writes, and the other gets its old disk back.
         private func part(_ cluster: TestCluster, write: (Store) async throws -> Void) async throws
             -> (holder: UInt64, others: [UInt64], rest: Store)
         {
@@ -60,13 +60,13 @@ extension ClusterTests {
                 }
                 try await cluster.agree()
                 let (copied, away) = (others[0], others[1])
-                // Beside the node that was away, nobody else can be elected.
+                // Only two nodes run, and the holder has the later term, so it wins the election.
                 try await cluster.stop(copied)
                 try await cluster.start(holder)
                 try await waitForDecision(of: away, cluster)
                 try await cluster.start(copied)
                 if isFeedCompacted {
-                    // Nothing proves that the histories have parted, so all three keep their data.
+                    // The feeds cannot be compared, so no node is quarantined and each keeps its data.
                     try await waitForDecision(of: copied, cluster)
                 } else {
                     try await waitForQuarantine(holder, cluster)

@@ -29,8 +29,8 @@ extension Store {
     ///
     /// The list may begin with revisions that the others have too, if their history no longer shows that.
     ///
-    /// Throws `unavailable` if the node does not answer. Throws `preconditionFailed` if the node's own history no longer
-    /// has all these revisions; then recover a copy of its directory.
+    /// Throws `unavailable` if the node does not answer. Throws `preconditionFailed` if the node may have compacted some
+    /// of these revisions. To get the data in that case, recover a copy of the node's directory.
     public func nodeOrphans(
         of node: UInt64, after last: SiteOrphan? = nil
     ) async throws(HoldfastError) -> [SiteOrphan] {
