@@ -259,6 +259,20 @@ import Testing
         #expect(pair.sites[1].record.role == .primary && pair.sites[1].record.isWritable)
     }
 
+    @Test func `a primary whose leader still replays the switchover does not fence itself`() throws {
+        var pair = try following(2)
+        let replaying = pair.sites[1]
+        try pair.sites[0].run(.freeze(id))
+        try pair.settle()
+        try #require(pair.sites[0].record.role == .standby)
+        let commands = SiteLink.commands(
+            on: SiteAnswer(of: try pair.sites[0].report), relation: .diverged, at: replaying.record,
+            own: try replaying.report, primaryEndpoints: [])
+        #expect(commands.count == 1)
+        for command in commands { try pair.sites[1].run(command) }
+        #expect(pair.sites[1].record.role == .primary && pair.sites[1].record.isWritable)
+    }
+
     @Test func `a switchover can be given up before the grant, and not after`() throws {
         var pair = try following(2)
         _ = try pair.sites[0].put("last", "1")

@@ -222,8 +222,8 @@ package enum SiteLink {
     /// A site that hears of a higher epoch, or of a primary of its own, takes note before anything else.
     private static func learned(from other: SiteReport, _ record: SiteRecord, _ own: SiteReport) -> [SiteCommand] {
         guard record.role != .alone, other.lineage == record.lineage else { return [] }
-        // The standby may take over before this command is applied. Naming the other site would then fence the standby.
-        let founder = mayHandOver(other, to: record) ? own.site : other.site
+        // This site may be the primary of that epoch when the command is applied. Naming the other site would fence it.
+        let founder = other.role == .primary ? other.site : own.site
         if other.seen > record.seen { return [.fence(epoch: other.seen, by: founder)] }
         if other.role == .primary, record.role == .primary, other.epoch == record.epoch, other.site != own.site {
             return [.fence(epoch: other.epoch, by: other.site)]

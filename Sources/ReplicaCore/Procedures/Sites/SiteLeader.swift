@@ -216,6 +216,11 @@ package final class SiteLeader<Node: SiteServices>: Sendable {
         let answer = try await node.poll(peer, as: view, bytesMax: takes ? settings.pollBytesMax : 0)
         let report = answer.answer.report
         hear(report, as: view.record)
+        if report.seen > view.record.seen {
+            // A new leader may still replay its log, in which this site began that epoch itself.
+            try await node.barrier(patience: settings.hearingPatience)
+            guard node.state.site.seen == view.record.seen else { return .nothing }
+        }
         note(answer, as: view, in: term, sent: sent)
         let stated = SitePeer(site: peer.site, endpoints: answer.endpoints, keys: answer.keys)
         if stated != peer, !answer.endpoints.isEmpty { try await node.propose(.meet(stated)) }
