@@ -12,9 +12,6 @@ struct HistoryPosition: Codable, Sendable, Equatable {
     /// The member's chain hash after the revision in the question. Zero if it never made that revision; nil if it no
     /// longer knows.
     var hash: Digest?
-    /// Where the member's feed ends. Nil unless its log ends before the index in the question. Release 0.2.0 does not
-    /// send it.
-    var end: FeedEnd?
 
     /// Whether this member has the last committed entry of another one. Nil if nobody can tell.
     ///
@@ -36,22 +33,20 @@ struct HistoryPosition: Codable, Sendable, Equatable {
     }
 }
 
-/// The last revision that a member has applied.
-struct FeedEnd: Codable, Sendable, Equatable {
-    var index: LogIndex
-    var revision: Revision
-    var hash: Digest
-
-    init(_ state: AppliedState) { (index, revision, hash) = (state.index, state.revision, state.feedHash) }
-
-    /// Whether the feed of other rows, which are at `state`, continues this one; nil if it does not show that.
+extension AppliedState {
+    /// Whether other rows, which are at `state`, have all revisions of this state. Nil if they do not show that.
     func isContinued(by rows: RowStore, at state: AppliedState) throws(RowError) -> Bool? {
-        guard revision > 0 else { return true }
+        if let isContinued = try isInFeed(of: rows, at: state) { return isContinued }
+        guard index <= state.index else { return false }
+        return try TermStarts(loading: rows).term(at: index, before: state).map { $0 == term }
+    }
+
+    private func isInFeed(of rows: RowStore, at state: AppliedState) throws(RowError) -> Bool? {
         // The cluster itself has undone revisions since then.
         if try SiteView(loading: rows).record.rewoundIndex > index { return nil }
-        guard revision < state.revision else { return revision == state.revision && hash == state.feedHash }
+        guard revision < state.revision else { return revision == state.revision && feedHash == state.feedHash }
         guard revision + 1 >= state.feedFloor else { return nil }
         let found = try FeedReader.hash(after: revision, rows: rows)
-        return found == nil && revision < state.feedFloor ? nil : found == hash
+        return found == nil && revision < state.feedFloor ? nil : found == feedHash
     }
 }

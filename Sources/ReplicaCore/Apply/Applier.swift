@@ -12,6 +12,8 @@
 package struct Applier: Sendable {
     /// The row that every group ends with.
     package internal(set) var state: AppliedState
+    /// Where the newest terms began.
+    package internal(set) var terms: TermStarts
     /// The configuration applied last.
     package internal(set) var members: Members
     /// Every node ID that was ever used.
@@ -80,6 +82,7 @@ package struct Applier: Sendable {
 
     init(_ rows: ErasedRows, sessions: SessionTable) throws(RowError) {
         state = try AppliedState(loading: rows)
+        terms = try TermStarts(loading: rows)
         deferred = try DeferredEvents(loading: rows)
         members = try rows.value(Members.self, at: RowKey.members) ?? Members(voters: [])
         roster = try Roster(loading: rows)
@@ -150,6 +153,9 @@ package struct Applier: Sendable {
         swap(&group.output, &output)
         for entry in entries {
             precondition(entry.index == state.index + 1, "entry \(entry.index) applied after \(state.index)")
+            if featureVersion >= FeatureVersion.fifth, terms.note(state) {
+                group.overlay.putUnread(RowKey.termStarts, terms.encoded())
+            }
             group.index = entry.index
             switch entry.content {
             case .normal(let payload): if try !applyIfEarly(payload, &group) { try apply(payload: payload, &group) }

@@ -8,7 +8,7 @@ package enum FeatureVersion {
     package static let first: UInt32 = 1
     /// The one after `first`. Directories from before TLS have the numbers 2 and 3, so no release may use those.
     package static let fourth: UInt32 = 4
-    /// Marks, holds and records of versions in the bucket.
+    /// Marks, holds and records of versions in the bucket, and the starts of terms.
     package static let fifth: UInt32 = 5
     /// The newest that this build knows.
     package static let known = fifth

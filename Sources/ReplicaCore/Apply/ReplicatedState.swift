@@ -3,6 +3,8 @@
 package struct ReplicatedState: Sendable {
     /// How far the log is applied, and the revisions that this made.
     package var applied = AppliedState()
+    /// Where the newest terms began.
+    package var terms = TermStarts()
     /// The configuration applied last.
     package var members: Members
     /// Every node ID that was ever used, with addresses.
@@ -51,6 +53,7 @@ extension Applier {
     package var replicated: ReplicatedState {
         var replicated = ReplicatedState(members: members)
         replicated.applied = state
+        replicated.terms = terms
         replicated.roster = roster
         replicated.trust = trust
         replicated.completeness = completeness

@@ -105,7 +105,7 @@ extension MembershipPlan {
         }
         if view.roster.records.contains(where: { $0.incarnation == disk && !$0.isRemoved }) { return .done }
         let old = wish.replaces
-        if view.orphaned.contains(old) { return .refuse(orphaned(old)) }
+        if view.orphaned.contains(old) { return .refuse(.orphaned(old)) }
         let node = view.roster.nextID(beside: view.members)
         let plan = adding(node, endpoint, besides: old, view)
         guard case .propose(var change) = plan else { return plan }

@@ -128,7 +128,7 @@ enum MembershipPlan: Equatable {
         guard view.members.contains(node) else {
             return view.roster[node] == nil ? .refuse(stranger(node)) : .done
         }
-        guard !view.orphaned.contains(node) else { return .refuse(orphaned(node)) }
+        guard !view.orphaned.contains(node) else { return .refuse(.orphaned(node)) }
         let left = view.members.voters.filter { $0 != node }
         guard left.count < view.members.voters.count else {
             // A learner may have the last copy too.
@@ -167,7 +167,7 @@ enum MembershipPlan: Equatable {
                         + "holdfast cluster add-learner \(new)=\(endpoint)"
                 ))
         }
-        guard !view.orphaned.contains(old) else { return .refuse(orphaned(old)) }
+        guard !view.orphaned.contains(old) else { return .refuse(.orphaned(old)) }
         if !view.members.contains(new) || view.endpoints[new] != endpoint {
             let plan = adding(new, endpoint, besides: old, view)
             guard plan == .done else { return plan }
@@ -231,15 +231,6 @@ enum MembershipPlan: Equatable {
         return .propose(ConfigurationChange(steps, transition: .jointImplicit))
     }
 
-    /// Why a node with the only copy of some writes may not leave.
-    static func orphaned(_ node: NodeID) -> Refusal {
-        Refusal(
-            .preconditionFailed,
-            "Node \(node) has acknowledged writes that the others lack, and these would be lost. Save them first: "
-                + "holdfast cluster orphans export \(node) FILE"
-        )
-    }
-
     /// What keeps these voters from having everything published on a quorum of them; nil if they have it. They must
     /// look at their disks first, because files may have disappeared since their last reports.
     private static func lackOfCopies(on next: Members, _ view: MembershipView) -> MembershipPlan? {
@@ -262,5 +253,16 @@ enum MembershipPlan: Equatable {
     /// "node 2" or "nodes 2, 3".
     static func names(_ nodes: [NodeID]) -> String {
         (nodes.count == 1 ? "node " : "nodes ") + nodes.map { String($0) }.joined(separator: ", ")
+    }
+}
+
+extension Refusal {
+    /// Why a node with the only copy of some writes may not leave.
+    package static func orphaned(_ node: UInt64) -> Refusal {
+        Refusal(
+            .preconditionFailed,
+            "Node \(node) has acknowledged writes that the others lack, and these would be lost. Save them first: "
+                + "holdfast cluster orphans export \(node) FILE"
+        )
     }
 }

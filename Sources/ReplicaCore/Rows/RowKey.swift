@@ -245,6 +245,9 @@ enum RowKey {
     /// How far all nodes are complete.
     static var completenesses: (from: [UInt8], below: [UInt8]) { ([metaByte, 4], [metaByte, 5]) }
 
+    /// The `TermStarts`; absent before feature version 5.
+    static let termStarts: [UInt8] = [metaByte, 5]
+
     /// A node ID that was ever given out.
     static func memberRecord(_ node: UInt64) -> [UInt8] {
         var row: [UInt8] = [metaByte, 16]

@@ -15,6 +15,7 @@ extension ClusterTests {
             -> (holder: UInt64, others: [UInt64], rest: Store)
         {
             let client = try await cluster.client()
+            try await waitForNewestFeatures(cluster)
             for number in 0..<10 { try await client.put(Key("k\(number)"), "both") }
             try await cluster.agree()
             let (holder, copied, away) = try await cluster.copyOneAndGoOnInTwo()
@@ -26,6 +27,14 @@ extension ClusterTests {
             let rest = try await cluster.client([copied, away])
             for number in 0..<5 { try await rest.put(Key("other\(number)"), "new") }
             return (holder, [copied, away], rest)
+        }
+
+        private func waitForNewestFeatures(_ cluster: TestCluster) async throws {
+            try await eventually("the feature version has risen") {
+                try cluster.running.allSatisfy {
+                    try cluster.node($0).member?.state.now.featureVersion == FeatureVersion.known
+                }
+            }
         }
 
         private func acknowledge(_ count: Int, _ store: Store) async throws {
@@ -65,14 +74,46 @@ extension ClusterTests {
                 try await cluster.start(holder)
                 try await waitForDecision(of: away, cluster)
                 try await cluster.start(copied)
-                if isFeedCompacted {
-                    // The feeds cannot be compared, so no node is quarantined and each keeps its data.
-                    try await waitForDecision(of: copied, cluster)
-                } else {
-                    try await waitForQuarantine(holder, cluster)
-                    try await rest.put("afterwards", "new")
-                }
+                try await waitForQuarantine(holder, cluster)
+                try await rest.put("afterwards", "new")
                 for id in others { #expect(try await cluster.store(id).text("other4", consistency: .stale) == "new") }
+            }
+        }
+
+        @Test func `a node keeps such writes after the others have compacted their log and their history`() async throws
+        {
+            try await withCluster(configure: Snapshots.impatient) { cluster in
+                let (holder, _, rest) = try await part(cluster) { try await acknowledge(20, $0) }
+                for number in 5..<250 { try await rest.put(Key("other\(number)"), "new") }
+                try await rest.compact(through: 250)
+                try await cluster.compacted(past: 120)
+                try await cluster.start(holder)
+                #expect(await refusal { _ = try await rest.removeMember(holder) }?.code == .preconditionFailed)
+                try await waitForQuarantine(holder, cluster)
+                #expect(try await rest.nodeOrphans(of: holder).suffix(20).map(\.revision) == Array(11...30))
+            }
+        }
+
+        @Test func `a node that is only far behind catches up from a leader that missed its last term`() async throws {
+            try await withCluster(configure: Snapshots.impatient) { cluster in
+                try await waitForNewestFeatures(cluster)
+                let absent = try await cluster.leader()
+                try await cluster.stop(absent)
+                let (behind, third) = (cluster.running[0], cluster.running[1])
+                try await acknowledge(100, cluster.client([behind, third]))
+                try await cluster.agree()
+                for id in [behind, third] { try await cluster.stop(id) }
+                for id in [absent, third] { try await cluster.start(id) }
+                let rest = try await cluster.client([absent, third])
+                for number in 0..<250 { try await rest.put(Key("other\(number)"), "new") }
+                try await rest.compact(through: 340)
+                try await cluster.compacted(past: 220)
+                try await cluster.agree()
+                try await cluster.stop(third)
+                try await cluster.start(behind)
+                try await cluster.client([absent, behind]).put("afterwards", "new")
+                try await cluster.agree()
+                #expect(try await cluster.store(behind).text("other249", consistency: .stale) == "new")
             }
         }
 
