@@ -22,8 +22,7 @@ extension NodeOrphans {
     /// Asks the others whether they have what is committed here. If a quorum of them lacks something, marks this node.
     func judge() async -> HistoryBallot.Verdict {
         guard objection == nil else { return .parted([]) }
-        let committed = await onLoop { $0.raft.commitIndex }
-        guard await isApplied(committed, deadline: .now() + Self.patience) else { return .unknown }
+        guard await hasReplayed(within: .seconds(1)) else { return .unknown }
         let own = state.now.applied
         var words: [NodeID: Bool] = [:]
         var verdict = await ballot(among: state.now.members, on: own, words: &words)
@@ -135,7 +134,7 @@ extension NodeOrphans {
         var position = HistoryPosition(term: term ?? 0, committed: committed, hash: nil)
         // An entry that is committed but not yet applied makes no difference.
         if !quarantine.isOn, position.committed.index >= index,
-            await isApplied(index, deadline: deadline)
+            await isApplied(index, deadline: min(deadline, .now() + .seconds(1)))
         {
             let own = state.now.applied
             let found = await read { rows throws(RowError) -> Digest? in

@@ -56,7 +56,7 @@ extension NodeOrphans {
         guard let mark = try await decidedMark() else { return [] }
         // Both checks keep (5). After a crash, the rows lack the end of the log for a moment.
         let last = await onLoop { $0.raft.lastIndex }
-        guard await isApplied(last, deadline: .now() + Self.patience) else {
+        guard await isApplied(last, deadline: .now() + .seconds(1)) else {
             throw HoldfastError(.unavailable, "Node \(node) has not applied its whole log yet. Try again in a moment.")
         }
         guard max(mark.revision, 1) >= state.now.applied.feedFloor else {

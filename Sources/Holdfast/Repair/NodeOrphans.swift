@@ -37,6 +37,8 @@ final class NodeOrphans: Sendable {
 
     /// How long to wait for another node.
     static let patience = TimeAmount.seconds(2)
+    /// How long a fetched snapshot waits for the replay of the log. After that, the node must fetch it again.
+    private static let replayPatience = TimeAmount.minutes(10)
 
     init(
         node: NodeID, directory: DataDirectory, state: MemberState, commands: any CommandPlane,
@@ -96,8 +98,8 @@ final class NodeOrphans: Sendable {
     /// Whether a state snapshot may replace the rows of this node. It may not if it lacks revisions that they have. Keeps
     /// (3) and (4).
     func mayReplace(with staged: StagedRows, from leader: NodeID) async -> Bool {
+        guard await hasReplayed(within: Self.replayPatience), objection == nil else { return false }
         let own = state.now.applied
-        guard objection == nil else { return false }
         guard own.revision > 0 else { return true }
         let isContinued = await LaneThread.run("hf-compare") {
             Result { try own.isContinued(by: staged.rows, at: staged.manifest.head.state) }
@@ -192,10 +194,15 @@ final class NodeOrphans: Sendable {
 
     // MARK: Threads
 
-    /// Waits a moment for an entry to be applied. Returns whether it is.
+    /// Waits until the rows have all that this node knows to be committed. After a crash, they are behind the log.
+    func hasReplayed(within time: TimeAmount) async -> Bool {
+        await isApplied(onLoop { $0.raft.commitIndex }, deadline: .now() + time)
+    }
+
+    /// Waits for an entry to be applied. Returns whether it is.
     func isApplied(_ index: LogIndex, deadline: NIODeadline) async -> Bool {
         do throws(HoldfastError) {
-            try await commands.waitApplied(index, deadline: min(deadline, .now() + .seconds(1)))
+            try await commands.waitApplied(index, deadline: deadline)
             return true
         } catch {
             return false
