@@ -1,6 +1,7 @@
 import Foundation
 import NIOCore
 import ReplicaCore
+import Synchronization
 import Testing
 
 @testable import BackupFormat
@@ -81,6 +82,27 @@ import Testing
             #expect(try await backups.verify(.all).passed == [backup.id])
             try await expectRestored(backups, RestorePoint(backup: backup.id), color: "red", at: scratch + "/1")
             try await expectRestored(backups, RestorePoint(), color: "blue", at: scratch + "/2")
+        }
+    }
+
+    @Test func `a leader forgets no backup by a schedule that is no longer the newest`() async throws {
+        try await withScratch { scratch in
+            try await withNode(scratch + "/node") { node in
+                let location = BackupLocation(url: "file://\(scratch)/repository", key: BackupLocation.newKey())
+                _ = try await node.store.addBackupRepository(location, isPaused: true)
+                let backups = node.store.backups(named: "main")
+                for color in ["red", "green", "blue"] {
+                    try await node.store.put("color", Array(color.utf8))
+                    _ = try await node.store.backUp(to: backups)
+                }
+                let keeper = try #require(node.member?.backups.keepers.first)
+                // As at a leader that replays its log, or that has not yet looked at a change.
+                keeper.state.withLock {
+                    ($0.settings.schedule.isPaused, $0.settings.schedule.keepMomentsSeconds) = (false, 0)
+                }
+                try await keeper.cleanUp()
+                #expect(try await backups.catalog().backups.count == 3)
+            }
         }
     }
 

@@ -308,6 +308,8 @@ final class BackupKeeper: Sendable {
         let (sweptAt, joinedAt) = state.withLock { ($0.sweptAt, $0.joinedAt) }
         let joins = now / BackupLimits.joinedMilliseconds != joinedAt / BackupLimits.joinedMilliseconds
         guard settings.deletes, !settings.schedule.isPaused else { return state.withLock { $0.joinedAt = now } }
+        // This node may have lost its role, or an operator may just have asked to keep more.
+        guard try await service.areNewest(settings, of: name) else { return }
         try await recording("cleanup") { () throws(HoldfastError) in
             // A clock may be wrong for more than a day, so that of an S3 server must agree.
             let served = (repository.vault.store as? S3Store)?.serverSeconds.map { UInt64(clamping: $0 + 1) * 1_000 }

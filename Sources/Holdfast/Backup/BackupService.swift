@@ -146,8 +146,9 @@ final class BackupService: Sendable {
     func refresh(isUrgent: Bool = false) async throws(HoldfastError) {
         try await refreshing.take(1)
         defer { refreshing.give(1) }
-        // A site that takes over meanwhile may have newer rows than those that are read here.
-        let wasInCharge = isInCharge
+        // A site that takes over meanwhile may have newer rows than those that are read here. So has a leader that
+        // still replays its log.
+        let currentTerm = isInCharge ? node.state.applied.term : nil
         var stored = try await readSettings()
         do throws(HoldfastError) {
             if try await settleName(owners: stored.map(\.settings.owner)) {
@@ -184,13 +185,19 @@ final class BackupService: Sendable {
             pruneAt.withLock { $0 = $0 ?? .now() }
             Task { await entry.keeper?.stop() }
         }
-        let term = wasInCharge && isInCharge && owner != nil ? node.ledTerm : nil
+        let term = isInCharge && owner != nil && currentTerm == node.ledTerm ? currentTerm : nil
         for entry in new.values {
             let duty = term.flatMap { term in timeline.map { BackupKeeper.Duty(term: term, timeline: $0) } }
             entry.keeper?.take(
                 entry.settings, noted: entry.standing, duty: duty?.timeline.owner == entry.settings.owner ? duty : nil)
         }
         hasRefreshed.store(true, ordering: .relaxed)
+    }
+
+    /// Whether these are still the settings of a repository, after every change that was acknowledged so far.
+    func areNewest(_ settings: RepositorySettings, of name: String) async throws(HoldfastError) -> Bool {
+        try await node.replica.barrier(deadline: .now() + .seconds(10))
+        return try await readSettings().contains { $0.name == name && $0.settings == settings }
     }
 
     /// Reads the settings of all repositories, and takes the cluster's name from the same rows.
