@@ -198,9 +198,12 @@ extension Repository {
         for backup in (ancestors.flatMap(catalog.backups(of:)) + own).reversed() {
             do throws(HoldfastError) {
                 let contents = try await contents(of: backup)
-                if contents.version(reference) != nil { return RestorePoint(backup: backup.id) }
-                let own = contents.versions.filter { $0.name == reference.name && $0.list != nil }
-                if !own.isEmpty, own.allSatisfy({ $0.fetched?.isPartial == true }) { isPartlyFetched = true }
+                if let version = contents.version(reference) {
+                    try await requireOneMeaning(of: version, in: backup, among: own, catalog)
+                    return RestorePoint(backup: backup.id)
+                }
+                let saved = contents.versions.filter { $0.name == reference.name && $0.list != nil }
+                if !saved.isEmpty, saved.allSatisfy({ $0.fetched?.isPartial == true }) { isPartlyFetched = true }
                 if contents.versions.contains(where: { $0.name == reference.name && $0.list == nil }) {
                     isOnlyListed = true
                 }
@@ -220,6 +223,29 @@ extension Repository {
             .notFound,
             "No backup has \(reference).\(hint) See what a backup has with: holdfast backup show \(own[own.count - 1].id)"
         )
+    }
+
+    /// Throws if a history that a forced promotion has given up used the name of this version for other files.
+    private func requireOneMeaning(
+        of version: BackupContents.Version, in chosen: BackupManifest, among backups: [BackupManifest],
+        _ catalog: Catalog
+    ) async throws(HoldfastError) {
+        for backup in backups.reversed()
+        where backup.timeline != chosen.timeline && catalog.givenUp(backup.revision, in: backup.timeline) != nil {
+            do throws(HoldfastError) {
+                let versions = try await contents(of: backup).versions
+                guard versions.contains(where: { $0.label == version.label && $0.root != version.root }) else {
+                    continue
+                }
+            } catch {
+                guard error.isDamage else { throw error }
+                continue
+            }
+            throw HoldfastError(
+                .preconditionFailed,
+                "Both sites have used the name \(version.label) for different files. Name backup \(backup.id) for the "
+                    + "version that the failover lost, or backup \(chosen.id) for the other one.")
+        }
     }
 }
 

@@ -139,7 +139,8 @@ def test_changes_of_roles_leave_no_gap_and_a_forced_one_is_marked(world):
     eventually("the standby had everything", lambda: first.keys("--stale") == kept.keys)
     first.nodes[0].kill()
     revision, time = second.write("lost"), now()
-    lost = second.back_up()["id"]
+    files, saved = second.publish("twice@v"), second.back_up()
+    lost = saved["id"]
     second.archived(place)
     second.nodes[0].kill()
     first.start(first.nodes[0])
@@ -148,11 +149,16 @@ def test_changes_of_roles_leave_no_gap_and_a_forced_one_is_marked(world):
     catalog = world.catalog(place)
     same([each["id"] for each in catalog["backups"] if each.get("isGivenUp")], [lost], "given up are")
     same([each.get("givenUpFromRevision") for each in catalog["ranges"]], [revision, None], "the losses begin at")
-    first("backup", "list", says=f"backup extract {lost} --revision {revision}")
-    for options in ([lost, "--revision", revision], ["--at", moment(time)]):
+    first("backup", "list", says=f"backup extract {lost} --revision {saved['revision']}")
+    for options in ([lost, "--revision", saved["revision"]], ["--at", moment(time)]):
         first("backup", "extract", "--keys", "lost", "--dry-run", *options, says="given up")
     expect("given up" in world.restores(place, second.state, lost)["warning"], "the restore has no warning")
     same(world.restores(place, kept).get("warning"), None, "the warning is")
+    first.publish("twice@v")
+    first.back_up()
+    first("backup", "extract", "--model", "twice@v", "--as", "rescued", status=2, says=f"Name backup {lost}")
+    first("backup", "extract", lost, "--model", "twice@v", "--as", "rescued")
+    expect(first.pull("rescued") == files, "the rescued version has the files of the new primary")
 
 
 def test_repositories_that_the_first_release_has_mixed_are_recognised(world):
