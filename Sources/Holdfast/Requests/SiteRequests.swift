@@ -64,9 +64,9 @@ enum SiteRequests {
                     try await site.leader.rejoin(patience: deadline.patience)
                 }
             },
-            .task(orphans) { (asked, call) async throws(HoldfastError) in
-                let found = try await call.askSite { (source, _) throws(Refusal) in
-                    try await source.orphans(after: asked.rewind, revision: asked.revision)
+            .siteLeader(orphans) { (asked, site, _) async throws(HoldfastError) in
+                let found = try await site.node.answering { () throws(Refusal) in
+                    try await site.source.orphans(after: asked.rewind, revision: asked.revision)
                 }
                 return SiteOrphanList(
                     orphans: found.map { .init(rewind: $0.rewind, orphan: Base64($0.orphan.encoded())) })

@@ -49,3 +49,12 @@ def test_a_snapshot_does_not_replace_writes_that_a_node_still_replays(world):
     site.start(holder)
     eventually("the holder listed its write", lambda: "lost" in site(
         "cluster", "orphans", "list", holder.number, status=None).text.split())
+
+
+def test_a_node_that_may_be_behind_does_not_say_that_its_site_has_no_orphans(world):
+    """An operator who reads that may erase the site. Without a quorum, a node cannot know how far behind it is."""
+    site = world.site(3)
+    site("site", "orphans", "list", says="no orphans")
+    site.kill_all()
+    site.start(site.nodes[0])
+    site("site", "orphans", "list", "--timeout", 2, status="failure")
