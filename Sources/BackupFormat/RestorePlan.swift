@@ -195,11 +195,12 @@ extension Repository {
         let reference = try ModelReference(parsing: name)
         let ancestors = own.compactMap(\.succeeds).first?.owners ?? []
         var (isPartlyFetched, isOnlyListed) = (false, false)
-        for backup in (ancestors.flatMap(catalog.backups(of:)) + own).reversed() {
+        let all = ancestors.flatMap(catalog.backups(of:)) + own
+        for backup in all.reversed() {
             do throws(HoldfastError) {
                 let contents = try await contents(of: backup)
                 if let version = contents.version(reference) {
-                    try await requireOneMeaning(of: version, in: backup, among: own, catalog)
+                    try await requireOneMeaning(of: version, in: backup, among: all, catalog)
                     return RestorePoint(backup: backup.id)
                 }
                 let saved = contents.versions.filter { $0.name == reference.name && $0.list != nil }
@@ -225,13 +226,14 @@ extension Repository {
         )
     }
 
-    /// Throws if a history that a forced promotion has given up used the name of this version for other files.
+    /// Throws if a history that was given up in a failover, a recovery or a restore has other files under this name.
     private func requireOneMeaning(
         of version: BackupContents.Version, in chosen: BackupManifest, among backups: [BackupManifest],
         _ catalog: Catalog
     ) async throws(HoldfastError) {
-        for backup in backups.reversed()
-        where backup.timeline != chosen.timeline && catalog.givenUp(backup.revision, in: backup.timeline) != nil {
+        for backup in backups.reversed() where backup.timeline != chosen.timeline {
+            let isGivenUp = catalog.givenUp(backup.revision, in: backup.timeline) != nil
+            guard isGivenUp || backup.timeline.owner != chosen.timeline.owner else { continue }
             do throws(HoldfastError) {
                 let versions = try await contents(of: backup).versions
                 guard versions.contains(where: { $0.label == version.label && $0.root != version.root }) else {
@@ -243,8 +245,8 @@ extension Repository {
             }
             throw HoldfastError(
                 .preconditionFailed,
-                "Both sites have used the name \(version.label) for different files. Name backup \(backup.id) for the "
-                    + "version that the failover lost, or backup \(chosen.id) for the other one.")
+                "The name \(version.label) was used again for other files, after a failover, a recovery or a restore. "
+                    + "Name backup \(backup.id) for the earlier version, or backup \(chosen.id) for the later one.")
         }
     }
 }

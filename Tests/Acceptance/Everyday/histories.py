@@ -58,6 +58,23 @@ def test_a_recovered_site_has_its_own_name_also_with_a_new_standby(world):
     same(standby.back_up()["clusterID"], name, "after a switchover, the name is")
 
 
+def test_a_name_that_a_recovered_cluster_uses_again_needs_the_id_of_a_backup(world):
+    """The recovery has lost the first version of that name, which only a backup still has."""
+    site, place = world.site(), world.folder()
+    site.adopt(place)
+    node = copy_of(site)
+    files, lost = site.publish("twice@v"), site.back_up()["id"]
+    site.kill_all()
+    world("cluster", "recover", "--from-survivors", "--data", node.directory, "--listen", node.endpoint, "--yes")
+    recovered = start(world, node, site)
+    recovered("backup", "schedule", "resume")
+    recovered.publish("twice@v")
+    recovered.back_up()
+    recovered("backup", "extract", "--model", "twice@v", status=2, says=f"Name backup {lost}")
+    recovered("backup", "extract", lost, "--model", "twice@v", "--as", "rescued")
+    expect(recovered.pull("rescued") == files, "the rescued version has the later files")
+
+
 def test_a_copied_directory_has_its_own_name_and_a_moved_one_keeps_it(world):
     """Nothing is recovered, so the copy has the ID of the original."""
     site, place = world.site(), world.folder()
