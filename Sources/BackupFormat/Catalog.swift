@@ -273,7 +273,8 @@ package struct Catalog: Sendable {
     package func provenMilliseconds(of owner: Lineage, exclude: [String]?) -> [String: UInt64] {
         let own = backups(of: owner)
         let allowed = exclude ?? own.map(\.patterns).min { $0.count < $1.count } ?? []
-        let proven = newestProven(among: own.filter { $0.exclude.allSatisfy(allowed.contains) })
+        // The age of a backup from the future is unknown, and would stay at zero.
+        let proven = newestProven(among: own.filter { $0.time < horizon && $0.exclude.allSatisfy(allowed.contains) })
         return Dictionary(uniqueKeysWithValues: proven.map { ($0.key.rawValue, $0.value.time) })
     }
 

@@ -7,6 +7,17 @@ import Testing
 @testable import HoldfastBase
 
 @Suite struct CatalogTests {
+    @Test func `a backup with a date in the future does not pass for a recent proof`() {
+        var catalog = Catalog()
+        catalog.add("right", at: 1_000)
+        catalog.add("ahead", at: 9_000)
+        catalog.prove(.existence, ["right"])
+        catalog.prove(.drill, ["ahead"])
+        catalog.horizon = 6_000
+        let proven = catalog.provenMilliseconds(of: Timeline.own.owner, exclude: nil)
+        #expect(proven["existence"] == 1_000 && proven["drill"] == nil)
+    }
+
     @Test func `a failure ends all earlier proofs, and only a check that could see the damage ends a failure`() {
         var catalog = Catalog()
         catalog.prove(.all, ["a", "b"])
