@@ -49,6 +49,16 @@ extension Catalog {
         return stated
     }
 
+    /// Throws if the other site has written here in a later epoch. A primary that is cut off from it may have an old
+    /// schedule.
+    package func requireNewest(_ timeline: Timeline) throws(HoldfastError) {
+        guard tips.keys.contains(where: { $0.owner == timeline.owner && $0.epoch > timeline.epoch }) else { return }
+        throw HoldfastError(
+            .preconditionFailed,
+            "This site removes no backups, because the other site has taken over. Let the sites reach each other. Only if "
+                + "the other site is gone for good, type: holdfast site promote --force --accept-loss 0")
+    }
+
     /// If a forced promotion has undone this revision, the revision above which that holds for its timeline; else nil.
     func givenUp(_ revision: UInt64, in timeline: Timeline) -> UInt64? {
         guard let newest = backups.last(where: { $0.timeline.owner == timeline.owner }),

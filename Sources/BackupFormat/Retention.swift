@@ -9,6 +9,7 @@ package import ReplicaCore
 /// 2. Days, weeks and months are those that have a backup. So a clock that jumps ahead removes at most one of each.
 /// 3. While moments are kept, every backup of that time stays, and the newest one before it.
 /// 4. No backup and no piece of another owner goes.
+/// 5. The last backup with writes that a forced promotion has given up stays, because no later one has those writes.
 package struct Retention: Sendable {
     /// The backups that go, oldest first.
     package let forgotten: [BackupManifest]
@@ -30,6 +31,9 @@ package struct Retention: Sendable {
         }
         for group in catalog.groups(of: current.owner).flatMap(andSound) {
             kept.formUnion(group.suffix(1).map(\.id))
+            // Keeps (5).
+            let givenUp = group.filter { catalog.givenUp($0.revision, in: $0.timeline) != nil }
+            kept.formUnion(Dictionary(givenUp.map { ($0.timeline, $0.id) }) { $1 }.values)
             kept.formUnion(Self.newest(in: group, ofEach: { $0 }, count: schedule.keepDaily))
             // The first of January 1970 was a Thursday, and a week begins on Monday.
             kept.formUnion(Self.newest(in: group, ofEach: { ($0 + 3) / 7 }, count: schedule.keepWeekly))

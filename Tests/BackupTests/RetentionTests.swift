@@ -39,6 +39,31 @@ import Testing
         #expect(kept(catalog, retention(catalog)) == always)
     }
 
+    @Test func `after a forced promotion, the last backup with lost writes stays and the old primary removes none`()
+        throws
+    {
+        let promoted = { () -> Timeline in
+            var timeline = Timeline.own
+            (timeline.site, timeline.epoch) = (Lineage(3, 3), 2)
+            return timeline
+        }()
+        var catalog = Catalog()
+        for (id, revision) in [("shared", 4), ("lost", 6), ("last lost", 8)] as [(String, UInt64)] {
+            catalog.add(id, at: 1, revision: revision)
+        }
+        try catalog.requireNewest(.own)
+        for id in ["promoted", "newest"] {
+            catalog.add(id, at: 2, revision: 2 * Leaps.least, in: promoted)
+            catalog.backups[catalog.backups.count - 1].leaps = [.init(after: 5, first: 2 * Leaps.least)]
+        }
+        var schedule = BackupSchedule()
+        schedule.keepMomentsSeconds = 0
+        #expect(kept(catalog, Retention(schedule, catalog, current: promoted, now: 3)) == ["last lost", "newest"])
+        #expect(throws: (any Error).self) { try catalog.requireNewest(.own) }
+        try catalog.requireNewest(promoted)
+        try catalog.requireNewest(.other)
+    }
+
     @Test func `the newest backup of each day, week and month stays`() throws {
         // Two backups a day, from Monday, 1 January 2024, to Tuesday, 5 March. February has a leap day.
         var catalog = Catalog()

@@ -311,6 +311,7 @@ final class BackupKeeper: Sendable {
         // This node may have lost its role, or an operator may just have asked to keep more.
         guard try await service.areNewest(settings, of: name) else { return }
         try await recording("cleanup") { () throws(HoldfastError) in
+            try catalog.requireNewest(timeline)
             // A clock may be wrong for more than a day, so that of an S3 server must agree.
             let served = (repository.vault.store as? S3Store)?.serverSeconds.map { UInt64(clamping: $0 + 1) * 1_000 }
             let made = catalog.backups(of: timeline.owner).map(\.time)
