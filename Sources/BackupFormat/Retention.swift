@@ -47,6 +47,10 @@ package struct Retention: Sendable {
         if schedule.keepMomentsSeconds > 0 {
             bases =
                 andSound(wanted).flatMap { $0.filter { $0.time < since }.suffix(1) } + own.filter { $0.time >= since }
+            // A primary that is cut off goes on archiving, and only its own backup leads to those moments.
+            let archiving = Set(catalog.pieces.filter { $0.time >= since }.map(\.timeline))
+            let earlier = wanted.filter { $0.time < since && archiving.contains($0.timeline.name) }
+            bases += Dictionary(earlier.map { ($0.timeline, $0) }) { $1 }.values
         }
         kept.formUnion(bases.map(\.id))
         forgotten = own.filter { !kept.contains($0.id) }

@@ -64,6 +64,21 @@ import Testing
         try catalog.requireNewest(.other)
     }
 
+    @Test func `recent moments of a primary that is cut off stay, with the backup that leads to them`() {
+        var promoted = Timeline.own
+        (promoted.site, promoted.epoch) = (Lineage(3, 3), 2)
+        var catalog = Catalog()
+        catalog.add("old site", at: 1 * hour, revision: 4)
+        catalog.add("new site", at: 2 * hour, revision: 2 * Leaps.least, in: promoted)
+        catalog.archive(4, 9, at: 9 * hour)
+        var schedule = BackupSchedule()
+        schedule.keepMomentsSeconds = 2 * hour / 1_000
+        let rule = Retention(schedule, catalog, current: promoted, now: 10 * hour)
+        #expect(rule.forgotten.isEmpty && rule.obsoletePieces.isEmpty)
+        let later = Retention(schedule, catalog, current: promoted, now: 12 * hour)
+        #expect(later.forgotten.map(\.id) == ["old site"] && later.obsoletePieces.count == 1)
+    }
+
     @Test func `the newest backup of each day, week and month stays`() throws {
         // Two backups a day, from Monday, 1 January 2024, to Tuesday, 5 March. February has a leap day.
         var catalog = Catalog()
