@@ -146,7 +146,7 @@ extension Catalog {
         return nil
     }
 
-    /// A timeline that a forced promotion has left behind, but that archived writes after the last sign of this one.
+    /// A timeline that a forced promotion has left behind, but that saved writes from after the last sign of this one.
     private func rival(of timeline: Timeline) -> Timeline? {
         let (tips, last) = (tips, lastSign { $0 == timeline })
         let tip = tips[timeline] ?? 0
@@ -156,6 +156,7 @@ extension Catalog {
             }
             let name = other.name
             return pieces.contains { $0.timeline == name && $0.time > last }
+                || backups.contains { $0.timeline == other && $0.lastWrite > last }
         }?.key
     }
 }

@@ -195,12 +195,21 @@ extension Repository {
         let reference = try ModelReference(parsing: name)
         let ancestors = own.compactMap(\.succeeds).first?.owners ?? []
         var (isPartlyFetched, isOnlyListed) = (false, false)
+        var sibling: String?
         let all = ancestors.flatMap(catalog.backups(of:)) + own
-        for backup in all.reversed() {
+        // Other clusters may have been restored from the same ones. Only an ID chooses their backups.
+        let siblings = catalog.backups.filter {
+            !all.contains($0) && $0.succeeds?.owners.contains(where: ancestors.contains) == true
+        }
+        for backup in (siblings + all).reversed() {
             do throws(HoldfastError) {
                 let contents = try await contents(of: backup)
                 if let version = contents.version(reference) {
-                    try await requireOneMeaning(of: version, in: backup, among: all, catalog)
+                    guard !siblings.contains(backup) else {
+                        sibling = sibling ?? backup.id
+                        continue
+                    }
+                    try await requireOneMeaning(of: version, in: backup, among: siblings + all, catalog)
                     return RestorePoint(backup: backup.id)
                 }
                 let saved = contents.versions.filter { $0.name == reference.name && $0.list != nil }
@@ -211,6 +220,11 @@ extension Repository {
             } catch {
                 guard error.isDamage else { throw error }
             }
+        }
+        if let sibling {
+            throw HoldfastError(
+                .notFound,
+                "Only another restored cluster has saved \(reference). Name backup \(sibling) to extract it.")
         }
         if isPartlyFetched {
             throw HoldfastError(
@@ -245,8 +259,9 @@ extension Repository {
             }
             throw HoldfastError(
                 .preconditionFailed,
-                "The name \(version.label) was used again for other files, after a failover, a recovery or a restore. "
-                    + "Name backup \(backup.id) for the earlier version, or backup \(chosen.id) for the later one.")
+                "Two histories have different files under the name \(version.label), because of a failover, a recovery "
+                    + "or a restore. Name backup \(backup.id) or backup \(chosen.id). See both with: holdfast backup list"
+            )
         }
     }
 }

@@ -153,10 +153,11 @@ final class BackupKeeper: Sendable {
                 try await requireRepository()
                 let catalog = try await repository.catalog()
                 try await compareHistory(with: catalog)
+                let foreign = try await service.foreignRevisions(in: catalog)
                 state.withLock { state in
                     guard let duty = state.duty else { return }
                     (state.catalog, state.readAt) = (catalog, WallClock.milliseconds)
-                    state.standing.take(catalog, of: duty.timeline.owner, state.settings.schedule)
+                    state.standing.take(catalog, of: duty.timeline.owner, state.settings.schedule, foreign: foreign)
                     state.takeRange()
                 }
                 return catalog
@@ -250,6 +251,7 @@ final class BackupKeeper: Sendable {
                 guard draft.manifest.timeline == timeline else {
                     throw HoldfastError(.unavailable, "The sites have changed their roles. Try again.")
                 }
+                noteOwn(through: draft.manifest.revision)
                 // A version that is freed meanwhile keeps its chunks until the backup has them.
                 let pin = node.chunks.pin(draft.chunks(beyond: options.kind == .incremental ? last : nil))
                 defer { pin.release() }
@@ -395,7 +397,9 @@ final class BackupKeeper: Sendable {
 
 extension BackupRepository.Standing {
     /// Takes what a reading of the repository shows.
-    mutating func take(_ catalog: Catalog, of owner: Lineage, _ schedule: BackupSchedule) {
+    ///
+    /// - Parameter foreign: revisions of another history. Its backups hold none of this site's later versions.
+    mutating func take(_ catalog: Catalog, of owner: Lineage, _ schedule: BackupSchedule, foreign: Set<UInt64>) {
         let (own, verdicts) = (catalog.backups(of: owner), catalog.verdicts)
         if let newest, !own.contains(where: { $0.id == newest }), !catalog.unreadable.contains(newest) {
             vanished = newest
@@ -407,7 +411,9 @@ extension BackupRepository.Standing {
         )
         provenMilliseconds = catalog.provenMilliseconds(of: owner, exclude: schedule.exclude)
         lackingVersions = own.last(where: schedule.isTried).flatMap { $0.lacking.isEmpty ? nil : $0.lacking.count }
-        holdings = own.isEmpty ? nil : catalog.holdings(of: owner)
+        var shared = catalog
+        shared.backups.removeAll { foreign.contains($0.revision) }
+        holdings = own.isEmpty ? nil : shared.holdings(of: owner)
         let proof = catalog.proofs.last {
             $0.level > .metadata && $0.passed.contains { id in own.contains { $0.id == id } }
         }

@@ -83,10 +83,33 @@ extension BackupService {
 
     /// Whether this cluster has another history at a revision that it has reached.
     func differs(at revision: UInt64, from hash: Digest) async throws(HoldfastError) -> Bool {
-        let own = try await node.answering { () throws(Refusal) in
+        try await ownHash(after: revision).map { $0 != hash } ?? false
+    }
+
+    /// Nil if this cluster no longer knows the chain hash after that revision.
+    fileprivate func ownHash(after revision: UInt64) async throws(HoldfastError) -> Digest? {
+        guard revision > 0 else { return nil }
+        return try await node.answering { () throws(Refusal) in
             try await node.read { try FeedReader.hash(after: revision, rows: $0) }
         }
-        return revision > 0 && own != nil && own != hash
+    }
+
+    /// The revisions of those backups that the other site made of a history which this site does not have.
+    func foreignRevisions(in catalog: Catalog) async throws(HoldfastError) -> Set<UInt64> {
+        guard let timeline else { return [] }
+        let revisions = catalog.backups(of: timeline.owner).filter { $0.timeline != timeline }.map(\.revision)
+        guard !revisions.isEmpty else { return [] }
+        return try await node.answering { () throws(Refusal) in
+            try await node.read { rows in
+                let point = ReadPoint(try AppliedState(loading: rows))
+                var foreign: Set<UInt64> = []
+                for revision in revisions {
+                    let gap = try Leaps.gap(around: revision, at: point, rows: rows)
+                    if revision > point.revision || gap != nil { foreign.insert(revision) }
+                }
+                return foreign
+            }
+        }
     }
 }
 
@@ -102,12 +125,22 @@ extension BackupKeeper {
             if !isForeign, let hash { isForeign = try await service.differs(at: revision, from: hash) }
             if isForeign { instead = .randomName }
         }
-        guard let instead else { return }
+        // A busy clone may have expired the hash. A backup that this cluster neither made nor compared is then not its own.
+        let last = catalog.backups.last { $0.timeline == timeline }?.revision ?? 0
+        if instead == nil, last > standing.ownThroughRevision ?? .max, try await service.ownHash(after: last) == nil {
+            instead = .randomName
+        }
+        guard let instead else { return noteOwn(through: last) }
         service.naming.withLock { ($0.taken, $0.isSettled) = ((timeline, instead), false) }
         state.withLock { state in
             state.duty = nil
             state.tasks?.cancel()
         }
+    }
+
+    /// Notes that a backup at this revision is of this cluster's history.
+    func noteOwn(through revision: UInt64) {
+        state.withLock { $0.standing.ownThroughRevision = max($0.standing.ownThroughRevision ?? 0, revision) }
     }
 }
 

@@ -168,7 +168,9 @@ final class BackupService: Sendable {
                 && note?.url ?? settings.url == settings.url
             var entry = Entry(settings: settings, standing: (isCurrent ? note?.standing : nil) ?? .init())
             // The other site may have forgotten that backup meanwhile, with every right.
-            if note?.timeline != timeline { (entry.standing.newest, entry.standing.holdings) = (nil, nil) }
+            if note?.timeline != timeline {
+                (entry.standing.newest, entry.standing.holdings, entry.standing.ownThroughRevision) = (nil, nil, nil)
+            }
             if let known = old[name], known.settings.secrets == settings.secrets {
                 (entry.keeper, entry.askedAt) = (known.keeper, known.askedAt)
             }

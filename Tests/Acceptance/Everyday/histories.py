@@ -1,12 +1,13 @@
 """One history never passes for another: recovered and copied clusters, changes of roles, and what 0.1.0 has mixed."""
 
+import json
 import pathlib
 import shutil
 import tarfile
 
 from harness.checks import expect, same
 from harness.copies import UNNEEDED, copy_of, move_to_new_disk, start
-from harness.pairs import follow, switch_over
+from harness.pairs import await_standby, follow, switch_over
 from harness.places import Folder
 from harness.sites import Site, State
 from harness.times import moment, now
@@ -103,6 +104,76 @@ def test_a_clone_of_the_disk_stops_when_the_repository_has_another_history(world
     clone("backup", "run", status=2, says="copied")
     same(world.listed(place), listed, "the backups are")
     world.restores(place, site.state)
+
+
+def test_a_clone_that_has_expired_its_history_still_stops(world):
+    """It is ahead of the original, and no longer has the hash of the revision that the original saved."""
+    site, place = world.site(settings={"historyMilliseconds": 1000, "auditMilliseconds": 1000}), world.folder()
+    site.adopt(place)
+    site.back_up()
+    node = copy_of(site)
+    (node.directory / "backup-origin").unlink()
+    node.start(world.program, arguments=["--listen", node.endpoint], environment=site.options["environment"])
+    clone = Site(world, [node], site.token, **site.options)
+    clone("backup", "verify")
+    revision = site.write("who", "the original")
+    site.back_up()
+    listed = world.listed(place)
+
+    def has_expired():
+        newest, events = clone.write("tick"), clone("audit", "--json", "--kind", "change").output.splitlines()
+        return min((json.loads(event).get("revision", newest) for event in events), default=newest) > revision + 2
+    eventually("the clone had expired that revision", has_expired)
+    clone("backup", "run", status="failure")
+    same(world.listed(place), listed, "the backups are")
+
+
+def test_an_old_primary_that_goes_on_does_not_count_the_backups_of_the_promoted_site(world):
+    """The promoted site is lost after its first backup. There is no archive, because the schedule is paused."""
+    old, new, place = world.site(), world.site(), world.folder()
+    follow(new, old)
+    old.adopt(place)
+    old.back_up()
+    await_standby(old, new)
+    eventually("the standby had the key", lambda: (new.nodes[0].directory / "backup-secrets").exists())
+    old.kill_all()
+    new("site", "promote", "--force", "--accept-loss", "unknown")
+    new.back_up()
+    new.kill_all()
+    old.start_all()
+    old.publish("later@1")
+    old("backup", "verify")
+
+    def saved():
+        copies = old.json("model", "show", "later@1")["copies"]["places"]
+        return [copy["state"] for copy in copies if copy["kind"] == "backup"]
+    same(saved(), ["lacking"], "the copies in backups are")
+    old.back_up()
+    same(saved(), ["whole"], "the copies in backups are")
+    world.refuses(place, says="the other one wrote last")
+
+
+def test_a_second_restore_is_told_of_the_backups_of_the_first(world):
+    """Both began with the original's backup, so neither continues the other."""
+    site, place = world.site(), world.folder()
+    site.adopt(place)
+    original = site.back_up()["id"]
+    site.kill_all()
+
+    def restored():
+        copy = Site.restore(world, place, original)
+        copy("backup", "init", place.url, "--key", place.key, "--paused")
+        return copy
+    first = restored()
+    first.publish("twice@v")
+    lost = first.back_up()["id"]
+    first.kill_all()
+    second = restored()
+    second.back_up()
+    second("backup", "extract", "--model", "twice@v", status=3, says=f"Name backup {lost}")
+    second.publish("twice@v")
+    second.back_up()
+    second("backup", "extract", "--model", "twice@v", status=2, says=f"Name backup {lost}")
 
 
 def test_two_copies_that_only_a_client_backs_up_are_told_apart(world):
