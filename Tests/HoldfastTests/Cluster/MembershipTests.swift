@@ -352,6 +352,8 @@ extension ClusterTests {
                 try await cluster.restart(4)
                 try await admin.replaceMember(3, with: 4, endpoint: place)
                 try await admin.replaceMember(3, with: 4, endpoint: place)
+                let elsewhere = await refusal { _ = try await admin.replaceMember(3, with: 2, endpoint: place) }
+                #expect(elsewhere?.code == .preconditionFailed)
                 writers.end()
                 await writing
                 #expect(writers.failures.withLock { $0 } == [])
