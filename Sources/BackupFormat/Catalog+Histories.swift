@@ -41,6 +41,11 @@ extension Catalog {
         }
     }
 
+    /// The other timelines with the same owner: those of the other site, and of other epochs.
+    package func relatives(of timeline: Timeline) -> [Timeline] {
+        tips.keys.filter { $0.owner == timeline.owner && $0 != timeline }
+    }
+
     /// The positions that the newest backup and the marks of a timeline state. A mark of release 0.1.0 has no hash.
     package func statedPositions(in timeline: Timeline) -> [(revision: UInt64, hash: Digest?)] {
         var stated: [(revision: UInt64, hash: Digest?)] = []
@@ -52,7 +57,7 @@ extension Catalog {
     /// Throws if the other site has written here in a later epoch. A primary that is cut off from it may have an old
     /// schedule.
     package func requireNewest(_ timeline: Timeline) throws(HoldfastError) {
-        guard tips.keys.contains(where: { $0.owner == timeline.owner && $0.epoch > timeline.epoch }) else { return }
+        guard relatives(of: timeline).contains(where: { $0.epoch > timeline.epoch }) else { return }
         throw HoldfastError(
             .preconditionFailed,
             "This site removes no backups, because the other site has taken over. Let the sites reach each other. Only if "

@@ -197,9 +197,10 @@ extension Repository {
         var (isPartlyFetched, isOnlyListed) = (false, false)
         var sibling: String?
         let all = ancestors.flatMap(catalog.backups(of:)) + own
-        // Other clusters may have been restored from the same ones. Only an ID chooses their backups.
+        // Other clusters may have been restored from this one, or from the same ones. Only an ID chooses their backups.
+        let family = Set(all.map(\.timeline.owner) + ancestors)
         let siblings = catalog.backups.filter {
-            !all.contains($0) && $0.succeeds?.owners.contains(where: ancestors.contains) == true
+            !family.contains($0.timeline.owner) && $0.succeeds?.owners.contains(where: family.contains) == true
         }
         for backup in (siblings + all).reversed() {
             do throws(HoldfastError) {
@@ -224,7 +225,7 @@ extension Repository {
         if let sibling {
             throw HoldfastError(
                 .notFound,
-                "Only another restored cluster has saved \(reference). Name backup \(sibling) to extract it.")
+                "Only another cluster has saved \(reference). Name backup \(sibling) to extract it.")
         }
         if isPartlyFetched {
             throw HoldfastError(

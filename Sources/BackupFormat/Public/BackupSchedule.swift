@@ -138,7 +138,7 @@ public struct BackupRepository: Codable, Sendable {
         /// How many versions the last backup lacks at least; nil unless it is incomplete.
         public var lackingVersions: Int?
         package var holdings: [BackupHolding]?
-        /// The backups of the present timeline are known to be the cluster's own up to this revision.
+        /// The backups and marks of the present timeline are known to be the cluster's own up to this revision.
         package var ownThroughRevision: UInt64?
 
         package init() {}

@@ -111,6 +111,7 @@ extension BackupKeeper {
     /// Writes a mark under a new name, and removes this node's older ones.
     private func write(_ mark: ArchiveMark) async throws(HoldfastError) {
         let name = mark.name(by: node.commands.node)
+        noteOwn(through: mark.revision)
         try await repository.vault.write(mark, at: "marks/" + name)
         let (old, deletes) = state.withLock { state in
             state.lastMark = mark

@@ -198,6 +198,9 @@ final class BackupKeeper: Sendable {
             guard let old = noted[keyPath: time], let new = state.standing[keyPath: time] else { continue }
             if new >= old, new - old < 60_000 { noted[keyPath: time] = new }
         }
+        if !state.settings.schedule.isPaused, noted.ownThroughRevision != nil {
+            noted.ownThroughRevision = state.standing.ownThroughRevision
+        }
         guard noted != state.standing else { return }
         let note = RepositoryNote(
             id: repository.id, url: state.settings.url, timeline: duty.timeline, standing: state.standing)

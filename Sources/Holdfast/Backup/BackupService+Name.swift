@@ -94,6 +94,32 @@ extension BackupService {
         }
     }
 
+    /// Whether another epoch has revisions that this cluster lacks, although no leap lies between the two. A switchover
+    /// and `site enroll` make no leap, so only this finds an image of a disk from before them.
+    fileprivate func hasParted(from catalog: Catalog, as timeline: Timeline) async throws(HoldfastError) -> Bool {
+        let relatives = catalog.relatives(of: timeline)
+        guard !relatives.isEmpty else { return false }
+        return try await node.answering { () throws(Refusal) in
+            try await node.read { rows in
+                let point = ReadPoint(try AppliedState(loading: rows))
+                for other in relatives {
+                    for (revision, hash) in catalog.statedPositions(in: other) where revision > 0 {
+                        if revision > point.revision {
+                            if other.epoch > timeline.epoch, !Leaps.isFar(revision, above: point.revision) {
+                                return true
+                            }
+                        } else if let hash, try Leaps.gap(around: revision, at: point, rows: rows) == nil,
+                            let own = try FeedReader.hash(after: revision, rows: rows), own != hash
+                        {
+                            return true
+                        }
+                    }
+                }
+                return false
+            }
+        }
+    }
+
     /// The revisions of those backups that the other site made of a history which this site does not have.
     func foreignRevisions(in catalog: Catalog) async throws(HoldfastError) -> Set<UInt64> {
         guard let timeline else { return [] }
@@ -125,10 +151,17 @@ extension BackupKeeper {
             if !isForeign, let hash { isForeign = try await service.differs(at: revision, from: hash) }
             if isForeign { instead = .randomName }
         }
-        // A busy clone may have expired the hash. A backup that this cluster neither made nor compared is then not its own.
-        let last = catalog.backups.last { $0.timeline == timeline }?.revision ?? 0
+        // A busy clone may have expired the hash. What this cluster neither wrote nor compared is then not its own.
+        let last = catalog.statedPositions(in: timeline).map(\.revision).max() ?? 0
         if instead == nil, last > standing.ownThroughRevision ?? .max, try await service.ownHash(after: last) == nil {
             instead = .randomName
+        }
+        if instead == nil, try await service.hasParted(from: catalog, as: timeline) {
+            // A primary that has just handed over must not take its successor for another history.
+            _ = try await confirmedTime()
+            if service.timeline == timeline, try await service.hasParted(from: catalog, as: timeline) {
+                instead = .randomName
+            }
         }
         guard let instead else { return noteOwn(through: last) }
         service.naming.withLock { ($0.taken, $0.isSettled) = ((timeline, instead), false) }
@@ -138,7 +171,7 @@ extension BackupKeeper {
         }
     }
 
-    /// Notes that a backup at this revision is of this cluster's history.
+    /// Notes that a backup or a mark at this revision is of this cluster's history.
     func noteOwn(through revision: UInt64) {
         state.withLock { $0.standing.ownThroughRevision = max($0.standing.ownThroughRevision ?? 0, revision) }
     }

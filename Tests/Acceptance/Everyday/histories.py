@@ -174,6 +174,32 @@ def test_a_second_restore_is_told_of_the_backups_of_the_first(world):
     second.publish("twice@v")
     second.back_up()
     second("backup", "extract", "--model", "twice@v", status=2, says=f"Name backup {lost}")
+    site.start_all()
+    site("backup", "extract", "--model", "twice@v", status=3, says="Only another cluster")
+
+
+def test_an_image_from_before_a_switchover_is_another_history(world):
+    """No revision leaps between the two epochs. The image is first behind the new primary's backup, and then ahead."""
+    old, new, place = world.site(), world.site(), world.folder()
+    follow(new, old)
+    old.adopt(place)
+    old.back_up()
+    await_standby(old, new)
+    eventually("the standby had the key", lambda: (new.nodes[0].directory / "backup-secrets").exists())
+    images = [copy_of(old), copy_of(old)]
+    switch_over(old, new)
+    new.publish("real@1")
+    saved, listed = new.back_up()["revision"], world.listed(place)
+    for site in (old, new):
+        site.kill_all()
+    for node, revision in zip(images, (0, saved), strict=True):
+        (node.directory / "backup-origin").unlink()
+        image = start(world, node, old)
+        while revision and image.write("tick") <= revision:
+            pass
+        image("backup", "run", status="failure")
+        same(world.listed(place), listed, "the backups are")
+        image.kill_all()
 
 
 def test_two_copies_that_only_a_client_backs_up_are_told_apart(world):
