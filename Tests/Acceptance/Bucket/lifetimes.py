@@ -14,7 +14,7 @@ from harness.waits import eventually, seldom
 from .doubles import cloned, copied, fresh, new_repository, recovered, restored, wake
 from .excuses import GRACE_SECONDS_MAX, Freeing, Ledger, Life, chunks_in
 
-FILE_BYTES, RUNNING_MAX = 20_000, 3
+FILE_BYTES, CHUNK_BYTES_MAX, RUNNING_MAX = 20_000, 4 << 20, 3
 # A cache has room for one version of two files.
 SETTINGS = BRIEF | {"cacheBytes": 50_000, "bucketGraceMillisecondsMax": 1000 * GRACE_SECONDS_MAX}
 # A run has each of these steps, in an order that the seed chooses. A step first makes what it needs.
@@ -174,11 +174,18 @@ class Story:
         self.random.shuffle(lives)
         return next((each for each in lives if self.settle(each)), None) or self.take_over(lives[0])
 
+    def count_lost(self, life):
+        """How many chunks of the cluster's versions have no copy that it can reach."""
+        return len(set().union(*map(self.chunks.get, life.versions)) - self.ledger.within_reach(life))
+
     def settle(self, life):
         """Waits until the cluster has stored everything, or only reads. Returns whether it is the owner."""
         def ask():
             now = status(life.site)
-            return (not now["isOwn"] or now["waitingBytes"] == 0) and now
+            # Once the cluster knows that a chunk is lost for good, that chunk waits for ever, as one of the largest size.
+            chunks, rest = divmod(now["waitingBytes"], CHUNK_BYTES_MAX)
+            is_stored = rest == 0 and (chunks == 0 or chunks <= self.count_lost(life))
+            return (not now["isOwn"] or is_stored) and now
         if life.partner and not life.is_standby:
             await_standby(life.site, life.partner.site)
             self.settle(life.partner)
