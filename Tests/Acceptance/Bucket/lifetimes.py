@@ -182,7 +182,7 @@ class Story:
         """Waits until the cluster has stored everything, or only reads. Returns whether it is the owner."""
         def ask():
             now = status(life.site)
-            # Once the cluster knows that a chunk is lost for good, that chunk waits for ever, as one of the largest size.
+            # A chunk that the cluster knows to be lost waits for ever, and counts with the largest size.
             chunks, rest = divmod(now["waitingBytes"], CHUNK_BYTES_MAX)
             is_stored = rest == 0 and (chunks == 0 or chunks <= self.count_lost(life))
             return (not now["isOwn"] or is_stored) and now
