@@ -80,7 +80,7 @@ package enum Limits {
     package static let labelValueBytesMax = 128
     /// Members of a configuration, counted over every role.
     package static let membersMax = 128
-    /// Terms whose first index the rows keep. A node that was down for more elections cannot be compared by its term.
+    /// The rows keep the first index of this many terms. An older term cannot be compared.
     package static let termStartsMax = 1_024
     /// The highest ID that a node may have. Other languages can hold it in their largest signed integer, and UInt64 has
     /// room for the next ID.

@@ -146,8 +146,8 @@ final class BackupService: Sendable {
     func refresh(isUrgent: Bool = false) async throws(HoldfastError) {
         try await refreshing.take(1)
         defer { refreshing.give(1) }
-        // A site that takes over meanwhile may have newer rows than those that are read here. So has a leader that
-        // still replays its log.
+        // The settings that are read here may be old if this site takes over meanwhile, or if the leader still
+        // replays its log.
         let currentTerm = isInCharge ? node.state.applied.term : nil
         var stored = try await readSettings()
         do throws(HoldfastError) {

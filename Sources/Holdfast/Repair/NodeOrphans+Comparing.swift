@@ -67,7 +67,7 @@ extension NodeOrphans {
         return position.holds(EntryID(term: end.term, index: end.index), hash: end.feedHash, there: there)
     }
 
-    /// The term of this node's entry at an index, also after a compaction. Nil if it has none, or no longer knows.
+    /// Returns the term of the entry at an index, even after a compaction. Returns nil if the term is unknown.
     func term(at index: LogIndex) async -> Term? {
         if let term = await onLoop({ $0.raft.term(at: index) }) { return term }
         let now = state.now.replicated
@@ -145,7 +145,7 @@ extension NodeOrphans {
             }
             if case .some(let hash) = found { position.hash = hash }
         }
-        // An operator has exported these writes or given them up, so the others may go on without them.
+        // Once an operator has exported or dropped this node's orphans, the other members may go on without them.
         let isSettled = mark == nil && objection != nil
         return isSettled ? HistoryPosition(term: 0, committed: EntryID(term: 0, index: 0), hash: nil) : position
     }

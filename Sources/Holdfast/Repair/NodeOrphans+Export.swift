@@ -54,7 +54,7 @@ extension NodeOrphans {
 
     private func list(after revision: Revision) async throws(HoldfastError) -> [Orphan] {
         guard let mark = try await decidedMark() else { return [] }
-        // Both checks keep (5). After a crash, the rows lack the end of the log for a moment.
+        // The next two checks keep (5). After a crash, the node must first apply the end of its log again.
         let last = await onLoop { $0.raft.lastIndex }
         guard await isApplied(last, deadline: .now() + .seconds(1)) else {
             throw HoldfastError(.unavailable, "Node \(node) has not applied its whole log yet. Try again in a moment.")
@@ -94,7 +94,7 @@ extension NodeOrphans {
             milliseconds: WallClock.milliseconds)
         let failure = await LaneThread.run("hf-quarantine") { [quarantine, directory, logger] () -> DirectoryError? in
             do throws(DirectoryError) {
-                // One of the two marks is there at any time: without both the node would start with its other history.
+                // The new mark comes first. A node without any mark would start with the history that it gave up.
                 try directory.record(renewal)
             } catch {
                 return error

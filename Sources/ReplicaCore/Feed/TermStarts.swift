@@ -1,6 +1,6 @@
-/// The log index at which each of the newest terms began. It outlives compactions and travels in snapshots, so a member
-/// can show after any absence whether a state descends from an entry: if two logs have the same term at one index, they
-/// are the same up to it (paper figure 3). It needs `FeatureVersion.fifth`.
+/// The log index at which each of the newest terms began. Compactions keep this record, and snapshots include it.
+/// A returning member uses it to check that a snapshot contains its last entry. Two logs with the same term at one index
+/// are the same up to that index (paper figure 3). The record needs `FeatureVersion.fifth`.
 package struct TermStarts: Sendable, Hashable {
     struct Start: Sendable, Hashable {
         var term: UInt64
