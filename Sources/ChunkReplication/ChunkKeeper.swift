@@ -283,11 +283,13 @@ package final class ChunkKeeper: Sendable {
     }
 
     /// Whether an open upload, or a version that is live or above the feed floor, names the chunk here. Blocks.
-    package func isNamed(_ id: ChunkID) throws(HoldfastError) -> Bool {
+    ///
+    /// - Parameter ignored: the numbers of uploads that do not count.
+    package func isNamed(_ id: ChunkID, besides ignored: Set<UInt64> = []) throws(HoldfastError) -> Bool {
         try rows { rows in
             // The floor is read before the names: an older floor only keeps more.
             let state = try AppliedState(loading: rows)
-            return try Pins.isPinned(id, at: ReadPoint(state), rows: rows)
+            return try Pins.isPinned(id, at: ReadPoint(state), besides: ignored, rows: rows)
         }
     }
 

@@ -10,7 +10,7 @@ enum CopiesRequests {
         on: { .model(.pull, $0.name) })
     /// What does your node have?
     static let node = Request("node.copies", Nothing.self, answers: CopiesReport.self, for: .members)
-    /// This node is about to be removed. If you are that node: is your cache still needed?
+    /// This node is about to be removed. If you are that node: are your chunks still needed?
     static let leaving = Request("node.leaving", LeavingQuestion.self, answers: LeavingReport.self, for: .members)
     /// What does your site have, if it has this history?
     static let site = Request("site.copies", SiteCopiesQuestion.self, answers: CopiesReport.self, for: .otherSite)

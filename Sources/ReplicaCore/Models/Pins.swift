@@ -1,14 +1,18 @@
 /// Which chunks must stay: those of open uploads, of versions that are kept (`StoredVersion.isKept`), and of orphans.
 package enum Pins {
     /// The chunk must stay, and a node may take it and give a receipt for it. Ask again immediately before unlinking.
+    ///
+    /// - Parameter ignored: the numbers of uploads that do not count.
     package static func isPinned<Rows: RowReader & ~Copyable>(
         _ chunk: ChunkID,
         at point: ReadPoint,
+        besides ignored: Set<UInt64> = [],
         rows: borrowing Rows
     ) throws(RowError) -> Bool {
         try ErasedRows.with(rows) { rows throws(RowError) in
             try hasOwner(chunk, rows: rows) { id, number throws(RowError) in
-                try isLive(id, number, at: point, rows: rows)
+                if ignored.contains(number) { return false }
+                return try isLive(id, number, at: point, rows: rows)
             }
         }
     }

@@ -20,7 +20,7 @@ package protocol MemberServices: Services {
     /// Up to which revision a member has every published chunk, by a look at its disk that is no older than `age`.
     /// Throws while the member lacks a secret that another one may have.
     func completeness(of member: NodeID, age: Duration, patience: Duration) async throws(Refusal) -> UInt64
-    /// Whether a member has found that the bucket or another one of `members` has all that it caches.
+    /// Whether a member has found that the bucket or another one of `members` has all its chunks.
     func mayDropCache(_ member: NodeID, beside members: [NodeID], patience: Duration) async throws(Refusal) -> Bool
     /// Asks a member to run `LogRepair.forget` for this node.
     func askToForget(at member: NodeID, patience: Duration) async throws(Refusal) -> LogIndex

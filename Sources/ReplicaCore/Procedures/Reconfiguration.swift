@@ -57,7 +57,7 @@ package struct Reconfiguration<Node: MemberServices>: Sendable {
                 _ = try await node.ask { .transfer($0, to: successor) }
                 throw Refusal(.notLeader, "Leadership went to node \(successor).")
             case .propose(let change):
-                if let obstacle = try await needOfCache(before: change, among: known.members, since: began) {
+                if let obstacle = try await needOfLeaver(before: change, among: known.members, since: began) {
                     reason = obstacle
                     break
                 }
@@ -99,17 +99,19 @@ package struct Reconfiguration<Node: MemberServices>: Sendable {
         return view
     }
 
-    /// Why a running member cannot take its cache away yet; nil if this change removes no such member.
-    private func needOfCache(before change: ConfigurationChange, among members: Members, since began: UInt64)
+    /// Why a running member cannot take its chunks away yet; nil if this change removes no such member.
+    private func needOfLeaver(before change: ConfigurationChange, among members: Members, since began: UInt64)
         async throws(Refusal) -> String?
     {
-        guard node.state.bucket != nil, let leaver = change.steps.first(where: { $0 == .init(.remove, $0.node) })?.node
+        // Without a bucket, a quorum of the remaining voters has each file. That is a single copy only if one remains.
+        guard let leaver = change.steps.first(where: { $0 == .init(.remove, $0.node) })?.node,
+            node.state.bucket != nil || members.voters.count(where: { $0 != leaver }) == 1 && change.steps.count == 1
         else { return nil }
         var mayLeave: Bool?
         do throws(Refusal) {
             mayLeave = try await node.mayDropCache(leaver, beside: members.everyone, patience: .seconds(1))
         } catch {
-            node.log(.debug, "A leaving node has not checked its cache.", ["reason": error.message])
+            node.log(.debug, "A leaving node has not checked the other copies.", ["reason": error.message])
             // An older release cannot tell, and neither can a node with a damaged disk.
             if error.code == .incompatible || error.code == .corrupted { mayLeave = true }
         }
@@ -118,7 +120,7 @@ package struct Reconfiguration<Node: MemberServices>: Sendable {
         let isDown = !now.answering.contains(leaver)
         if mayLeave ?? isDown, now.members == members, !now.isChanging { return nil }
         return
-            "Node \(leaver) may have the last copy of a model, and is comparing its cache with the bucket. Repeat the "
+            "Node \(leaver) may have the last copy of a model, and is checking the other copies. Repeat the "
             + "command to wait longer. If its disk is failing, stop that node first."
     }
 

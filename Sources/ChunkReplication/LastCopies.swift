@@ -5,8 +5,8 @@ internal import ReplicaCore
 internal import Storage
 internal import Synchronization
 
-/// A node that leaves its cluster gives up its whole cache. So it first does what an eviction does: it reads the objects
-/// of the chunks that no other member has. That can take hours, so it goes on between the leader's questions.
+/// A node that leaves its cluster gives up all its chunks. So wherever fewer than two other members have a file, it first
+/// reads the single file, or else the object. That can take hours, so it goes on between the leader's questions.
 package final class LastCopies: Sendable {
     private typealias Check = Task<Result<Void, HoldfastError>, Never>
 
@@ -21,7 +21,7 @@ package final class LastCopies: Sendable {
 
     package init(_ chunks: NodeChunks) { fetcher = chunks.fetcher }
 
-    /// Whether a sound object or one of the members that stay has each chunk of this disk that has a row.
+    /// Whether a sound object or one of the members that stay has each published chunk of this disk.
     ///
     /// - Parameter index: what the leader has applied. Older rows would not name all chunks.
     package func areNeedless(beside staying: [UInt64], at index: UInt64, by deadline: NIODeadline)
@@ -29,7 +29,7 @@ package final class LastCopies: Sendable {
     {
         let commands = fetcher.keeper.commands
         guard !commands.isQuarantined else {
-            throw HoldfastError(.corrupted, "Node \(commands.node) is quarantined, so it cannot check its cache.")
+            throw HoldfastError(.corrupted, "Node \(commands.node) is quarantined, so it cannot check its chunks.")
         }
         // A node that is behind answers all the same, because the leader would remove a silent one.
         guard (try? await commands.waitApplied(index, deadline: deadline)) != nil else { return false }
@@ -56,7 +56,7 @@ package final class LastCopies: Sendable {
         return true
     }
 
-    /// Another member is checking its cache. Every node hears that, because it may be the next leader.
+    /// Another member is checking the other copies. Every node hears that, because it may be the next leader.
     package func noteCheck(at member: UInt64) {
         if fetcher.others.contains(member) { checking.withLock { $0[member] = .now() + Self.restartPatience } }
     }
@@ -86,7 +86,7 @@ package final class LastCopies: Sendable {
             }
             for start in stride(from: 0, to: ids.count, by: ChunkLimits.locateMax) {
                 var left = try await unconfirmed(Array(ids[start...].prefix(ChunkLimits.locateMax)), beside: others)
-                // A bad object is doubted by now, so the leader stores it again, and the others fetch it.
+                // A bad file or object is known as such by now, so it is being replaced from this node.
                 var pause = RetryPause()
                 while !left.isEmpty {
                     let end = (state.withLock { $0?.asked } ?? .distantPast) + ChunkLimits.soundTime
@@ -100,24 +100,26 @@ package final class LastCopies: Sendable {
 
     private func unconfirmed(_ ids: [ChunkID], beside others: [UInt64]) async throws(HoldfastError) -> [ChunkID] {
         let keeper = fetcher.keeper
-        let rows = try await keeper.readers.run { () throws(HoldfastError) in
-            var rows: [BucketRow] = []
+        let held = try await keeper.readers.run { () throws(HoldfastError) in
+            let open = Set(keeper.commands.openUploads.map(\.number))
+            var held: [(id: ChunkID, row: BucketRow?)] = []
             for id in ids {
-                guard try keeper.isNamed(id), try keeper.holds(id) else { continue }
-                if let row = try keeper.bucketRows({ try $0.row(of: id, in: $1) }) { rows.append(row) }
+                let row = try keeper.bucketRows { try $0.row(of: id, in: $1) }
+                // Nobody has to fetch the chunks of an unfinished push, unless it relies on their objects.
+                guard try keeper.isNamed(id, besides: row == nil ? open : []), try keeper.holds(id) else { continue }
+                held.append((id, row))
             }
-            return rows
+            return held
         }
-        guard !rows.isEmpty else { return [] }
-        let holders = await fetcher.locate(rows.map(\.object.chunk), at: others).holders
-        // A single other file counts only once it was read.
-        let scarce = zip(rows, holders).filter { $1.count < 2 }
-        let left = Mutex(Set(scarce.map(\.0.object.chunk)))
+        guard !held.isEmpty else { return [] }
+        let holders = await fetcher.locate(held.map(\.id), at: others).holders
+        let scarce = zip(held, holders).filter { $1.count < 2 }
+        let left = Mutex(Set(scarce.map(\.0.id)))
         await forEach(scarce, window: ChunkLimits.trialsMax) { [fetcher] each in
-            let (row, holders) = each
-            var isSafe = await fetcher.borrow(row.object.chunk, from: holders, patience: ChunkLimits.askWait) != nil
-            if !isSafe, !row.isDoubted { isSafe = await fetcher.bucket.confirms(row) }
-            if isSafe { left.withLock { _ = $0.remove(row.object.chunk) } }
+            let (chunk, holders) = each
+            var isSafe = await fetcher.borrow(chunk.id, from: holders, patience: ChunkLimits.askWait) != nil
+            if !isSafe, let row = chunk.row, !row.isDoubted { isSafe = await fetcher.bucket.confirms(row) }
+            if isSafe { left.withLock { _ = $0.remove(chunk.id) } }
         }
         return left.withLock { Array($0) }
     }
