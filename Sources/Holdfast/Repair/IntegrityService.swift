@@ -38,7 +38,7 @@ final class IntegrityService: Sendable {
     func rebuild() async throws(HoldfastError) { try await rebuilding.run() }
 
     /// Begins to read everything that this node keeps at rest.
-    func beginScrub() { Task { [scrub] in await scrub.once() } }
+    func beginScrub() { scrub.begin() }
 
     /// What the last scrub found, or the one under way so far.
     var scrubReport: ScrubReport { scrub.report }

@@ -1,5 +1,6 @@
 internal import ChunkReplication
 internal import Logging
+internal import ModelFiles
 internal import NIOCore
 internal import ReplicaCore
 internal import Storage
@@ -33,14 +34,24 @@ struct ScrubReport: Codable, Sendable, Hashable {
 /// Then the scrub hashes the chunks, at a limited rate, and compares them with their names. It puts a damaged chunk
 /// aside, and the node fetches it again. It gives a whole chunk the node's `chunkForm`. At last RocksDB reads every
 /// block of the rows and compares its checksum. If the rows are damaged, the node is quarantined and rebuilt from a peer.
+///
+/// Invariant: a scrub ends only when it has read everything since it was last asked for. So a request during a scrub
+/// makes it go round once more, from where it is.
 final class Scrub: Sendable {
+    private struct State {
+        var report = ScrubReport()
+        /// The first byte of the names that are read next, and how many such groups are left.
+        var next: UInt8 = 0
+        var groupsLeft = 0
+    }
+
     private let chunks: NodeChunks
     private let rows: RowStore
     private let damage: RowsDamage
     private let rate: SendRate
     private let interval: UInt64
     private let logger: Logger
-    private let state = Mutex(ScrubReport())
+    private let state = Mutex(State())
 
     init(
         chunks: NodeChunks, rows: RowStore, damage: RowsDamage, bytesPerSecond: Int, intervalMilliseconds: Int,
@@ -55,7 +66,7 @@ final class Scrub: Sendable {
     }
 
     /// What the last scrub found, or the one under way so far.
-    var report: ScrubReport { state.withLock { $0 } }
+    var report: ScrubReport { state.withLock { $0.report } }
 
     /// Scrubs at every interval until the task is cancelled. The first begins at a moment of its own, so that members do not all
     /// read at once.
@@ -67,39 +78,42 @@ final class Scrub: Sendable {
             } catch {
                 return
             }
-            await once()
+            if ask() { await scrub() }
             pause = interval
         }
     }
 
-    /// Scrubs once; returns at once if a scrub is under way.
-    func once() async {
-        let begins = state.withLock { report in
-            guard !report.isRunning else { return false }
-            report = ScrubReport(isRunning: true, ended: report.ended)
+    /// Begins a scrub, or extends the one under way.
+    func begin() { if ask() { Task { await scrub() } } }
+
+    /// Returns whether the caller must run the scrub.
+    private func ask() -> Bool {
+        state.withLock { state in
+            state.groupsLeft = 256
+            guard !state.report.isRunning else { return false }
+            state.report = ScrubReport(isRunning: true, ended: state.report.ended)
             return true
         }
-        guard begins else { return }
-        var failure = ""
-        do throws(HoldfastError) {
-            let missing = try await chunks.look(since: .now()).missingChunks
-            state.withLock { $0.missingChunks = missing }
-            let obstacle = try await scrubChunks()
-            try await scrubRows()
-            if missing > 0 || report.badChunks > 0 { try await waitForMissing() }
-            if let obstacle { throw obstacle }
-        } catch {
-            failure = error.message
-            logger.error("This node could not finish the check of its data.", metadata: ["reason": "\(error.message)"])
+    }
+
+    private func scrub() async {
+        var ended: ScrubReport?
+        while ended == nil {
+            let outcome = await Result.of { () async throws(HoldfastError) in try await goRound() }
+            ended = state.withLock { state in
+                switch outcome {
+                case .success where state.groupsLeft > 0: return nil
+                case .success: state.report.ended += 1
+                case .failure(let error): state.report.failure = error.message
+                }
+                state.report.isRunning = false
+                return state.report
+            }
         }
-        let why = failure
-        let report = state.withLock { report in
-            report.isRunning = false
-            report.failure = why
-            if why.isEmpty { report.ended += 1 }
-            return report
+        guard let report = ended, report.failure.isEmpty else {
+            return logger.error(
+                "This node could not finish the check of its data.", metadata: ["reason": "\(ended?.failure ?? "")"])
         }
-        guard why.isEmpty else { return }
         logger.info(
             "This node has checked all its data.",
             metadata: [
@@ -109,14 +123,29 @@ final class Scrub: Sendable {
             ])
     }
 
+    private func goRound() async throws(HoldfastError) {
+        let missing = try await chunks.look(since: .now()).missingChunks
+        state.withLock { $0.report.missingChunks = max($0.report.missingChunks, missing) }
+        let obstacle = try await scrubChunks()
+        try await scrubRows()
+        try await waitForMissing()
+        if let obstacle { throw obstacle }
+    }
+
+    /// The first byte of the next group of chunks; nil if all are read.
+    private func takeGroup() -> UInt8? {
+        state.withLock { state in
+            guard state.groupsLeft > 0 else { return nil }
+            state.groupsLeft -= 1
+            return exchange(&state.next, with: state.next &+ 1)
+        }
+    }
+
     /// Goes on after a chunk that it cannot read, convert or put aside, and returns the first such failure.
     private func scrubChunks() async throws(HoldfastError) -> HoldfastError? {
         let keeper = chunks.keeper
         var obstacle: HoldfastError?
-        var next: UInt16 = 0
-        while next < 256 {
-            let first = UInt8(next)
-            next += 1
+        while let first = takeGroup() {
             for id in try await keeper.readers.run({ () throws(HoldfastError) in try keeper.list(beginningWith: first) }
             ) {
                 if Task.isCancelled { throw HoldfastError(.unavailable, "The node is stopping.") }
@@ -138,10 +167,10 @@ final class Scrub: Sendable {
                         obstacle ?? HoldfastError(error.code, "Some models keep their old form. " + error.message)
                 }
                 let isBad = isStuck || keeper.counters.figures.quarantinedChunks > before
-                state.withLock { report in
-                    report.chunks += 1
-                    report.bytes += UInt64(size)
-                    if isBad { report.badChunks += 1 }
+                state.withLock { state in
+                    state.report.chunks += 1
+                    state.report.bytes += UInt64(size)
+                    if isBad { state.report.badChunks += 1 }
                 }
             }
         }
@@ -158,18 +187,19 @@ final class Scrub: Sendable {
         }
     }
 
-    /// Waits a moment for the peers to send what was missing, and then counts what still is.
+    /// Waits a moment for the peers to send what is missing, and then counts what still is.
     private func waitForMissing() async throws(HoldfastError) {
+        var lacking = try await chunks.look(since: .now()).missingChunks
         let deadline = NIODeadline.now() + ChunkLimits.appliedWait
-        while chunks.completeness.missingBytes > 0, .now() < deadline {
+        while lacking > 0, chunks.completeness.missingBytes > 0, .now() < deadline {
             do {
                 try await Task.sleep(nanoseconds: 20_000_000)
             } catch {
                 throw HoldfastError(.unavailable, "The node is stopping.")
             }
         }
-        let lacking = try await chunks.look(since: .now()).missingChunks
-        state.withLock { $0.lackingChunks = lacking }
+        if lacking > 0 { lacking = try await chunks.look(since: .now()).missingChunks }
+        state.withLock { [lacking] in $0.report.lackingChunks = lacking }
     }
 
     private func scrubRows() async throws(HoldfastError) {
@@ -177,7 +207,7 @@ final class Scrub: Sendable {
             try await LaneThread.run("hf-scrub") { [rows] () throws(RowStoreError) in try rows.verifyChecksums() }
         } catch {
             guard error.isDamage else { throw HoldfastError(.unavailable, error.message) }
-            state.withLock { $0.areRowsBad = true }
+            state.withLock { $0.report.areRowsBad = true }
             await damage.found(error.message)
         }
     }

@@ -100,7 +100,7 @@ struct ScrubVerb: AsyncParsableCommand {
                     throw HoldfastError(
                         .unavailable,
                         "Node \(node) is still checking. So far it has read \(Units.bytes(result.bytes)) "
-                            + "and found \(Report.count(result.badChunks, "damaged part")). To wait for the end, "
+                            + "and found \(Report.count(result.badChunks, "damaged part")). To read everything and wait, "
                             + "type: holdfast cluster scrub \(node) --timeout 86400"
                     )
                 }
@@ -120,7 +120,9 @@ struct ScrubVerb: AsyncParsableCommand {
         if result.missingChunks > 0 { found.append("\(Report.count(result.missingChunks, "missing part")) of models") }
         if result.rowsBad { found.append("a damaged database") }
         guard result.failure.isEmpty || !found.isEmpty else { return }
-        let next = result.failure.isEmpty ? ". It asks the other nodes for good copies." : "."
+        let isRepaired = result.lackingChunks == 0 && !result.rowsBad
+        let repair = isRepaired ? ". It lacks nothing now." : ". It asks the other nodes for good copies."
+        let next = result.failure.isEmpty ? repair : "."
         let verdict = found.isEmpty ? "no damage." : found.joined(separator: " and ") + next
         Report.print([
             "Node \(result.node) checked its keys and \(Units.bytes(result.bytes)) of models, and found \(verdict)"

@@ -11,6 +11,7 @@ extension Store {
     }
 
     /// Has a node read everything that it keeps at rest, and returns at once; `scrubResult` tells what it found.
+    /// A scrub that is under way goes on until it has read everything since this call.
     public func scrub(_ node: UInt64) async throws(HoldfastError) {
         _ = try await router.call(NodeRequests.scrub, NodeNumber(node), deadline: deadline)
     }
