@@ -188,10 +188,15 @@ struct ReplaceVerb: AsyncParsableCommand {
 
     func run() async throws {
         let address = try new.address()
-        let members = try await global.withStore { store in
-            try await store.replaceMember(old, with: new.id, endpoint: address)
+        let (wasRemoved, members) = try await global.withStore { store in
+            let wasRemoved = try await store.members().removed.contains(old)
+            return (wasRemoved, try await store.replaceMember(old, with: new.id, endpoint: address))
         }
-        global.show(members, "Node \(new.id) has taken the place of node \(old).")
+        global.show(
+            members,
+            wasRemoved
+                ? "Nothing has changed. Node \(old) was already removed, and node \(new.id) already votes."
+                : "Node \(new.id) has taken the place of node \(old).")
         await global.adviseOnDisk(of: old)
     }
 }

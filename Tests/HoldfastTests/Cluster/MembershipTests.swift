@@ -365,6 +365,26 @@ extension ClusterTests {
             }
         }
 
+        @Test func `a learner is not called the replacement of a voter that was removed otherwise`() async throws {
+            try await withElasticCluster { cluster in
+                let admin = try await cluster.base.client([1])
+                for id in UInt64(2)...3 {
+                    try await cluster.start(joining: id)
+                    try await admin.addLearner(id, endpoint: cluster.endpoint(id))
+                }
+                try await admin.promote(2)
+                try await admin.promote(3)
+                // Nobody listens there, so this replacement still waits when the removal comes.
+                let place = "127.0.0.1:\(try freePorts(1)[0])"
+                async let overtaken = refusal { _ = try await admin.replaceMember(2, with: 4, endpoint: place) }
+                try await eventually("node 4 is a learner") { try await admin.members().members.count == 4 }
+                try await admin.removeMember(2)
+                #expect(await overtaken?.code == .preconditionFailed)
+                let late = await refusal { _ = try await admin.replaceMember(2, with: 4, endpoint: place) }
+                #expect(late?.code == .preconditionFailed && late?.message.contains("promote 4") == true)
+            }
+        }
+
         @Test func aVoterDoesNotLeaveWithTheOnlyCopies() async throws {
             try await withElasticCluster { cluster in
                 let admin = try await cluster.base.client([1])

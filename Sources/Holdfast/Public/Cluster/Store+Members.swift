@@ -41,22 +41,22 @@ extension Store {
     /// Puts a new node in the place of a member: adds it, waits until it has everything, and changes one for the other in one step.
     ///
     /// - Throws: as `addLearner`, `promote` and `removeMember`. After `preconditionFailed` at the timeout the new node is a learner, and
-    ///   the same call goes on from there. If the old member is already removed, the call succeeds only if the new one votes.
+    ///   the same call goes on from there. Unless the old member is a learner, the call succeeds only if the new one votes.
     @discardableResult
     public func replaceMember(
         _ old: UInt64, with id: UInt64, endpoint: String
     ) async throws(HoldfastError) -> ClusterMembers {
-        // The leader cannot tell a repeated request from one that comes after a plain removal.
-        let wasRemoved = try await members().removed.contains(old)
+        // The leader cannot tell a repeated request from one that a plain removal has overtaken.
+        let wasLearner = try await members().members.contains { $0.id == old && $0.role == .learner }
         let result = try await change(
             ClusterRequests.replace, MemberReplacement(old: old, new: MemberPlace(node: id, endpoint: endpoint)))
-        guard wasRemoved, let new = result.members.first(where: { $0.id == id }) else { return result }
+        guard let new = result.members.first(where: { $0.id == id }) else { return result }
         guard Endpoint(new.endpoint) == Endpoint(endpoint) else {
             throw HoldfastError(
                 .preconditionFailed,
                 "Node \(old) was already removed, and node \(id) is at \(new.endpoint). See: holdfast cluster members")
         }
-        guard new.role != .learner else {
+        guard wasLearner || new.role != .learner else {
             throw HoldfastError(
                 .preconditionFailed,
                 "Node \(old) was already removed, and node \(id) has no vote. To give it one, type: holdfast cluster "
