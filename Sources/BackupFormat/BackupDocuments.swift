@@ -45,8 +45,10 @@ package struct BackupManifest: Codable, Sendable, Hashable {
     var leaps: [Leap]?
     /// `AccessTable.localTokenStates`.
     package var localTokens: [String]?
-    /// The ID of the backup before it in its timeline, if that has another history: one of the two is of a copy.
+    /// The ID of an earlier backup of its owner that has another history: one of the two is of a copy.
     var contradicts: String?
+    /// The last backups of earlier timelines that the next timeline could not compare with its own history.
+    var unconfirmed: [String]?
     /// The versions that were freed since the owner's backup before it. Nil before release 0.3.0, as is the next field.
     var freed: [VersionLife]?
     /// Lost versions that leave the backup complete, such as deleted ones. They have the form of `lacking`.

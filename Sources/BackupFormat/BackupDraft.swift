@@ -63,13 +63,28 @@ package struct BackupDraft: Sendable {
         countVersions()
     }
 
-    /// Notes whether the last of these backups in the draft's timeline has a history that its rows do not have. Blocks.
+    /// Notes which backups of the draft's owner have, or may have, a history that its rows do not have. Blocks.
     ///
     /// - Parameter earlier: what the repository had before the rows were read.
-    package mutating func compare(with earlier: [BackupManifest], rows: RowStore) throws {
-        guard let last = earlier.last(where: { $0.timeline == manifest.timeline }), last.revision > 0 else { return }
-        let hash = try FeedReader.hash(after: last.revision, rows: rows)
-        if last.revision > manifest.revision || (hash ?? last.hash) != last.hash { manifest.contradicts = last.id }
+    package mutating func compare(with earlier: Catalog, rows: RowStore) throws {
+        let timeline = manifest.timeline
+        let own = earlier.backups(of: timeline.owner)
+        var unconfirmed = Set(own.flatMap { $0.unconfirmed ?? [] })
+        // A standby may only be behind its primary.
+        let isPrimary = try SiteView(loading: rows).record.acknowledges
+        for last in Dictionary(own.map { ($0.timeline, $0) }, uniquingKeysWith: { $1 }).values
+            .sorted(by: { $0.precedes($1) }) where isPrimary || last.timeline == timeline
+        {
+            let kinship = try earlier.kinship(of: last, rows: rows)
+            // No revision is ever given up within a timeline.
+            if kinship == .foreign || kinship == .givenUp && last.timeline == timeline {
+                manifest.contradicts = last.id
+            }
+            // The first backup of a timeline has already judged those before it.
+            if kinship == .unknown, last.timeline != timeline, last.id == own.last?.id { unconfirmed.insert(last.id) }
+        }
+        let kept = own.map(\.id).filter(unconfirmed.contains)
+        manifest.unconfirmed = kept.isEmpty ? nil : kept
     }
 
     /// The versions whose chunks a cluster needs: those that are not freed, and those of orphans.

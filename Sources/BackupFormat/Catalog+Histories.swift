@@ -42,7 +42,7 @@ extension Catalog {
     }
 
     /// The other timelines with the same owner: those of the other site, and of other epochs.
-    package func relatives(of timeline: Timeline) -> [Timeline] {
+    func relatives(of timeline: Timeline) -> [Timeline] {
         tips.keys.filter { $0.owner == timeline.owner && $0 != timeline }
     }
 
@@ -136,11 +136,14 @@ extension Catalog {
         return marks.values.filter { isMeant($0.timeline) }.map(\.time).reduce(times.max() ?? 0, max)
     }
 
-    /// Two backups of a timeline that one history cannot have; nil if there are none.
+    /// Two backups that one history cannot have, of which at least one is in this timeline; nil if there are none.
     private func contradiction(in timeline: Timeline) -> [BackupManifest]? {
+        for newer in backups {
+            guard let id = newer.contradicts, let older = backups.first(where: { $0.id == id }) else { continue }
+            if [older.timeline, newer.timeline].contains(timeline) { return [older, newer] }
+        }
         let own = backups.filter { $0.timeline == timeline }
         for (older, newer) in zip(own, own.dropFirst()) {
-            if newer.contradicts == older.id { return [older, newer] }
             // Backups that ran at once may end in any order.
             let isLater = newer.time - min(newer.time, 1_000) > max(older.time, older.lastWrite)
             if newer.revision == older.revision ? newer.hash != older.hash : newer.revision < older.revision && isLater

@@ -300,6 +300,7 @@ extension Repository: BackupReader {
     }
 
     /// The checked bytes of a chunk, whichever backup has stored it; nil if a recent listing shows no good copy.
+    /// A bad copy gets a marker.
     package func chunk(_ id: ChunkID) async throws(HoldfastError) -> ByteBuffer? {
         let isStale = memory.withLock { $0.freshUntil < .now() }
         for copy in try await copies(like: vault.name(of: id, in: ""), listsAgain: isStale) where !copy.isArchived {
@@ -310,6 +311,7 @@ extension Repository: BackupReader {
             } catch {
                 guard error.isDamage else { throw error }
             }
+            if copy.isSound { try await markDamaged([copy]) }
         }
         return nil
     }

@@ -225,7 +225,7 @@ extension Repository {
         if let sibling {
             throw HoldfastError(
                 .notFound,
-                "Only another cluster has saved \(reference). Name backup \(sibling) to extract it.")
+                "Only another cluster has saved \(reference). To extract it, give the ID of its backup: \(sibling)")
         }
         if isPartlyFetched {
             throw HoldfastError(
@@ -261,7 +261,8 @@ extension Repository {
             throw HoldfastError(
                 .preconditionFailed,
                 "Two histories have different files under the name \(version.label), because of a failover, a recovery "
-                    + "or a restore. Name backup \(backup.id) or backup \(chosen.id). See both with: holdfast backup list"
+                    + "or a restore. Give the ID of a backup: \(backup.id) or \(chosen.id). See both with: "
+                    + "holdfast backup list"
             )
         }
     }

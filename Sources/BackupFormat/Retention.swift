@@ -10,6 +10,7 @@ package import ReplicaCore
 /// 3. While moments are kept, every backup of that time stays, and the newest one before it.
 /// 4. No backup and no piece of another owner goes.
 /// 5. The last backup with writes that a forced promotion has given up stays, because no later one has those writes.
+///    So does the last backup of a timeline that the next one may not continue.
 package struct Retention: Sendable {
     /// The backups that go, oldest first.
     package let forgotten: [BackupManifest]
@@ -39,6 +40,7 @@ package struct Retention: Sendable {
             kept.formUnion(Self.newest(in: group, ofEach: { ($0 + 3) / 7 }, count: schedule.keepWeekly))
             kept.formUnion(Self.newest(in: group, ofEach: Self.month, count: schedule.keepMonthly))
         }
+        kept.formUnion(own.flatMap { $0.unconfirmed ?? [] })  // Keeps (5).
         let wanted = own.filter(schedule.isMet)
         // Without it, the next full backup would be due at once.
         for group in [wanted, own.filter(schedule.isTried)] where schedule.fullEverySeconds > 0 {

@@ -104,15 +104,16 @@ extension BackupKeeper {
     }
 
     private func verifyIfDue(_ schedule: BackupSchedule, _ owner: Lineage) async throws(HoldfastError) {
-        guard schedule.dueProof(in: try await recentCatalog(), of: owner, now: WallClock.milliseconds) != nil else {
-            return
+        func due(in catalog: Catalog) -> BackupLevel? {
+            state.withLock { $0.isDoubted }
+                ? .existence : schedule.dueProof(in: catalog, of: owner, now: WallClock.milliseconds)
         }
+        guard due(in: try await recentCatalog()) != nil else { return }
         let meter = BackupMeter()
         try await proving.run(meter) { () throws(HoldfastError) in
             // Keeps (1).
-            guard let level = schedule.dueProof(in: try await catalog(), of: owner, now: WallClock.milliseconds) else {
-                return
-            }
+            guard let level = due(in: try await catalog()) else { return }
+            state.withLock { $0.isDoubted = false }
             guard try await verify(level, of: nil, meter).failed.isEmpty else {
                 throw HoldfastError(
                     .corrupted, "A repository that keeps damaging backups gets longer and longer pauses.")

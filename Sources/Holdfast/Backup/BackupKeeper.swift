@@ -36,6 +36,8 @@ final class BackupKeeper: Sendable {
         var quietSince: UInt64 = 0
         /// A later mark with the same revision, which is not written yet.
         var heldMark: ArchiveMark?
+        /// Whether a repair has missed a chunk here since the last verification began.
+        var isDoubted = false
         /// The schedule's tasks. Each set waits for the one before it.
         var tasks: Task<Void, Never>?
     }
@@ -153,7 +155,7 @@ final class BackupKeeper: Sendable {
                 try await requireRepository()
                 let catalog = try await repository.catalog()
                 try await compareHistory(with: catalog)
-                let foreign = try await service.foreignRevisions(in: catalog)
+                let foreign = try await service.unsharedBackups(in: catalog)
                 state.withLock { state in
                     guard let duty = state.duty else { return }
                     (state.catalog, state.readAt) = (catalog, WallClock.milliseconds)
@@ -250,7 +252,7 @@ final class BackupKeeper: Sendable {
             let last = catalog.backups.last { $0.timeline == timeline && verdicts[$0.id]?.damage == nil }
             _ = try requireDuty()
             return try await Backups.working(in: directory) { () throws(HoldfastError) in
-                let draft = try await draft(options, in: directory)
+                let draft = try await draft(options, in: directory, after: catalog)
                 guard draft.manifest.timeline == timeline else {
                     throw HoldfastError(.unavailable, "The sites have changed their roles. Try again.")
                 }
@@ -281,7 +283,9 @@ final class BackupKeeper: Sendable {
         return backup
     }
 
-    private func draft(_ options: BackupOptions, in directory: String) async throws(HoldfastError) -> BackupDraft {
+    private func draft(_ options: BackupOptions, in directory: String, after earlier: Catalog)
+        async throws(HoldfastError) -> BackupDraft
+    {
         let nodes = await service.memberSettings()
         let time = try await confirmedTime()
         var draft = try await repository.vault.threads.run {
@@ -289,10 +293,12 @@ final class BackupKeeper: Sendable {
             let checkpoint = try Checkpoint.make(of: rows, cluster: node.directory.identity.cluster, below: directory)
             var reading = RowStoreOptions()
             (reading.isReadOnly, reading.blockCacheBytes, reading.openFilesMax) = (true, 4 << 20, 16)
-            return try BackupDraft(
-                checkpoint.manifest, rows: try RowStore(path: checkpoint.path + "/rows", options: reading),
-                path: { checkpoint.path + "/rows/" + $0.name }, time: time, options: options, source: node.chunks,
-                threads: threads)
+            let saved = try RowStore(path: checkpoint.path + "/rows", options: reading)
+            var draft = try BackupDraft(
+                checkpoint.manifest, rows: saved, path: { checkpoint.path + "/rows/" + $0.name }, time: time,
+                options: options, source: node.chunks, threads: threads)
+            try draft.compare(with: earlier, rows: saved)
+            return draft
         }
         (draft.nodes, draft.manifest.succeeds, draft.manifest.bucket) = (nodes, settings.succeeds, service.bucket)
         return draft
@@ -402,7 +408,7 @@ extension BackupRepository.Standing {
     /// Takes what a reading of the repository shows.
     ///
     /// - Parameter foreign: revisions of another history. Its backups hold none of this site's later versions.
-    mutating func take(_ catalog: Catalog, of owner: Lineage, _ schedule: BackupSchedule, foreign: Set<UInt64>) {
+    mutating func take(_ catalog: Catalog, of owner: Lineage, _ schedule: BackupSchedule, foreign: Set<String>) {
         let (own, verdicts) = (catalog.backups(of: owner), catalog.verdicts)
         if let newest, !own.contains(where: { $0.id == newest }), !catalog.unreadable.contains(newest) {
             vanished = newest
@@ -415,7 +421,7 @@ extension BackupRepository.Standing {
         provenMilliseconds = catalog.provenMilliseconds(of: owner, exclude: schedule.exclude)
         lackingVersions = own.last(where: schedule.isTried).flatMap { $0.lacking.isEmpty ? nil : $0.lacking.count }
         var shared = catalog
-        shared.backups.removeAll { foreign.contains($0.revision) }
+        shared.backups.removeAll { foreign.contains($0.id) }
         holdings = own.isEmpty ? nil : shared.holdings(of: owner)
         let proof = catalog.proofs.last {
             $0.level > .metadata && $0.passed.contains { id in own.contains { $0.id == id } }

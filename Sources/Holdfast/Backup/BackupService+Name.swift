@@ -94,47 +94,17 @@ extension BackupService {
         }
     }
 
-    /// Whether another epoch has revisions that this cluster lacks, although no leap lies between the two. A switchover
-    /// and `site enroll` make no leap, so only this finds an image of a disk from before them.
     fileprivate func hasParted(from catalog: Catalog, as timeline: Timeline) async throws(HoldfastError) -> Bool {
-        let relatives = catalog.relatives(of: timeline)
-        guard !relatives.isEmpty else { return false }
-        return try await node.answering { () throws(Refusal) in
-            try await node.read { rows in
-                let point = ReadPoint(try AppliedState(loading: rows))
-                for other in relatives {
-                    for (revision, hash) in catalog.statedPositions(in: other) where revision > 0 {
-                        if revision > point.revision {
-                            if other.epoch > timeline.epoch, !Leaps.isFar(revision, above: point.revision) {
-                                return true
-                            }
-                        } else if let hash, try Leaps.gap(around: revision, at: point, rows: rows) == nil,
-                            let own = try FeedReader.hash(after: revision, rows: rows), own != hash
-                        {
-                            return true
-                        }
-                    }
-                }
-                return false
-            }
+        try await node.answering { () throws(Refusal) in
+            try await node.read { try catalog.hasParted(from: timeline, rows: $0) }
         }
     }
 
-    /// The revisions of those backups that the other site made of a history which this site does not have.
-    func foreignRevisions(in catalog: Catalog) async throws(HoldfastError) -> Set<UInt64> {
+    /// See `Catalog.unshared`.
+    func unsharedBackups(in catalog: Catalog) async throws(HoldfastError) -> Set<String> {
         guard let timeline else { return [] }
-        let revisions = catalog.backups(of: timeline.owner).filter { $0.timeline != timeline }.map(\.revision)
-        guard !revisions.isEmpty else { return [] }
         return try await node.answering { () throws(Refusal) in
-            try await node.read { rows in
-                let point = ReadPoint(try AppliedState(loading: rows))
-                var foreign: Set<UInt64> = []
-                for revision in revisions {
-                    let gap = try Leaps.gap(around: revision, at: point, rows: rows)
-                    if revision > point.revision || gap != nil { foreign.insert(revision) }
-                }
-                return foreign
-            }
+            try await node.read { try catalog.unshared(with: timeline, rows: $0) }
         }
     }
 }

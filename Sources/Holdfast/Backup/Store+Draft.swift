@@ -8,7 +8,7 @@ extension Store {
     /// left in the directory is used again.
     func draft(
         _ options: BackupOptions, _ consistency: ReadConsistency, in directory: String,
-        after earlier: [BackupManifest] = []
+        after earlier: Catalog? = nil
     ) async throws(HoldfastError) -> BackupDraft {
         let report: MemberSettings
         do throws(HoldfastError) {
@@ -42,7 +42,7 @@ extension Store {
                 var draft = try BackupDraft(
                     state, rows: rows, path: staging.path, time: report.time, options: options, source: chunkSource,
                     threads: .normal)
-                try draft.compare(with: earlier, rows: rows)
+                if let earlier { try draft.compare(with: earlier, rows: rows) }
                 return draft
             }
         }

@@ -77,6 +77,12 @@ struct ChunkRepair: Sendable {
                     repositories.removeAll { $0 === keeper }
                 }
                 rest = try await lacking(rest, of: version)
+                // Only a verification corrects what the status says about this repository.
+                if !rest.isEmpty, repositories.contains(where: { $0 === keeper }),
+                    backups.repositories.contains(where: { $0.name == keeper.name && $0.copy(of: version) != nil })
+                {
+                    keeper.state.withLock { $0.isDoubted = true }
+                }
             }
             mended += lost.count - rest.count
             if !rest.isEmpty { failure = failure ?? reason }

@@ -19,7 +19,8 @@ extension NodeOrphans {
         case .failure(let failure) where failure.isAnswer: throw failure.error
         case .failure:
             throw HoldfastError(
-                .unavailable, "Node \(asked.node) does not answer. Start it, or ask it directly with --endpoint.")
+                .unavailable,
+                "Node \(asked.node) does not answer. Start it. If it already runs, give its address with --endpoint.")
         }
     }
 
@@ -63,8 +64,9 @@ extension NodeOrphans {
             throw HoldfastError(
                 .preconditionFailed,
                 "Node \(node) cannot list all writes that the others lack, because old history was compacted. It still "
-                    + "has its data. Stop it, copy its directory, and run 'holdfast cluster recover' on the copy. Take "
-                    + "what you need from there. Then start the node, and give up its writes with 'cluster orphans drop'."
+                    + "has its data. Stop it, copy its directory, and run 'holdfast cluster recover' on the copy. Read "
+                    + "the missing keys and models from that copy. Then start the node, and give up its writes with "
+                    + "'cluster orphans drop'."
             )
         }
         let epoch = state.now.site.epoch

@@ -71,7 +71,7 @@ def test_a_name_that_a_recovered_cluster_uses_again_needs_the_id_of_a_backup(wor
     recovered("backup", "schedule", "resume")
     recovered.publish("twice@v")
     recovered.back_up()
-    recovered("backup", "extract", "--model", "twice@v", status=2, says=f"Name backup {lost}")
+    recovered("backup", "extract", "--model", "twice@v", status=2, says=lost)
     recovered("backup", "extract", lost, "--model", "twice@v", "--as", "rescued")
     expect(recovered.pull("rescued") == files, "the rescued version has the later files")
 
@@ -106,24 +106,81 @@ def test_a_clone_of_the_disk_stops_when_the_repository_has_another_history(world
     world.restores(place, site.state)
 
 
-def test_a_clone_that_has_expired_its_history_still_stops(world):
-    """It is ahead of the original, and no longer has the hash of the revision that the original saved."""
+def expired_clone(world, meanwhile=lambda site: None):
+    """A clone that is ahead of its original, and no longer has the hash of the revision that the original saved."""
     site, place = world.site(settings={"historyMilliseconds": 1000, "auditMilliseconds": 1000}), world.folder()
-    site.adopt(place)
+    site.adopt(place, "--keep-moments", 0)
     site.back_up()
+    site("backup", "schedule", "pause")
     node = copy_of(site)
     (node.directory / "backup-origin").unlink()
     node.start(world.program, arguments=["--listen", node.endpoint], environment=site.options["environment"])
     clone = Site(world, [node], site.token, **site.options)
     clone("backup", "verify")
-    revision = site.write("who", "the original")
-    site.back_up()
-    listed = world.listed(place)
+    clone.publish("cloned@1")
+    meanwhile(site)
+    site.write("who", "the original")
+    saved = site.back_up()
+    site.kill_all()
 
     def has_expired():
         newest, events = clone.write("tick"), clone("audit", "--json", "--kind", "change").output.splitlines()
-        return min((json.loads(event).get("revision", newest) for event in events), default=newest) > revision + 2
+        oldest = min((json.loads(event).get("revision", newest) for event in events), default=newest)
+        return oldest > saved["revision"] + 2
     eventually("the clone had expired that revision", has_expired)
+    return clone, place, saved["id"]
+
+
+def saved_copies(site, version):
+    return [copy["state"] for copy in site.json("model", "show", version)["copies"]["places"] if copy["kind"] == "backup"]
+
+
+def test_a_clone_that_has_expired_its_history_still_stops(world):
+    clone, place, _ = expired_clone(world)
+    listed = world.listed(place)
+    clone("backup", "run", status="failure")
+    same(world.listed(place), listed, "the backups are")
+
+
+def test_such_a_clone_also_stops_if_the_original_is_in_a_later_epoch(world):
+    clone, place, _ = expired_clone(world, lambda site: site("site", "enroll"))
+    listed = world.listed(place)
+    clone("backup", "run", status="failure")
+    same(world.listed(place), listed, "the backups are")
+
+
+def test_such_a_clone_in_a_later_epoch_keeps_the_last_backup_of_the_original(world):
+    """It cannot tell that it is a clone, so that backup is no copy of its versions either."""
+    clone, place, last = expired_clone(world)
+    clone("site", "enroll")
+    clone("backup", "verify")
+    same(saved_copies(clone, "cloned@1"), ["lacking"], "the copies in backups are")
+    clone("backup", "schedule", "resume")
+    replaced = clone.back_up()["id"]
+    clone.write("later")
+    clone.back_up()
+    clone("backup", "verify", "--level", "drill")
+    clone.back_up()
+    expect(replaced not in world.listed(place), "the retention has removed nothing")
+    expect(last in world.listed(place), "the last backup of the original is gone")
+
+
+def test_a_clone_that_is_behind_stops_although_it_is_in_a_later_epoch(world):
+    """If a client backs it up all the same, no restore chooses between the two."""
+    site, place = world.site(), world.folder()
+    site.adopt(place)
+    site.back_up()
+    site("backup", "schedule", "pause")
+    node = copy_of(site)
+    (node.directory / "backup-origin").unlink()
+    for number in range(10):
+        site.write(f"real-{number}")
+    site.back_up()
+    site.kill_all()
+    world("site", "enroll", "--local", node.directory)
+    world("backup", "run", "--local", node.directory, *place.options)
+    world.refuses(place, says="a copy of the other")
+    listed, clone = world.listed(place), start(world, node, site)
     clone("backup", "run", status="failure")
     same(world.listed(place), listed, "the backups are")
 
@@ -143,13 +200,9 @@ def test_an_old_primary_that_goes_on_does_not_count_the_backups_of_the_promoted_
     old.start_all()
     old.publish("later@1")
     old("backup", "verify")
-
-    def saved():
-        copies = old.json("model", "show", "later@1")["copies"]["places"]
-        return [copy["state"] for copy in copies if copy["kind"] == "backup"]
-    same(saved(), ["lacking"], "the copies in backups are")
+    same(saved_copies(old, "later@1"), ["lacking"], "the copies in backups are")
     old.back_up()
-    same(saved(), ["whole"], "the copies in backups are")
+    same(saved_copies(old, "later@1"), ["whole"], "the copies in backups are")
     world.refuses(place, says="the other one wrote last")
 
 
@@ -170,10 +223,10 @@ def test_a_second_restore_is_told_of_the_backups_of_the_first(world):
     first.kill_all()
     second = restored()
     second.back_up()
-    second("backup", "extract", "--model", "twice@v", status=3, says=f"Name backup {lost}")
+    second("backup", "extract", "--model", "twice@v", status=3, says=lost)
     second.publish("twice@v")
     second.back_up()
-    second("backup", "extract", "--model", "twice@v", status=2, says=f"Name backup {lost}")
+    second("backup", "extract", "--model", "twice@v", status=2, says=lost)
     site.start_all()
     site("backup", "extract", "--model", "twice@v", status=3, says="Only another cluster")
 
@@ -270,7 +323,7 @@ def test_changes_of_roles_leave_no_gap_and_a_forced_one_is_marked(world):
     same(world.restores(place, kept).get("warning"), None, "the warning is")
     first.publish("twice@v")
     first.back_up()
-    first("backup", "extract", "--model", "twice@v", "--as", "rescued", status=2, says=f"Name backup {lost}")
+    first("backup", "extract", "--model", "twice@v", "--as", "rescued", status=2, says=lost)
     first("backup", "extract", lost, "--model", "twice@v", "--as", "rescued")
     expect(first.pull("rescued") == files, "the rescued version has the files of the new primary")
 

@@ -78,7 +78,7 @@ extension Store {
         case .cluster(let cluster): return try await cluster.work(BackupRequests.run, options, progress: progress)
         case .direct(let repository):
             return try await Backups.withScratch { (scratch) throws(HoldfastError) in
-                let earlier = try await repository.catalog().backups
+                let earlier = try await repository.catalog()
                 let draft = try await draft(options, .linearizable, in: scratch, after: earlier)
                 return BackupSummary(try await repository.backUp(draft, options, progress: BackupMeter(progress)))
             }
