@@ -43,16 +43,23 @@ extension SiteCommand {
 
         func run() async throws {
             guard force, let acceptLoss else { throw await missingOptions() }
-            let (back, wasPrimary) = try await global.withStore { store in
+            let (back, wasPrimary, isRepeated) = try await global.withStore { store in
                 let status = try await store.siteStatus()
                 if !global.json { for line in Self.risks(status) { StandardError.line(line) } }
                 let back = try await store.promoteSite(acceptingLossOf: Units.secondsOrSpan(in: acceptLoss))
-                return (back, status.role == .primary)
+                guard status.role == .primary else { return (back, false, false) }
+                return (back, true, try await store.siteStatus().epoch == status.epoch)
+            }
+            if isRepeated {
+                StandardError.line(
+                    "Nothing has changed, because this site was promoted less than a minute ago. If the other site was "
+                        + "promoted since then, it would win. In that case, repeat this command in a minute.")
             }
             guard global.json else {
                 let rescue = "If the old primary made backups, they may hold the lost writes: holdfast backup list"
                 return Report.print(
-                    ["This site is now the primary."] + back.lines(isPromoted: true) + (wasPrimary ? [] : [rescue]))
+                    [isRepeated ? "This site is still the primary." : "This site is now the primary."]
+                        + back.lines(isPromoted: true) + (wasPrimary ? [] : [rescue]))
             }
             StandardOutput.json(
                 SiteDocument(try await global.withStore { try await $0.siteStatus() }, broughtBack: back))

@@ -34,7 +34,8 @@ extension Store {
 
     /// Makes this standby, or fenced site, the primary without the other's leave. What it does not have is lost to it.
     ///
-    /// A primary loses nothing. It goes on even if the other site was promoted by force before.
+    /// A primary loses nothing. It goes on even if the other site was promoted by force before. But within a minute of its
+    /// own forced promotion, the call changes nothing.
     ///
     /// - Parameter seconds: the loss that is accepted, in time; nil accepts one that nobody knows.
     /// - Returns: the revoked tokens and withdrawn grants that work again, as far as this site has heard of them.
