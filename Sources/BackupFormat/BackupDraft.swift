@@ -38,6 +38,8 @@ package struct BackupDraft: Sendable {
         _ state: SnapshotManifest, rows: RowStore, path: (SnapshotManifest.File) -> String, time: UInt64,
         options: BackupOptions, source: any ChunkSource, threads: BackupThreads
     ) throws {
+        // The files are saved as they are, and no later check of the repository looks inside them.
+        try rows.verifyChecksums()
         let applied = state.head.state
         guard let timeline = try Timeline(rows: rows) else {
             throw HoldfastError(.unavailable, "The cluster is still starting. Try again.")
@@ -75,7 +77,7 @@ package struct BackupDraft: Sendable {
         for last in Dictionary(own.map { ($0.timeline, $0) }, uniquingKeysWith: { $1 }).values
             .sorted(by: { $0.precedes($1) }) where isPrimary || last.timeline == timeline
         {
-            let kinship = try earlier.kinship(of: last, rows: rows)
+            let kinship = try earlier.kinship(of: last, to: timeline, rows: rows)
             // No revision is ever given up within a timeline.
             if kinship == .foreign || kinship == .givenUp && last.timeline == timeline {
                 manifest.contradicts = last.id

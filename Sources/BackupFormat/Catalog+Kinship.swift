@@ -12,7 +12,10 @@ enum Kinship {
     /// One of the two chain hashes is not known, for example because the audit trail has expired.
     case unknown
 
-    init<Rows: RowReader & ~Copyable>(revision: UInt64, hash: Digest?, rows: borrowing Rows) throws(RowError) {
+    /// - Parameter isLater: the position is of a later epoch than the rows.
+    init<Rows: RowReader & ~Copyable>(revision: UInt64, hash: Digest?, isLater: Bool, rows: borrowing Rows)
+        throws(RowError)
+    {
         let point = ReadPoint(try AppliedState(loading: rows))
         if revision == 0 {
             self = .shared
@@ -23,7 +26,8 @@ enum Kinship {
         } else if let hash, let own = try FeedReader.hash(after: revision, rows: rows) {
             self = own == hash ? .shared : .foreign
         } else {
-            self = .unknown
+            // Without a leap, only a primary that has handed over has a successor.
+            self = isLater ? .foreign : .unknown
         }
     }
 }
@@ -37,9 +41,8 @@ extension Catalog {
     {
         for other in relatives(of: timeline) {
             for (revision, hash) in statedPositions(in: other) {
-                let kinship = try Kinship(revision: revision, hash: hash, rows: rows)
-                // Without a leap, only a primary that has handed over has a successor.
-                if kinship == .foreign || kinship == .unknown && other.epoch > timeline.epoch { return true }
+                let isLater = other.epoch > timeline.epoch
+                if try Kinship(revision: revision, hash: hash, isLater: isLater, rows: rows) == .foreign { return true }
             }
         }
         return false
@@ -51,19 +54,21 @@ extension Catalog {
     {
         var found: Set<String> = []
         for backup in backups(of: timeline.owner) where backup.timeline != timeline {
-            if try kinship(of: backup, rows: rows) != .shared { found.insert(backup.id) }
+            if try kinship(of: backup, to: timeline, rows: rows) != .shared { found.insert(backup.id) }
         }
         return found
     }
 
     /// A backup whose own hash has expired is shared if a later position of its timeline is.
-    func kinship<Rows: RowReader & ~Copyable>(of backup: BackupManifest, rows: borrowing Rows) throws(RowError)
+    func kinship<Rows: RowReader & ~Copyable>(of backup: BackupManifest, to timeline: Timeline, rows: borrowing Rows)
+        throws(RowError)
         -> Kinship
     {
-        let own = try Kinship(revision: backup.revision, hash: backup.hash, rows: rows)
+        let isLater = backup.timeline.epoch > timeline.epoch
+        let own = try Kinship(revision: backup.revision, hash: backup.hash, isLater: isLater, rows: rows)
         guard own == .unknown else { return own }
         for (revision, hash) in statedPositions(in: backup.timeline) where revision > backup.revision {
-            if try Kinship(revision: revision, hash: hash, rows: rows) == .shared { return .shared }
+            if try Kinship(revision: revision, hash: hash, isLater: isLater, rows: rows) == .shared { return .shared }
         }
         return .unknown
     }

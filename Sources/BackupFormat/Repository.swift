@@ -29,6 +29,8 @@ package final class Repository: Sendable {
         var unfinished: [String] = []
         /// What the head says.
         var isPacked: Bool?
+        /// Bad copies that have no marker yet.
+        var suspects: Set<StoredCopy> = []
     }
 
     package let vault: Vault
@@ -300,7 +302,7 @@ extension Repository: BackupReader {
     }
 
     /// The checked bytes of a chunk, whichever backup has stored it; nil if a recent listing shows no good copy.
-    /// A bad copy gets a marker.
+    /// It remembers a bad copy for `markSuspects`, because the caller may not be allowed to write.
     package func chunk(_ id: ChunkID) async throws(HoldfastError) -> ByteBuffer? {
         let isStale = memory.withLock { $0.freshUntil < .now() }
         for copy in try await copies(like: vault.name(of: id, in: ""), listsAgain: isStale) where !copy.isArchived {
@@ -311,9 +313,14 @@ extension Repository: BackupReader {
             } catch {
                 guard error.isDamage else { throw error }
             }
-            if copy.isSound { try await markDamaged([copy]) }
+            if copy.isSound { memory.withLock { _ = $0.suspects.insert(copy) } }
         }
         return nil
+    }
+
+    /// Gives markers to the bad copies that `chunk` has read.
+    package func markSuspects() async throws(HoldfastError) {
+        try await markDamaged(Array(memory.withLock { exchange(&$0.suspects, with: []) }))
     }
 
     private func copies(like name: String, listsAgain: Bool) async throws(HoldfastError) -> [StoredCopy] {

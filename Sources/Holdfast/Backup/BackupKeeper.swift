@@ -252,7 +252,14 @@ final class BackupKeeper: Sendable {
             let last = catalog.backups.last { $0.timeline == timeline && verdicts[$0.id]?.damage == nil }
             _ = try requireDuty()
             return try await Backups.working(in: directory) { () throws(HoldfastError) in
-                let draft = try await draft(options, in: directory, after: catalog)
+                let draft: BackupDraft
+                do throws(HoldfastError) {
+                    draft = try await self.draft(options, in: directory, after: catalog)
+                } catch {
+                    // If this node's database is damaged, another leader must make the backup.
+                    if error.code == .corrupted { try await service.scrub.scrubRows() }
+                    throw error
+                }
                 guard draft.manifest.timeline == timeline else {
                     throw HoldfastError(.unavailable, "The sites have changed their roles. Try again.")
                 }

@@ -48,6 +48,7 @@ final class BackupService: Sendable {
 
     let node: NodeServices
     let rows: RowStore
+    let scrub: Scrub
     let peers: Peers
     let accessLog: AccessLog
     let configuration: NodeConfiguration
@@ -65,8 +66,11 @@ final class BackupService: Sendable {
     let pruneAt = Mutex<NIODeadline?>(.now() + .seconds(10))
     let retentionClock = Mutex(RetentionClock(.now))
 
-    init(node: NodeServices, rows: RowStore, peers: Peers, accessLog: AccessLog, configuration: NodeConfiguration) {
-        self.accessLog = accessLog
+    init(
+        node: NodeServices, rows: RowStore, scrub: Scrub, peers: Peers, accessLog: AccessLog,
+        configuration: NodeConfiguration
+    ) {
+        (self.scrub, self.accessLog) = (scrub, accessLog)
         (self.node, self.rows, self.peers, self.configuration) = (node, rows, peers, configuration)
         secrets = BackupSecrets(node: node, peers: peers)
     }

@@ -37,14 +37,22 @@ extension Store {
         guard state.head.state.revision >= acknowledged else {
             throw HoldfastError(.unavailable, "The node that answers now lacks the newest writes. Try again.")
         }
-        var draft = try await BackupThreads.normal.run {
-            try staging.view(state) { rows in
-                var draft = try BackupDraft(
-                    state, rows: rows, path: staging.path, time: report.time, options: options, source: chunkSource,
-                    threads: .normal)
-                if let earlier { try draft.compare(with: earlier, rows: rows) }
-                return draft
+        var draft: BackupDraft
+        do throws(HoldfastError) {
+            draft = try await BackupThreads.normal.run {
+                try staging.view(state) { rows in
+                    var draft = try BackupDraft(
+                        state, rows: rows, path: staging.path, time: report.time, options: options,
+                        source: chunkSource, threads: .normal)
+                    if let earlier { try draft.compare(with: earlier, rows: rows) }
+                    return draft
+                }
             }
+        } catch {
+            guard error.code == .corrupted else { throw error }
+            throw HoldfastError(
+                .corrupted,
+                "A node has sent a damaged database. \(error.message) Repair the node first: holdfast cluster scrub")
         }
         draft.nodes = report.nodes
         if consistency != .linearizable { draft.manifest.time = draft.manifest.lastWrite }

@@ -254,7 +254,8 @@ final class Member: Sendable {
         )
         housekeeping = Housekeeping(node: services, peers: peers, watches: watches, configuration: configuration)
         backups = BackupService(
-            node: services, rows: stores.rows, peers: peers, accessLog: accessLog, configuration: configuration)
+            node: services, rows: stores.rows, scrub: scrub, peers: peers, accessLog: accessLog,
+            configuration: configuration)
         let bucket = BucketService(
             node: services, link: link, peers: peers, backups: backups, space: space, configuration: configuration)
         let diskUse = DiskUse(services)

@@ -78,7 +78,7 @@ final class Scrub: Sendable {
             } catch {
                 return
             }
-            if ask() { await scrub() }
+            if !report.isRunning, ask() { await scrub() }
             pause = interval
         }
     }
@@ -128,7 +128,8 @@ final class Scrub: Sendable {
         state.withLock { $0.report.missingChunks = max($0.report.missingChunks, missing) }
         let obstacle = try await scrubChunks()
         try await scrubRows()
-        try await waitForMissing()
+        // Damaged rows may not tell which chunks are needed.
+        if missing > 0 || report.badChunks > 0 || !report.areRowsBad { try await waitForMissing() }
         if let obstacle { throw obstacle }
     }
 
@@ -202,7 +203,8 @@ final class Scrub: Sendable {
         state.withLock { [lacking] in $0.report.lackingChunks = lacking }
     }
 
-    private func scrubRows() async throws(HoldfastError) {
+    /// Checks every block of the rows. If one is damaged, the node is quarantined and rebuilt.
+    func scrubRows() async throws(HoldfastError) {
         do throws(RowStoreError) {
             try await LaneThread.run("hf-scrub") { [rows] () throws(RowStoreError) in try rows.verifyChecksums() }
         } catch {

@@ -35,10 +35,10 @@ struct RebuildVerb: AsyncParsableCommand {
 struct ScrubVerb: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "scrub",
-        abstract: "Check all stored data, and repair what is damaged.",
+        abstract: "Check the stored keys and models, and repair what is damaged.",
         discussion: """
             Each node reads its keys and models, no faster than scrubBytesPerSecond. It fetches what is missing or \
-            damaged from the other nodes.
+            damaged from the other nodes. It checks its log only when it starts.
 
             The exit status is 69 if something is still missing or damaged at the end. It is also 69 after a timeout, and the \
             check then continues in the background.
@@ -55,10 +55,18 @@ struct ScrubVerb: AsyncParsableCommand {
 
     func run() async throws {
         let limit = Duration.milliseconds(try global.timeoutMilliseconds())
-        let results = try await global.withStore(showing: "cluster scrub") { store, progress in
-            try await scrub(with: store, progress, until: ContinuousClock.now + limit)
+        let (results, damaged) = try await global.withStore(showing: "cluster scrub") { store, progress in
+            let deadline = ContinuousClock.now + limit
+            let results = try await scrub(with: store, progress, until: deadline)
+            return (results, try await unrepaired(of: results.filter(\.rowsBad).map(\.node), store, until: deadline))
         }
-        for result in results { show(result) }
+        for result in results { show(result, hasGoodRows: !damaged.contains(result.node)) }
+        if let node = damaged.first {
+            throw HoldfastError(
+                .unavailable,
+                "The database of node \(node) is still damaged. Erase no old disk. See why it is not repaired: holdfast "
+                    + "cluster status")
+        }
         let failed = results.filter { !$0.failure.isEmpty }
         if let first = failed.first {
             throw HoldfastError(.unavailable, "Node \(first.node) could not finish its check: \(first.failure)")
@@ -110,7 +118,21 @@ struct ScrubVerb: AsyncParsableCommand {
         return results
     }
 
-    private func show(_ result: ScrubResult) {
+    /// Waits until these nodes have copied a good database. Returns those that have none at the deadline.
+    private func unrepaired(of nodes: [UInt64], _ store: Store, until deadline: ContinuousClock.Instant) async throws
+        -> [UInt64]
+    {
+        var left = nodes
+        while !left.isEmpty {
+            let repaired = try await store.status().nodes.filter { $0.role != .unreachable && !$0.quarantined }
+            left.removeAll(where: repaired.map(\.id).contains)
+            guard !left.isEmpty, ContinuousClock.now < deadline else { break }
+            try await Task.sleep(for: .milliseconds(100))
+        }
+        return left
+    }
+
+    private func show(_ result: ScrubResult, hasGoodRows: Bool) {
         if global.json {
             StandardOutput.json(ScrubDocument(result))
             return
@@ -120,7 +142,7 @@ struct ScrubVerb: AsyncParsableCommand {
         if result.missingChunks > 0 { found.append("\(Report.count(result.missingChunks, "missing part")) of models") }
         if result.rowsBad { found.append("a damaged database") }
         guard result.failure.isEmpty || !found.isEmpty else { return }
-        let isRepaired = result.lackingChunks == 0 && !result.rowsBad
+        let isRepaired = result.lackingChunks == 0 && hasGoodRows
         let repair = isRepaired ? ". It lacks nothing now." : ". It asks the other nodes for good copies."
         let next = result.failure.isEmpty ? repair : "."
         let verdict = found.isEmpty ? "no damage." : found.joined(separator: " and ") + next

@@ -113,7 +113,7 @@ struct ServeCommand: AsyncParsableCommand {
     var absenceMilliseconds: String?
     @Option(help: ArgumentHelp("The throughput limit for sending snapshots.", valueName: "n", visibility: .hidden))
     var snapshotBytesPerSecond: String?
-    @Option(help: ArgumentHelp("How often the node scrubs all stored data.", valueName: "n", visibility: .hidden))
+    @Option(help: ArgumentHelp("How often the node scrubs its keys and models.", valueName: "n", visibility: .hidden))
     var scrubMilliseconds: String?
     @Option(
         help: ArgumentHelp("The throughput limit for scrubbing stored models.", valueName: "n", visibility: .hidden))

@@ -44,6 +44,19 @@ def test_the_leader_mends_lost_chunks_from_a_backup(world):
     eventually("the bucket had the chunks again", lambda: len(home.names) >= count)
 
 
+def test_a_backup_that_fails_a_repair_no_longer_counts_as_a_copy(world):
+    """Its object has wrong bytes of the right length, which only a read shows."""
+    site, place = world.site(settings=QUICK), world.folder()
+    site.publish("saved@1")
+    site.adopt(place, "--keep-moments", 0)
+    eventually("there was a backup", lambda: world.listed(place))
+    for name in place.names("objects/"):
+        if 20_000 <= len(data := place.read(name)) < 21_000:
+            place.write(name, bytes(len(data)))
+    drop_cache(site, site.nodes[0])
+    condition(site, "backup-damaged")
+
+
 def test_a_lost_object_makes_backups_incomplete_until_it_is_pushed_again(world):
     """The rest is saved, and a restore of it needs --allow-missing."""
     site, place = world.site(settings=QUICK), world.folder()

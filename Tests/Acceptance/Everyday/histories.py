@@ -147,6 +147,9 @@ def test_such_a_clone_also_stops_if_the_original_is_in_a_later_epoch(world):
     listed = world.listed(place)
     clone("backup", "run", status="failure")
     same(world.listed(place), listed, "the backups are")
+    clone.kill_all()
+    world("backup", "run", "--local", clone.nodes[0].directory, *place.options)
+    world.refuses(place, says="Several clusters")
 
 
 def test_such_a_clone_in_a_later_epoch_keeps_the_last_backup_of_the_original(world):
@@ -194,7 +197,8 @@ def test_an_old_primary_that_goes_on_does_not_count_the_backups_of_the_promoted_
     await_standby(old, new)
     eventually("the standby had the key", lambda: (new.nodes[0].directory / "backup-secrets").exists())
     old.kill_all()
-    new("site", "promote", "--force", "--accept-loss", "unknown")
+    new("site", "promote", "--force", "--accept-loss", "unknown", says="is now the primary")
+    new("site", "promote", "--force", "--accept-loss", "unknown", says="Nothing has changed")
     new.back_up()
     new.kill_all()
     old.start_all()
@@ -314,7 +318,9 @@ def test_changes_of_roles_leave_no_gap_and_a_forced_one_is_marked(world):
     first("site", "promote", "--force", "--accept-loss", "unknown")
     first.back_up()
     catalog = world.catalog(place)
-    same([each["id"] for each in catalog["backups"] if each.get("isGivenUp")], [lost], "given up are")
+    # The push may have started a backup of its own.
+    undone = [each["id"] for each in catalog["backups"] if revision <= each["revision"] <= saved["revision"]]
+    same([each["id"] for each in catalog["backups"] if each.get("isGivenUp")], undone, "given up are")
     same([each.get("givenUpFromRevision") for each in catalog["ranges"]], [revision, None], "the losses begin at")
     first("backup", "list", says=f"backup extract {lost} --revision {saved['revision']}")
     for options in ([lost, "--revision", saved["revision"]], ["--at", moment(time)]):

@@ -52,6 +52,9 @@ struct OverviewFacts {
             let lack = status.has(.noQuorum) ? "no quorum" : "no leader"
             return "It does not work: there is \(lack). Only stale reads are answered."
         }
+        if status.nodes.allSatisfy({ $0.quarantined || $0.role == .unreachable }) {
+            return "It does not work: every node that answers is quarantined."
+        }
         if status.siteRole == .fenced { return "This site takes no writes, and does not follow the other one." }
         if lacksPrimary { return "The primary does not answer, and this standby takes no writes." }
         let isStandby = status.siteRole == .standby
