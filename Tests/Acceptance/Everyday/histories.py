@@ -132,7 +132,8 @@ def expired_clone(world, meanwhile=lambda site: None):
 
 
 def saved_copies(site, version):
-    return [copy["state"] for copy in site.json("model", "show", version)["copies"]["places"] if copy["kind"] == "backup"]
+    copies = site.json("model", "show", version)["copies"]["places"]
+    return [copy["state"] for copy in copies if copy["kind"] == "backup"]
 
 
 def test_a_clone_that_has_expired_its_history_still_stops(world):
