@@ -43,6 +43,7 @@ final class BucketService: Sendable {
     let changing = ByteBudget(bytes: 1)
     /// Held while a copy forgets its original's tokens.
     private let forgetting = ByteBudget(bytes: 1)
+    private let recordWriters = RecordWriters()
     let state = Mutex(State())
 
     init(
@@ -53,7 +54,7 @@ final class BucketService: Sendable {
         (settings, cacheBytes) = (BucketSettings(configuration), configuration.cacheBytes)
     }
 
-    var keeper: BucketKeeper<BucketService> { BucketKeeper(at: self, settings: settings) }
+    var keeper: BucketKeeper<BucketService> { BucketKeeper(at: self, settings: settings, writers: recordWriters) }
 
     /// Runs until the task is cancelled.
     func run() async {

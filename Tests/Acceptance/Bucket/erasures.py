@@ -95,6 +95,29 @@ def test_no_version_is_erased_while_its_puts_are_under_way(world):
     same(home.names, [], "the objects are")
 
 
+def test_an_erasure_waits_for_a_record_that_is_on_its_way(world):
+    """Otherwise the slow put would bring back the version's message and labels."""
+    site, home = owner_of(world, settings=QUICK)
+    is_stalled, may_end = threading.Event(), threading.Event()
+
+    def hook(request):
+        if request.method == "PUT" and request.name.endswith(".listed"):
+            is_stalled.set()
+            may_end.wait(50)
+    home.liar.hook = hook
+    site.publish("m@1")
+    eventually("the first record was on its way", is_stalled.is_set)
+    site.delete("m@1")
+    check = site.begin("bucket", "check")
+    # A dry run takes nearly the same steps as the check, but does not wait.
+    for _ in range(5):
+        site("bucket", "purge", "--dry-run")
+    same(check.process.poll(), None, "the status of the check is")
+    may_end.set()
+    check.end(says="m@1 is erased")
+    same([name for name in list(home.liar.objects) if "versions/" in name or "chunks/" in name], [], "the objects are")
+
+
 def test_a_record_follows_an_undelete_during_its_first_put(world):
     """Otherwise an import would skip the version, and a purge would remove it."""
     site, home = owner_of(world, settings=QUICK)

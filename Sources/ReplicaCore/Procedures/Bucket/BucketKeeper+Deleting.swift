@@ -56,6 +56,7 @@ extension BucketKeeper {
             if sweep.reach == .erased { try await propose(.doubt([]), record) }
             try await forgetUnnamed(record, writesRecords: false)
         }
+        if !sweep.isDry { try await awaitRecordWriters() }
         // A former owner or release 0.2.0 may have left objects without marks or a record.
         let mayHaveLeftovers = try await versions(record).all.contains { $0.record.state == .freed }
         if sweep.reach == .erased, !sweep.isBucketFull, !mayHaveLeftovers,

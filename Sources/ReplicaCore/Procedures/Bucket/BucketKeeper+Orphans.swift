@@ -25,7 +25,8 @@ extension BucketKeeper {
     func recordOrphan(
         _ version: StoredVersion, isStored: Bool = false, _ record: BucketRecord, _ bucket: any OpenBucket
     ) async throws(Refusal) {
-        let key = bucket.key(of: version)
+        let (key, writer) = (bucket.key(of: version), writers.begin())
+        defer { writers.end(writer) }
         let last = try await bucket.records(of: key)[key]?.last
         var found: RecordedVersion?
         if let last { found = try await bucket.soundRecord(last) }

@@ -158,7 +158,8 @@ extension BucketKeeper {
         of known: StoredVersion, _ record: BucketRecord, _ bucket: any OpenBucket, isForced: Bool = false,
         damaged: RecordedVersion.Entry? = nil
     ) async throws(Refusal) {
-        let key = bucket.key(of: known)
+        let (key, writer) = (bucket.key(of: known), writers.begin())
+        defer { writers.end(writer) }
         var entries = try await bucket.records(of: key)[key] ?? []
         // After the listing, so that a higher name never has an older state.
         try await confirm(record, bucket)
@@ -172,6 +173,8 @@ extension BucketKeeper {
             return (new, try version.recordedState(in: rows))
         }
         guard case (var new, let state)? = found else { return }
+        // A sweep may have deleted the record since the caller looked.
+        if entries.isEmpty, state.isFreed, try await !hasRowsToForget(new, record) { return }
         // A name is not enough, because the put of that record may have failed its read-back.
         var old: RecordedVersion?
         if let last = entries.last, last != damaged { old = try await bucket.soundRecord(last) }
@@ -217,6 +220,24 @@ extension BucketKeeper {
             now.modRevision != written
         {
             try await writeRecord(of: now, record, bucket)
+        }
+    }
+
+    private func hasRowsToForget(_ version: RecordedVersion, _ record: BucketRecord) async throws(Refusal) -> Bool {
+        try await read(record) { _, rows in
+            let point = ReadPoint(try AppliedState(loading: rows))
+            return try version.rows.contains {
+                try $0.storedBytes > 0 && !Pins.isPinned($0.object.chunk, at: point, rows: rows)
+            }
+        }
+    }
+
+    /// Waits for the tasks that are writing a record now. At a slow bucket, their puts could arrive after a deletion.
+    func awaitRecordWriters() async throws(Refusal) {
+        let earlier = writers.running
+        while !earlier.isDisjoint(with: writers.running) {
+            try node.requireLeader()
+            try await node.sleep(.milliseconds(settings.tickMilliseconds))
         }
     }
 

@@ -9,13 +9,17 @@
 package struct BucketKeeper<Host: BucketServices>: Sendable {
     let host: Host
     let settings: BucketSettings
+    let writers: RecordWriters
 
     var node: Host.Node { host.node }
     var milliseconds: UInt64 { node.now / 1_000_000 }
     /// Until every member knows marks, the leader only stores and checks.
     var hasMarks: Bool { node.state.featureVersion >= FeatureVersion.fifth }
 
-    package init(at host: Host, settings: BucketSettings) { (self.host, self.settings) = (host, settings) }
+    /// - Parameter writers: the same for all keepers of a node.
+    package init(at host: Host, settings: BucketSettings, writers: RecordWriters) {
+        (self.host, self.settings, self.writers) = (host, settings, writers)
+    }
 
     /// Runs until it is cancelled.
     package func run() async {

@@ -13,7 +13,7 @@ struct BucketHost<Node: Services>: BucketServices, @unchecked Sendable {
     private var runs: Bool { timers.ended == nil && clone?.runs != false }
 
     func start() {
-        let keeper = BucketKeeper(at: self, settings: bucket.settings)
+        let keeper = BucketKeeper(at: self, settings: bucket.settings, writers: RecordWriters())
         timers.run { await keeper.run() }
         timers.run { await keepPurging(with: keeper) }
     }
