@@ -168,7 +168,8 @@ extension BucketService {
                 "WARNING: The leader may still be storing parts of a deleted version, which are NOT erased. Try again in "
                     + "ten minutes.")
         }
-        for name in swept.versions.values.filter({ $0.isFreedHere && !$0.isDeleted }).map(\.stored.fullName).sorted() {
+        let undone = swept.versions.values.filter { $0.isFreedHere && !$0.isDeleted && !$0.isChosen }
+        for name in undone.map(\.stored.fullName).sorted() {
             check.findings?.append(
                 "WARNING: \(name) is NOT erased, because another owner may have undone its deletion. Remove it with: "
                     + "holdfast bucket purge \(name)")

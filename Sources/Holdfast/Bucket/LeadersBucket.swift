@@ -74,7 +74,21 @@ struct LeadersBucket: OpenBucket {
         try await node.refusing { () throws(HoldfastError) in try await bucket.document(at: name) }
     }
 
+    /// Gives up at the end of the leader's term. A later attempt could bring back a record that the next leader has erased.
     func put(_ document: [UInt8], at name: String) async throws(Refusal) {
-        try await node.refusing { () throws(HoldfastError) in try await bucket.put(document, at: name) }
+        guard let term = node.ledTerm else { throw .notLeader }
+        let result = await withTaskGroup(of: Result<Void, HoldfastError>?.self) { group in
+            group.addTask {
+                await Result.of { () throws(HoldfastError) in try await bucket.put(document, at: name) }
+            }
+            group.addTask {
+                while await node.sleeps(.milliseconds(100)), node.ledTerm == term {}
+                return nil
+            }
+            defer { group.cancelAll() }
+            return await group.next() ?? nil
+        }
+        guard let result else { throw .notLeader }
+        try await node.refusing { () throws(HoldfastError) in try result.get() }
     }
 }

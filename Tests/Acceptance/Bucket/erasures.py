@@ -118,6 +118,44 @@ def test_an_erasure_waits_for_a_record_that_is_on_its_way(world):
     same([name for name in list(home.liar.objects) if "versions/" in name or "chunks/" in name], [], "the objects are")
 
 
+def test_a_former_leader_does_not_repeat_the_put_of_a_record(world):
+    """The bucket throttles it. The next leader cannot know of that put."""
+    site, puts, may_end = world.site(3, settings=QUICK), [], threading.Event()
+    home = Home(site)
+
+    def hook(request):
+        if request.method == "PUT" and request.name.endswith(".listed"):
+            puts.append(request)
+            may_end.wait(50)
+            return "slow-down"
+    home.liar.hook = hook
+    site.publish("m@1")
+    eventually("the first record was on its way", lambda: puts)
+    site.delete("m@1")
+    site("cluster", "transfer-leader", site.leader().number % 3 + 1)
+    since, count = len(home.liar.requests), len(puts)
+    eventually("the next leader had written its hold", lambda: any(
+        each.method == "PUT" and "holds/" in each.name for each in home.liar.requests[since:]))
+    site("bucket", "status")
+    may_end.set()
+    site("bucket", "check", "--timeout", 100, says="m@1 is erased")
+    same(len(puts), count, "the number of puts is")
+
+
+def test_no_version_is_erased_while_its_record_stays(world):
+    """The bucket is full at first, and then loses the deletion of the record."""
+    site, home, _ = owner_of(world, "m@1", settings=QUICK)
+    eventually("it had a record", lambda: any(name.endswith(".listed") for name in list(home.liar.objects)))
+    faults = {"PUT": "full", "DELETE": "lose"}
+    home.liar.hook = lambda request: faults.get(request.method) if "versions/" in request.name else None
+    site.delete("m@1")
+    site("bucket", "check", says="m@1 is NOT erased wholly")
+    del faults["DELETE"]
+    said = site("bucket", "check", says="m@1 is erased").text
+    expect("NOT erased" not in said, said)
+    same([name for name in list(home.liar.objects) if "versions/" in name], [], "the records are")
+
+
 def test_a_record_follows_an_undelete_during_its_first_put(world):
     """Otherwise an import would skip the version, and a purge would remove it."""
     site, home = owner_of(world, settings=QUICK)

@@ -279,14 +279,20 @@ extension BucketKeeper {
         }
         guard !sweep.isDry, !sweep.holdsEverything else { return }
         if sweep.reach == .due { try await noteUnmarked(&sweep, record, bucket) }
-        let gone = sweep.versions.values.filter { version in
+        let gone = sweep.versions.filter { _, version in
             guard version.isChosen, version.obstacles.isSubset(of: [.shared]) else { return false }
             // An erased version keeps its record until its last object can go, so that the next check says so again.
             // One that a purge leaves whole keeps it too.
             return version.obstacles.isEmpty || sweep.reach == .due || sweep.reach == .all && version.losesObjects
         }
-        let names = gone.flatMap(\.entries).map(\.name)
-        if !names.isEmpty { try await bucket.delete(names.sorted()) }
+        guard !gone.isEmpty else { return }
+        try await bucket.delete(gone.values.flatMap(\.entries).map(\.name).sorted())
+        guard sweep.reach != .due else { return }
+        // The deletion may be lost, and a writer that has begun during this sweep may bring a record back.
+        try await awaitRecordWriters()
+        for key in try await bucket.records().keys where gone[key] != nil {
+            sweep.versions[key]?.obstacles.insert(.arriving)
+        }
     }
 
     /// A former owner or a clone may have objects of an erased version too. Only its record leads a check to these.
