@@ -16,6 +16,12 @@ extension ClusterTests {
         {
             let client = try await cluster.client()
             try await waitForNewestFeatures(cluster)
+            // If the lost writes had a new authority, the holder would trust no member that joins later.
+            try await eventually("the cluster has its own authority") {
+                try cluster.running.allSatisfy {
+                    try cluster.node($0).member?.state.now.replicated.trust?.isShared == false
+                }
+            }
             for number in 0..<10 { try await client.put(Key("k\(number)"), "both") }
             try await cluster.agree()
             let (holder, copied, away) = try await cluster.copyOneAndGoOnInTwo()
