@@ -109,9 +109,9 @@ def test_an_erasure_waits_for_a_record_that_is_on_its_way(world):
     eventually("the first record was on its way", is_stalled.is_set)
     site.delete("m@1")
     check = site.begin("bucket", "check")
-    # A dry run takes nearly the same steps as the check, but does not wait.
-    for _ in range(5):
-        site("bucket", "purge", "--dry-run")
+    # A check that did not wait would end before these commands.
+    for _ in range(20):
+        status(site)
     same(check.process.poll(), None, "the status of the check is")
     may_end.set()
     check.end(says="m@1 is erased")
