@@ -14,6 +14,8 @@ struct History: Sendable {
     /// The name as the caller has spelt it.
     let asked: String
     let home: ModelHome
+    /// False if a standby has answered. It may not have heard yet that the name was pushed.
+    let isCurrent: Bool
     /// The model that has the versions, or that would get them.
     let name: String
     /// Its whole versions and listings, also the deleted ones.
@@ -61,6 +63,10 @@ struct History: Sendable {
 
     /// The name to ask the upstream for. Once it has said its own name, that one counts: a stranger may take an old one.
     func upstreamName(_ catalog: Catalog, _ store: Store) async throws -> String {
+        guard isCurrent else {
+            throw HoldfastError(
+                .unavailable, "Nothing is fetched while the primary site does not answer. See: holdfast site status")
+        }
         guard let own = versions.ownName else { return asked }
         if own.lowercased() == asked.lowercased() { return own }
         return try await catalog.home(of: own, as: store)?.wasPushed == false ? own : asked
@@ -79,10 +85,14 @@ extension [ModelVersion] {
 extension Catalog {
     /// Nil for a name that the caller may not pull, or that no model can have.
     func home(of name: String, as caller: Store) async throws -> ModelHome? {
+        try await find(name, as: caller)?.home
+    }
+
+    private func find(_ name: String, as caller: Store) async throws -> (home: ModelHome, isCurrent: Bool)? {
         guard Names.isModel(name) else { return nil }
         do {
-            let home = try await read(as: caller) { try await $0.home(of: name, consistency: $1) }
-            return home.isHidden ? nil : home
+            let (home, consistency) = try await read(as: caller) { (try await $0.home(of: name, consistency: $1), $1) }
+            return home.isHidden ? nil : (home, consistency == .linearizable)
         } catch let error as HoldfastError where error.code == .permissionDenied {
             return nil
         }
@@ -99,10 +109,11 @@ extension Catalog {
     ///
     /// - Parameter forFetching: throws if the cluster is too old to keep fetched files.
     func history(of asked: String, as caller: Store, forFetching: Bool = false) async throws -> History? {
-        guard let home = try await home(of: asked, as: caller) else { return nil }
+        guard let (home, isCurrent) = try await find(asked, as: caller) else { return nil }
         if home.pushed.count > 1 { throw Refusal.ambiguous(asked, home) }
         let name = (home.wasPushed ? home.name : home.fetched) ?? asked
-        var history = History(asked: asked, home: home, name: name, versions: [], wasPushed: home.wasPushed)
+        var history = History(
+            asked: asked, home: home, isCurrent: isCurrent, name: name, versions: [], wasPushed: home.wasPushed)
         do {
             if home.name != nil || !home.wasPushed { history.versions = try await everyVersion(of: name, as: caller) }
             if home.wasPushed, let fetched = home.fetched, fetched != home.name {

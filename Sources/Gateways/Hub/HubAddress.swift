@@ -65,6 +65,13 @@ struct HubAddress: Sendable, Equatable {
         return [route[0], route[1...3].joined(separator: "/")] + route[4...]
     }
 
+    /// The model `a`, if the name `a/b` may also be one of the Hub's other routes for that model.
+    var shortName: String? {
+        let routes = ["discussions", "jwt", "lfs-files", "like", "likers", "resource-group", "scan", "settings"]
+        let parts = name.split(separator: "/").map(String.init)
+        return rest.isEmpty && parts.count == 2 && routes.contains(parts[1]) ? parts[0] : nil
+    }
+
     /// The name with an organisation, so that no path can be taken for a part of it.
     var fullName: String { name.contains("/") ? name : "_/" + name }
 

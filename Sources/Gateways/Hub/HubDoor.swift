@@ -64,6 +64,13 @@ struct HubDoor: Sendable {
         if address.rest == ["settings"], !address.name.contains("/") {
             (address.name, address.rest) = (address.name + "/settings", [])
         }
+        // The route of a pushed model must not go upstream as the name of another model.
+        if let short = address.shortName {
+            try await visit.inTime { [name = address.name] in
+                guard try await catalog.home(of: short, as: caller)?.wasPushed != false else { return }
+                guard try await exists(name, as: caller) else { throw Self.unknown(route) }
+            }
+        }
         do {
             return try await read(address, visit, as: caller)
         } catch let refusal as Refusal where refusal.code == "RepoNotFound" && address.rest.count == 1 {

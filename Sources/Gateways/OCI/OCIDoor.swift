@@ -94,8 +94,12 @@ struct OCIDoor: Sendable {
     ///
     /// References have no capitals. And ollama needs an organisation, so `library/NAME` may stand for `NAME`.
     private func model(named name: String, as caller: Store) async throws -> (model: String, tagged: String) {
+        var homes: [(name: String, home: ModelHome)] = []
         for name in name.hasPrefix("library/") ? [name, String(name.drop { $0 != "/" }.dropFirst())] : [name] {
-            guard let home = try await catalog.home(of: name, as: caller) else { continue }
+            if let home = try await catalog.home(of: name, as: caller) { homes.append((name, home)) }
+        }
+        // Pushed models come first, so that no fetch changes what the repository means.
+        for (name, home) in homes.filter({ $0.home.wasPushed }) + homes.filter({ !$0.home.wasPushed }) {
             guard home.pushed.count < 2 else { throw Refusal.ambiguous(name, home) }
             guard let model = home.wasPushed ? home.name : home.fetched else { continue }
             if try await catalog.hasVersions(model, as: caller) { return (model, home.name ?? name) }

@@ -22,10 +22,11 @@ struct Committer {
     /// Versions of earlier attempts, at which the alias never pointed.
     private var leftovers: [ModelVersion] = []
     private var hasPublished = false
+    /// Whether an earlier attempt has become `latest`.
+    private var hasMovedLatest = false
 
     private var author: Author { branch.author }
-    /// Whether `latest` passes over this commit.
-    private var isApart: Bool { !branch.isMain && author.home?.keepsBranchesApart == true }
+    private var keepsBranchesApart: Bool { author.home?.keepsBranchesApart == true }
 
     init(_ commit: Commit, to branch: Branch, spool: Spool, logger: Logger) {
         (self.commit, self.branch, self.spool, self.logger) = (commit, branch, spool, logger)
@@ -56,7 +57,9 @@ struct Committer {
         // A client that has lost the answer sends the same commit again. Its parent and its deleted files are gone then.
         let isRepeated = outcome.isUnchanged && (hasPublished || head.version?.message == commit.message)
         if !isRepeated { try check(outcome, at: head) }
-        if outcome.isUnchanged, let version = head.version {
+        let isApart = try await isApart(at: head)
+        let leavesLatestBehind = hasMovedLatest && !isApart && head.latest?.root != head.version?.root
+        if outcome.isUnchanged, !leavesLatestBehind, let version = head.version {
             if !hasPublished, try await !branch.vouches(for: head, isFinal: true) {
                 try await repair(version, from: try await sources(of: outcome.files, in: base))
             }
@@ -67,11 +70,14 @@ struct Committer {
         let sources = try await sources(of: outcome.files, in: base)
         if !branch.isMain, !isApart, head.latest != nil { try await Branch.pinMain(of: author, in: branch.catalog) }
         let bytes = outcome.files.reduce(0) { $0 + min($1.bytes ?? 0, Limits.uploadedFileBytesMax) }
-        guard let result = try await publish(sources, at: head, bytes: bytes) else { return nil }
+        guard let result = try await publish(sources, at: head, bytes: bytes, isApart: isApart) else { return nil }
         hasPublished = true
-        // Without an alias, readers of `main` may have seen the version.
-        let isLeftover = !result.isUnchanged && (head.isAlias || isApart || (!branch.isMain && head.latest != nil))
-        if isLeftover { leftovers.append(result.model) }
+        if branch.isMain, !isApart, keepsBranchesApart || !head.isAlias {
+            // It stays, because readers may have seen it, and another writer of the same files may have got it.
+            hasMovedLatest = true
+        } else if !result.isUnchanged, head.isAlias || isApart || head.latest != nil {
+            leftovers.append(result.model)
+        }
         // A task of its own, so that a lost connection does not stop between the two steps.
         guard try await Task(operation: { [branch] in try await branch.move(from: head, to: result.model) }).value
         else {
@@ -80,6 +86,19 @@ struct Committer {
         leftovers.removeAll { $0.version == result.model.version }
         await spool.release(hashes, of: author, now: true)
         return result.model
+    }
+
+    /// Whether `latest` passes over this commit. It follows the alias `main` only if both have the same files.
+    private func isApart(at head: Branch.Head) async throws -> Bool {
+        guard keepsBranchesApart else { return false }
+        guard branch.isMain, head.isAlias else { return !branch.isMain }
+        // Such a policy refuses the move of the alias, but only after the publish.
+        let policies = try await author.store.policies(of: author.name)
+        if policies.contains(where: { $0.signedAliases.contains(Branch.main) }) { return true }
+        // Another commit may have moved both names while the head was read.
+        guard let latest = try await branch.head().latest, latest.root != head.version?.root else { return false }
+        // A commit that has moved only `latest` brings the two names together again, unless somebody has pushed since.
+        return !hasMovedLatest || latest.labels[Self.authorLabel] == nil
     }
 
     private func check(_ outcome: Commit.Outcome, at head: Branch.Head) throws {
@@ -118,14 +137,16 @@ struct Committer {
     }
 
     /// Nil if `latest` has moved.
-    private func publish(_ files: [FileSource], at head: Branch.Head, bytes: UInt64) async throws -> PushResult? {
+    private func publish(_ files: [FileSource], at head: Branch.Head, bytes: UInt64, isApart: Bool) async throws
+        -> PushResult?
+    {
         var options = PushOptions(message: commit.message)
         options.labels[Self.authorLabel] = try await author.store.ownToken()?.name
         if isApart { options.labels[Resolver.refLabel] = Resolver.branchPrefix + branch.name }
         if isApart || head.version?.version != head.latest?.version {
             options.labels[Resolver.parentLabel] = head.version?.version ?? ""
         }
-        if !isApart, head.latest == nil || (branch.isMain && !head.isAlias) {
+        if !isApart, head.latest == nil || branch.isMain {
             options.ifLatest = head.latest.map { .names($0.version) } ?? .absent
         }
         // A whole number would sort above every later push with a name such as v1.1.

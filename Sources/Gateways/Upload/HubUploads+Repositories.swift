@@ -178,19 +178,17 @@ extension HubUploads {
         }
         let others = versions.filter { $0.version != version.version }
         let isMain = !versions.contains { $0.aliases.contains(Branch.main) } && versions.latest == version
-        let branches = version.aliases + (isMain && others.latest?.root != version.root ? [Branch.main] : [])
-        if let branch = branches.first {
-            // A branch that began at the tag can stand at the commit that was tagged.
-            guard let twin = others.first(where: { $0.root == version.root }) else {
+        let movesMain = isMain && others.latest?.root != version.root
+        if let branch = movesMain ? Branch.main : version.aliases.first {
+            // A branch that began at the tag can stand at the commit that was tagged. But `latest` is never a tag.
+            guard !movesMain, let twin = others.first(where: { $0.root == version.root }) else {
                 throw Refusal(
                     .conflict,
                     "The tag \(tag) is the version that the branch \(branch) reads. To delete its files too, use: "
                         + "holdfast model delete \(version.reference)")
             }
-            for branch in branches {
-                let condition: ModelAlias.Condition =
-                    version.aliases.contains(branch) ? .names(version.version) : .absent
-                try await author.store.setAlias(branch, of: name, to: twin.version, if: condition)
+            for branch in version.aliases {
+                try await author.store.setAlias(branch, of: name, to: twin.version, if: .names(version.version))
             }
         }
         try await author.store.deleteModel(version.reference)

@@ -1,6 +1,7 @@
 """A write of a Hub client changes only the model, the branch and the files that it names."""
 
 import concurrent.futures
+import subprocess
 
 from harness.checks import expect, same
 from harness.commands import new_token
@@ -376,3 +377,60 @@ def test_a_deleted_version_does_not_come_back_as_a_tag_or_a_branch(world):
     door.request("DELETE", "/api/repos/delete", {"name": "org/x"})
     door.request("POST", "/api/repos/move", {"fromRepo": "org/y", "toRepo": "org/x"}, status=400)
     same(door.get("/org/y/resolve/main/a").body, b"1", "after the refusal, main has")
+
+
+def test_latest_follows_the_alias_main_only_while_both_have_the_same_files(world):
+    """Otherwise a new README would bring old weights to the followers of latest."""
+    site = world.site()
+    door = node_door(site)
+    site.publish("org/m@1", content={"f": b"first"})
+    site("model", "alias", "set", "org/m", "main", 1)
+    commit(door, "org/m", inline("f", b"old"))
+    means(site, door, b"old", "after a commit")
+    site.publish("org/m@3", content={"f": b"new"})
+    commit(door, "org/m", inline("README.md", b"text"))
+    same([read(door, "main"), read(door, "main", "README.md")], [b"old", b"text"], "main has")
+    same(site.pull("org/m"), {"f": b"new"}, "latest has")
+
+
+def test_a_commit_that_a_policy_refuses_does_not_become_latest(world):
+    """Only signed versions may be main, and the writer may delete nothing."""
+    site, key = world.site(), world.path("key")
+    site.publish("org/m@1", content={"f": b"good"})
+    site("model", "alias", "set", "org/m", "main", 1)
+    subprocess.run(["openssl", "ecparam", "-name", "prime256v1", "-genkey", "-noout", "-out", key], check=True)
+    subprocess.run(["openssl", "ec", "-in", key, "-pubout", "-out", f"{key}.pub"], check=True, capture_output=True)
+    site("model", "policy", "set", "org/*", "--signer", f"{key}.pub", "--signed-alias", "main")
+    site("access", "role", "set", "uploader", "pull,push,alias=*")
+    door = node_door(site).acting(new_token(site, "ci", "uploader"))
+    commit(door, "org/m", inline("f", b"refused"), status=412)
+    means(site, door, b"good", "after the refusal")
+
+
+def test_commits_to_the_alias_main_at_once_delete_no_version_that_was_latest(world):
+    """A push of the same files may have got such a version. In the end, latest has all files too."""
+    site = world.site()
+    site.publish("org/m@1", content={"f": b"1"})
+    site("model", "alias", "set", "org/m", "main", 1)
+    doors = [node_door(site), Gateway(site).acting(site.token), Gateway(site).acting(site.token)]
+
+    def write(number):
+        for step in range(8):
+            commit(doors[number], "org/m", inline(f"{number}-{step}", b"x"))
+
+    with concurrent.futures.ThreadPoolExecutor(3) as pool:
+        list(pool.map(write, range(3)))
+    same(len(site.pull("org/m")), 25, "the number of files of latest is")
+    deleted = site.json("model", "list", "--deleted")["models"]
+    same([each["version"] for each in deleted if "holdfast.ref" not in each["labels"]], [], "these were latest")
+
+
+def test_the_deletion_of_a_tag_does_not_take_latest_back(world):
+    """Another tag has the same files, but a tag is never latest."""
+    site = world.site()
+    door = node_door(site)
+    for content in (b"old", b"new"):
+        commit(door, "org/m", inline("f", content))
+    door.request("POST", f"{API}/tag/main", {"tag": "stable"})
+    door.request("DELETE", f"{API}/tag/2", status=409)
+    means(site, door, b"new", "after the refusal")

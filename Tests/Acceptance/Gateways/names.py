@@ -6,10 +6,12 @@ import urllib.parse
 import pytest
 
 from harness.checks import expect, same
+from harness.commands import new_token
 from harness.doors import Gateway, node_door
 from harness.fake_hub import FakeHub
 from harness.folders import files_in
 from harness.hub_commits import commit, inline
+from harness.pairs import await_standby, follow, pause_link
 from harness.sites import Local
 
 from .oci_door import unpacked
@@ -276,3 +278,43 @@ def test_only_allowed_names_go_upstream(world):
     store("gateway", "--listen", "127.0.0.1:0", "--upstream", hub.url, "--upstream-allow", "", status="failure",
           says="takes a name or a pattern")
     store("gateway", "--listen", "127.0.0.1:0", "--upstream-allow", "org/*", status="failure", says="need --upstream")
+
+
+def test_another_route_of_a_short_name_does_not_go_upstream(world):
+    """It looks like a model of an organisation, and may be one."""
+    hub, store = FakeHub(world), world.site()
+    for name in ("secret@1", "secret/like@1"):
+        store.publish(name)
+    hub.commit("org/likers", model("theirs"))
+    door = gateway(store, hub)
+    for route in ("discussions", "lfs-files", "likers"):
+        door.get(f"/api/models/secret/{route}", status=404)
+    door.get("/api/models/secret/like")
+    same([each.path for each in hub.seen], [], "the upstream has seen")
+    door.get("/api/models/org/likers")
+
+
+def test_a_standby_without_its_primary_sends_no_name_upstream(world):
+    """It has not heard of the push."""
+    hub, primary, standby = FakeHub(world), world.site(), world.site()
+    follow(standby, primary)
+    token = new_token(primary, "gateway", "publisher")
+    standby.token = primary.token
+    await_standby(primary, standby)
+    door = Gateway(standby, "--upstream", hub.url, HOLDFAST_TOKEN=token)
+    pause_link(standby)
+    primary.publish(f"{NAME}@1")
+    hub.commit(NAME, model("a stranger's"))
+    primary.nodes[0].kill()
+    for _ in range(2):
+        expect(door.get(f"/api/models/{NAME}", status=None).status in (503, 504), "the answer is no outage")
+    same([each.path for each in hub.seen], [], "the upstream has seen")
+
+
+def test_no_fetch_changes_what_the_library_means_for_a_pushed_model(world):
+    """ollama asks for `library/NAME`."""
+    hub, store, files = FakeHub(world), world.site(), model("ours")
+    store.publish("tiny@1", content=files)
+    hub.commit("library/tiny", model("a stranger's"))
+    imports(store, hub, "library/tiny")
+    same(image(node_door(store), "library/tiny"), files, "the image has")
