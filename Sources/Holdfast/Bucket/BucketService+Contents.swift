@@ -96,6 +96,8 @@ extension BucketPurge {
                         ? "The question did not list it. Purge again." : "Nobody has deleted it."
                 } else if version.obstacles.contains(.held) {
                     "Another cluster holds it: \(holds.joined(separator: ", "))."
+                } else if version.obstacles.contains(.late) {
+                    "It was deleted after this command had begun. Try again."
                 } else if version.obstacles.contains(.inUse) {
                     "A pull or a backup still reads it."
                 } else if version.obstacles.contains(.arriving) {

@@ -157,7 +157,8 @@ extension BucketService {
         if let reason = state.withLock({ $0.sweepFailure }), found.isEmpty {
             add(.bucketGrowing, "The leader cannot delete what is due in the bucket. \(reason)")
         }
-        if let reason = state.withLock({ $0.recordingFailure }), found.isEmpty {
+        let delay = keeper.isRecordOverdue ? "The bucket has kept one of them waiting for over a minute." : nil
+        if let reason = state.withLock({ $0.recordingFailure }) ?? delay, found.isEmpty {
             add(.bucketUnavailable, "The leader cannot update the bucket's records, which an import needs. \(reason)")
         }
         if record.doubted > 0 {

@@ -8,7 +8,7 @@ from harness.checks import expect, same
 from harness.conditions import condition
 from harness.homes import EXTENSIBLE, QUICK, Home, status, stored
 from harness.pairs import await_standby, follow
-from harness.waits import eventually, seldom
+from harness.waits import eventually, seldom, until
 
 from .doubles import attached, fresh, holding, names_only, new_repository, owner_of, recovered, restored, wake
 
@@ -154,6 +154,54 @@ def test_no_version_is_erased_while_its_record_stays(world):
     said = site("bucket", "check", says="m@1 is erased").text
     expect("NOT erased" not in said, said)
     same([name for name in list(home.liar.objects) if "versions/" in name], [], "the records are")
+
+
+def test_no_version_is_erased_while_another_cluster_holds_everything(world):
+    """After a move, the other cluster's hold does. The version has no chunk of its own, so only its record shows that."""
+    site, home, _ = owner_of(world, "kept@1", settings=QUICK)
+    site("model", "copy", "kept@1", "m@1")
+    eventually("both had a record", lambda: sum("versions/" in name for name in list(home.liar.objects)) == 2)
+    attached(fresh(world, QUICK), home)
+    home.liar.objects |= {name.replace("home/", "new/", 1): data for name, data in list(home.liar.objects.items())
+                          if "holds/" not in name}
+    site("bucket", "set", home.liar.url("new"), "--key", home.key)
+    site("model", "delete", "m@1", "--now", "--force")
+    site("bucket", "check", says="m@1 is NOT erased. Another cluster holds it")
+    site("bucket", "purge", "m@1", "--yes", status=None, says="Another cluster holds it")
+
+
+def test_a_check_does_not_erase_what_is_deleted_during_it(world):
+    """It has listed the objects before."""
+    site, home, *_ = owner_of(world, "m@1", "late@1", settings=QUICK)
+    is_stalled, may_end = threading.Event(), threading.Event()
+
+    def hook(request):
+        if request.method == "DELETE" and "chunks/" in request.name:
+            is_stalled.set()
+            may_end.wait(50)
+    home.liar.hook = hook
+    site.delete("m@1")
+    check = site.begin("bucket", "check")
+    eventually("the check was deleting", is_stalled.is_set)
+    site.delete("late@1")
+    eventually("no record said listed", lambda: not any(name.endswith(".listed") for name in list(home.liar.objects)))
+    may_end.set()
+    check.end(says="late@1 is NOT erased")
+    site("bucket", "check", says="late@1 is erased")
+    same(home.names, [], "the objects are")
+
+
+def test_the_status_warns_while_the_bucket_throttles_the_record_of_an_undelete(world):
+    """An import would skip the version meanwhile."""
+    site, home, _ = owner_of(world, "m@1", settings=QUICK)
+    site("model", "delete", "m@1")
+    eventually("the record said deleted", lambda: any(name.endswith(".deleted") for name in list(home.liar.objects)))
+    home.liar.hook = lambda request: "slow-down" if request.name.endswith(".listed") else None
+    site("model", "undelete", "m@1")
+    until("the status warned", lambda: "over a minute" in site("status", status=None).text, 120, pause=1)
+    home.liar.hook = None
+    seldom("the warning had ended", lambda: "over a minute" not in site("status", status=None).text)
+    expect(any(name.endswith(".listed") for name in list(home.liar.objects)), "the record still says deleted")
 
 
 def test_a_record_follows_an_undelete_during_its_first_put(world):

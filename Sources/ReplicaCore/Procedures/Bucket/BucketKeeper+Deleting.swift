@@ -67,6 +67,7 @@ extension BucketKeeper {
             }
         }
         try await look(&sweep, record, bucket)
+        sweep.hasChosen = true
         if let name = sweep.names.first(where: { name in !sweep.versions.values.contains { $0.stored.isAmong([name]) } }
         ) {
             throw Refusal(
@@ -163,11 +164,11 @@ extension BucketKeeper {
             if !sweep.isDry, case let objects = batch.compactMap(\.object), !objects.isEmpty {
                 // Keeps (2): a put may have got its row since, and after this command none can.
                 guard try await propose(.abandon(objects), record) else { throw .bucketChanged }
-                batch = try await read(record) { [batch] now, rows in
-                    try batch.filter { each in
-                        try each.object.map { try now.row(of: $0.chunk, in: rows)?.object != $0 } ?? true
-                    }
+                let arrived = try await read(record) { now, rows in
+                    Set<BucketObject?>(try objects.filter { try now.row(of: $0.chunk, in: rows)?.object == $0 })
                 }
+                for each in batch where arrived.contains(each.object) { sweep.note(.arriving, tag: each.tag) }
+                batch.removeAll { arrived.contains($0.object) }
             }
             unused += batch
         }
@@ -207,6 +208,8 @@ extension BucketKeeper {
             .filter { $0.state != .removing && sweep.announced.insert($0).inserted }
         let (written, failure) = await entries.gather(window: settings.window) {
             entry throws(Refusal) -> RecordedVersion.Entry? in
+            let writer = writers.begin(at: milliseconds)
+            defer { writers.end(writer) }
             // If it is gone, the next look finds what has replaced it.
             guard let recorded = try await bucket.document(at: entry.name) else { return nil }
             var new = entry
@@ -276,6 +279,9 @@ extension BucketKeeper {
         try await look(&sweep, record, bucket)
         for (key, version) in sweep.versions where sweep.reach != .due && !version.backups.isEmpty {
             if version.hasKeptChunks, !version.losesObjects { sweep.versions[key]?.obstacles.insert(.backedUp) }
+        }
+        for (key, version) in sweep.versions where sweep.holdsEverything && version.isChosen {
+            sweep.versions[key]?.obstacles.insert(.held)
         }
         guard !sweep.isDry, !sweep.holdsEverything else { return }
         if sweep.reach == .due { try await noteUnmarked(&sweep, record, bucket) }

@@ -25,7 +25,7 @@ extension BucketKeeper {
     func recordOrphan(
         _ version: StoredVersion, isStored: Bool = false, _ record: BucketRecord, _ bucket: any OpenBucket
     ) async throws(Refusal) {
-        let (key, writer) = (bucket.key(of: version), writers.begin())
+        let (key, writer) = (bucket.key(of: version), writers.begin(at: milliseconds))
         defer { writers.end(writer) }
         let last = try await bucket.records(of: key)[key]?.last
         var found: RecordedVersion?

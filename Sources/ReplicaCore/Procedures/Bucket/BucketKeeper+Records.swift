@@ -158,7 +158,7 @@ extension BucketKeeper {
         of known: StoredVersion, _ record: BucketRecord, _ bucket: any OpenBucket, isForced: Bool = false,
         damaged: RecordedVersion.Entry? = nil
     ) async throws(Refusal) {
-        let (key, writer) = (bucket.key(of: known), writers.begin())
+        let (key, writer) = (bucket.key(of: known), writers.begin(at: milliseconds))
         defer { writers.end(writer) }
         var entries = try await bucket.records(of: key)[key] ?? []
         // After the listing, so that a higher name never has an older state.
@@ -230,6 +230,11 @@ extension BucketKeeper {
                 try $0.storedBytes > 0 && !Pins.isPinned($0.object.chunk, at: point, rows: rows)
             }
         }
+    }
+
+    /// Whether the write of a record has taken over a minute. At a bucket that throttles, it fails only much later.
+    package var isRecordOverdue: Bool {
+        writers.earliestMilliseconds.map { milliseconds > $0 + 2 * settings.lookMilliseconds } == true
     }
 
     /// Waits for the tasks that are writing a record now. At a slow bucket, their puts could arrive after a deletion.

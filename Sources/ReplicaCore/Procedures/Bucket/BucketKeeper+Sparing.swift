@@ -76,7 +76,11 @@ extension BucketKeeper {
             new[place].version.backups = backups
             if sweep.reach == .due, !backups.isEmpty { new[place].version.isChosen = false }
         }
-        for (key, version, tags, _) in new {
+        for case (let key, var version, let tags, _) in new {
+            version.obstacles = sweep.versions[key]?.obstacles ?? []
+            if sweep.hasChosen, version.isChosen, sweep.versions[key]?.isChosen != true {
+                version.obstacles.insert(.late)
+            }
             sweep.versions[key] = version
             if version.isChosen {
                 for tag in tags { sweep.chosen[tag, default: []].append(key) }

@@ -50,6 +50,8 @@ package struct BucketSweep: Sendable {
         case unpublished
         /// Its put may still be under way.
         case arriving
+        /// Its version was deleted after the sweep had begun to list objects.
+        case late
         /// A version that only the bucket has needs it.
         case shared
         /// Kept versions have all its chunks. Once these are freed, only its record keeps the chunks for a backup.
@@ -85,6 +87,8 @@ package struct BucketSweep: Sendable {
     /// The records that it has tried to replace by one in the state `removing`.
     var announced: Set<RecordedVersion.Entry> = []
 
+    /// Whether an operator's sweep has had its first look at the records.
+    var hasChosen = false
     var holdsEverything = false
     var heldEras: Set<UInt64> = []
     var heldVersions: Set<UInt64> = []

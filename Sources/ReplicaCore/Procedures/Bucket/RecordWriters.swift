@@ -2,20 +2,22 @@ internal import Synchronization
 
 /// The tasks of one node that are writing a version's record.
 package final class RecordWriters: Sendable {
-    private let state = Mutex<(begun: UInt64, running: Set<UInt64>)>((0, []))
+    /// `running` has the time at which each has begun.
+    private let state = Mutex<(count: UInt64, running: [UInt64: UInt64])>((0, [:]))
 
     package init() {}
 
-    var running: Set<UInt64> { state.withLock { $0.running } }
+    var running: Set<UInt64> { state.withLock { Set($0.running.keys) } }
+    var earliestMilliseconds: UInt64? { state.withLock { $0.running.values.min() } }
 
     /// Returns the number that `end` needs.
-    func begin() -> UInt64 {
+    func begin(at milliseconds: UInt64) -> UInt64 {
         state.withLock {
-            $0.begun += 1
-            $0.running.insert($0.begun)
-            return $0.begun
+            $0.count += 1
+            $0.running[$0.count] = milliseconds
+            return $0.count
         }
     }
 
-    func end(_ writer: UInt64) { state.withLock { _ = $0.running.remove(writer) } }
+    func end(_ writer: UInt64) { state.withLock { $0.running[writer] = nil } }
 }
