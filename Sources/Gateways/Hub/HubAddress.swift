@@ -65,9 +65,10 @@ struct HubAddress: Sendable, Equatable {
         return [route[0], route[1...3].joined(separator: "/")] + route[4...]
     }
 
-    /// The model `a`, if the name `a/b` may also be one of the Hub's other routes for that model.
+    /// The model `a`, if the name `a/b` may also be a route of the Hub for that model.
     var shortName: String? {
-        let routes = ["discussions", "jwt", "lfs-files", "like", "likers", "resource-group", "scan", "settings"]
+        let others = ["discussions", "jwt", "lfs-files", "like", "likers", "resource-group", "scan"]
+        let routes = others + Array(Self.actions.keys)
         let parts = name.split(separator: "/").map(String.init)
         return rest.isEmpty && parts.count == 2 && routes.contains(parts[1]) ? parts[0] : nil
     }

@@ -98,8 +98,9 @@ struct OCIDoor: Sendable {
         for name in name.hasPrefix("library/") ? [name, String(name.drop { $0 != "/" }.dropFirst())] : [name] {
             if let home = try await catalog.home(of: name, as: caller) { homes.append((name, home)) }
         }
-        // Pushed models come first, so that no fetch changes what the repository means.
-        for (name, home) in homes.filter({ $0.home.wasPushed }) + homes.filter({ !$0.home.wasPushed }) {
+        // No fetch changes what the name of a pushed model means, even after its deletion.
+        let pushed = homes.filter { $0.home.wasPushed }
+        for (name, home) in pushed.isEmpty ? homes : pushed {
             guard home.pushed.count < 2 else { throw Refusal.ambiguous(name, home) }
             guard let model = home.wasPushed ? home.name : home.fetched else { continue }
             if try await catalog.hasVersions(model, as: caller) { return (model, home.name ?? name) }

@@ -4,7 +4,7 @@ internal import Holdfast
 /// A branch of a model: an alias. Without such an alias, `main` is `latest`.
 ///
 /// A commit to `main` makes no alias, so Hub clients go on seeing what `holdfast model push` publishes. A commit to
-/// another branch has a label, for which `latest` passes over it. So has one to an alias `main` that differs from `latest`.
+/// an alias has a label, for which `latest` passes over it.
 struct Branch: Sendable {
     static let main = Resolver.main
 

@@ -22,14 +22,14 @@ struct Committer {
     /// Versions of earlier attempts, at which the alias never pointed.
     private var leftovers: [ModelVersion] = []
     private var hasPublished = false
-    /// Whether an earlier attempt has become `latest`.
-    private var hasMovedLatest = false
+    /// Whether the branch had a commit when the request came.
+    private let hadHead: Bool
 
     private var author: Author { branch.author }
-    private var keepsBranchesApart: Bool { author.home?.keepsBranchesApart == true }
 
-    init(_ commit: Commit, to branch: Branch, spool: Spool, logger: Logger) {
+    init(_ commit: Commit, to branch: Branch, at head: Branch.Head, spool: Spool, logger: Logger) {
         (self.commit, self.branch, self.spool, self.logger) = (commit, branch, spool, logger)
+        hadHead = head.version != nil
     }
 
     /// Returns the version at which the branch points, and which has all changes of the commit.
@@ -50,6 +50,8 @@ struct Committer {
     /// Nil if another commit came first.
     private mutating func attempt() async throws -> ModelVersion? {
         let head = try await branch.head()
+        // The commit would make a deleted branch again, without its other files.
+        if hadHead, head.version == nil, !branch.isMain { throw Refusal.noRevision(branch.name, of: author.name) }
         try await author.requireNotFetched(head: head.version)
         let base = try await branch.open(head)
         let outcome = try await offThePool { [commit] in commit.applied(to: base?.files ?? []) }
@@ -57,9 +59,7 @@ struct Committer {
         // A client that has lost the answer sends the same commit again. Its parent and its deleted files are gone then.
         let isRepeated = outcome.isUnchanged && (hasPublished || head.version?.message == commit.message)
         if !isRepeated { try check(outcome, at: head) }
-        let isApart = try await isApart(at: head)
-        let leavesLatestBehind = hasMovedLatest && !isApart && head.latest?.root != head.version?.root
-        if outcome.isUnchanged, !leavesLatestBehind, let version = head.version {
+        if outcome.isUnchanged, let version = head.version {
             if !hasPublished, try await !branch.vouches(for: head, isFinal: true) {
                 try await repair(version, from: try await sources(of: outcome.files, in: base))
             }
@@ -68,37 +68,46 @@ struct Committer {
         }
 
         let sources = try await sources(of: outcome.files, in: base)
+        // `latest` passes over a commit for an alias, because the move of the alias may fail.
+        let isApart = (head.isAlias || !branch.isMain) && author.home?.keepsBranchesApart == true
         if !branch.isMain, !isApart, head.latest != nil { try await Branch.pinMain(of: author, in: branch.catalog) }
         let bytes = outcome.files.reduce(0) { $0 + min($1.bytes ?? 0, Limits.uploadedFileBytesMax) }
         guard let result = try await publish(sources, at: head, bytes: bytes, isApart: isApart) else { return nil }
         hasPublished = true
-        if branch.isMain, !isApart, keepsBranchesApart || !head.isAlias {
-            // It stays, because readers may have seen it, and another writer of the same files may have got it.
-            hasMovedLatest = true
-        } else if !result.isUnchanged, head.isAlias || isApart || head.latest != nil {
-            leftovers.append(result.model)
+        // Without an alias, readers of `main` may have seen the version.
+        let isLeftover = !result.isUnchanged && (head.isAlias || isApart || (!branch.isMain && head.latest != nil))
+        // A task of its own, so that a lost connection does not stop between the steps.
+        let moving = Task { [self] in
+            guard try await branch.move(from: head, to: result.model) else { return false }
+            if isApart, branch.isMain { await advanceLatest(to: result.model, from: head) }
+            return true
         }
-        // A task of its own, so that a lost connection does not stop between the two steps.
-        guard try await Task(operation: { [branch] in try await branch.move(from: head, to: result.model) }).value
-        else {
-            return nil
+        do {
+            guard try await moving.value else {
+                if isLeftover { leftovers.append(result.model) }
+                return nil
+            }
+        } catch let error as HoldfastError where [.preconditionFailed, .permissionDenied].contains(error.code) {
+            // After any other failure, the branch may have named the version, and somebody may have pinned it.
+            if isLeftover { leftovers.append(result.model) }
+            throw error
         }
         leftovers.removeAll { $0.version == result.model.version }
         await spool.release(hashes, of: author, now: true)
         return result.model
     }
 
-    /// Whether `latest` passes over this commit. It follows the alias `main` only if both have the same files.
-    private func isApart(at head: Branch.Head) async throws -> Bool {
-        guard keepsBranchesApart else { return false }
-        guard branch.isMain, head.isAlias else { return !branch.isMain }
-        // Such a policy refuses the move of the alias, but only after the publish.
-        let policies = try await author.store.policies(of: author.name)
-        if policies.contains(where: { $0.signedAliases.contains(Branch.main) }) { return true }
-        // Another commit may have moved both names while the head was read.
-        guard let latest = try await branch.head().latest, latest.root != head.version?.root else { return false }
-        // A commit that has moved only `latest` brings the two names together again, unless somebody has pushed since.
-        return !hasMovedLatest || latest.labels[Self.authorLabel] == nil
+    /// `latest` follows the alias `main` if both had the same files. Release 0.2.0 made that alias by itself.
+    private func advanceLatest(to version: ModelVersion, from head: Branch.Head) async {
+        guard head.latest?.root == head.version?.root else { return }
+        do {
+            let model = try await author.store.open(version)
+            let files = model.files.map { FileSource(path: $0.path, copying: $0.path, of: model) }
+            _ = try await publish(files, at: head, bytes: version.bytes, isApart: false)
+        } catch {
+            logger.warning(
+                "A commit has moved main to \(version.reference), but not latest.", metadata: ["error": "\(error)"])
+        }
     }
 
     private func check(_ outcome: Commit.Outcome, at head: Branch.Head) throws {
@@ -211,7 +220,6 @@ struct Committer {
         }
     }
 
-    /// The cluster refuses to delete a version at which an alias points, so a move of unknown outcome is safe.
     private func deleteLeftovers() async {
         await Task { [leftovers, author, logger] in
             for version in leftovers {

@@ -117,7 +117,7 @@ struct HubUploads: Sendable {
         let version = try await queue.holding(min(stated, Limits.commitBytesMax)) {
             let body = try await visit.request.body.collect(upTo: Limits.commitBytesMax)
             var committer = Committer(
-                try await offThePool { try Commit(body) }, to: branch, spool: spool, logger: logger)
+                try await offThePool { try Commit(body) }, to: branch, at: target.head, spool: spool, logger: logger)
             return try await queue.inTurn(of: name) { try await committer.run() }
         }
         await newRepositories.remove([branch.name, Branch.main], of: name)

@@ -1,12 +1,15 @@
 """A write of a Hub client changes only the model, the branch and the files that it names."""
 
 import concurrent.futures
+import contextlib
+import json
 import subprocess
 
 from harness.checks import expect, same
 from harness.commands import new_token
 from harness.doors import Gateway, node_door
 from harness.hub_commits import commit, inline
+from harness.links import Link
 from harness.waits import until
 
 API = "/api/models/org/m"
@@ -387,7 +390,7 @@ def test_latest_follows_the_alias_main_only_while_both_have_the_same_files(world
     site("model", "alias", "set", "org/m", "main", 1)
     commit(door, "org/m", inline("f", b"old"))
     means(site, door, b"old", "after a commit")
-    site.publish("org/m@3", content={"f": b"new"})
+    site.publish("org/m@9", content={"f": b"new"})
     commit(door, "org/m", inline("README.md", b"text"))
     same([read(door, "main"), read(door, "main", "README.md")], [b"old", b"text"], "main has")
     same(site.pull("org/m"), {"f": b"new"}, "latest has")
@@ -408,7 +411,7 @@ def test_a_commit_that_a_policy_refuses_does_not_become_latest(world):
 
 
 def test_commits_to_the_alias_main_at_once_delete_no_version_that_was_latest(world):
-    """A push of the same files may have got such a version. In the end, latest has all files too."""
+    """A push of the same files may have got such a version. A commit that loses its race is never latest."""
     site = world.site()
     site.publish("org/m@1", content={"f": b"1"})
     site("model", "alias", "set", "org/m", "main", 1)
@@ -420,7 +423,9 @@ def test_commits_to_the_alias_main_at_once_delete_no_version_that_was_latest(wor
 
     with concurrent.futures.ThreadPoolExecutor(3) as pool:
         list(pool.map(write, range(3)))
-    same(len(site.pull("org/m")), 25, "the number of files of latest is")
+    same(len(doors[0].get(f"{API}/tree/main").json), 25, "the number of files of main is")
+    history = [each["id"] for each in doors[0].get(f"{API}/commits/main").json]
+    expect(doors[0].get(f"{API}/revision/latest").json["sha"] in history, "latest was never on main")
     deleted = site.json("model", "list", "--deleted")["models"]
     same([each["version"] for each in deleted if "holdfast.ref" not in each["labels"]], [], "these were latest")
 
@@ -434,3 +439,49 @@ def test_the_deletion_of_a_tag_does_not_take_latest_back(world):
     door.request("POST", f"{API}/tag/main", {"tag": "stable"})
     door.request("DELETE", f"{API}/tag/2", status=409)
     means(site, door, b"new", "after the refusal")
+
+
+def test_a_commit_does_not_make_a_deleted_branch_again(world):
+    """It is deleted while the commit's body arrives. The new branch would lack all other files."""
+    site = world.site()
+    door = node_door(site)
+    commit(door, "org/m", inline("f", b"weights"))
+    door.request("POST", f"{API}/branch/dev", {})
+
+    def body():
+        yield json.dumps({"key": "header", "value": {"summary": "a commit"}}).encode() + b"\n"
+        read(door, "dev")
+        door.request("DELETE", f"{API}/branch/dev")
+        yield json.dumps(dict(zip(("key", "value"), inline("README.md", b"text"), strict=True))).encode()
+    door.request("POST", f"{API}/commit/dev", body(), status=404)
+    door.get(f"{API}/revision/dev", status=404)
+
+
+def test_a_commit_stays_if_the_answer_to_the_move_of_its_branch_is_lost(world):
+    """Somebody has pinned it meanwhile, and the branch has moved on."""
+    class LossyLink(Link):
+        loses, has_lost = False, False
+
+        def carry(self, count, is_answer):
+            super().carry(count, is_answer)
+            if is_answer and self.loses:
+                self.has_lost = True
+                self.closed.wait()
+
+    site, link = world.site(), LossyLink()
+    door = node_door(site)
+    commit(door, "org/m", inline("f", b"first"))
+    door.request("POST", f"{API}/branch/dev", {})
+    far = Gateway(site, HOLDFAST_ENDPOINT=link.to(site.nodes[0].endpoint)).acting(site.token)
+    link.delay = 0.2
+    with contextlib.closing(link), concurrent.futures.ThreadPoolExecutor(1) as pool:
+        slow = pool.submit(commit, far, "org/m", inline("f", b"pinned"), branch="dev", status=None)
+        until("the branch had moved", lambda: read(door, "dev") == b"pinned", 60)
+        link.loses = True
+        pin = door.get(f"{API}/revision/dev").json["sha"]
+        commit(door, "org/m", inline("f", b"later"), branch="dev")
+        until("an answer was lost", lambda: link.has_lost or slow.done(), 60)
+        # The gateway's next connection works.
+        link.loses, link.delay = False, 0
+        slow.result()
+        same(read(door, pin), b"pinned", "the pinned commit has")

@@ -287,7 +287,7 @@ def test_another_route_of_a_short_name_does_not_go_upstream(world):
         store.publish(name)
     hub.commit("org/likers", model("theirs"))
     door = gateway(store, hub)
-    for route in ("discussions", "lfs-files", "likers"):
+    for route in ("discussions", "lfs-files", "likers", "revision/", "tree/"):
         door.get(f"/api/models/secret/{route}", status=404)
     door.get("/api/models/secret/like")
     same([each.path for each in hub.seen], [], "the upstream has seen")
@@ -317,4 +317,7 @@ def test_no_fetch_changes_what_the_library_means_for_a_pushed_model(world):
     store.publish("tiny@1", content=files)
     hub.commit("library/tiny", model("a stranger's"))
     imports(store, hub, "library/tiny")
-    same(image(node_door(store), "library/tiny"), files, "the image has")
+    door = node_door(store)
+    same(image(door, "library/tiny"), files, "the image has")
+    store("model", "delete", "tiny@1")
+    door.get("/v2/library/tiny/manifests/latest", status=404)
