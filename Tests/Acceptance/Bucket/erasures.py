@@ -157,7 +157,7 @@ def test_no_version_is_erased_while_its_record_stays(world):
 
 
 def test_no_version_is_erased_while_another_cluster_holds_everything(world):
-    """After a move, the other cluster's hold does. The version has no chunk of its own, so only its record shows that."""
+    """After a move, the other cluster's hold does. The version has no chunk of its own."""
     site, home, _ = owner_of(world, "kept@1", settings=QUICK)
     site("model", "copy", "kept@1", "m@1")
     eventually("both had a record", lambda: sum("versions/" in name for name in list(home.liar.objects)) == 2)
@@ -189,6 +189,26 @@ def test_a_check_does_not_erase_what_is_deleted_during_it(world):
     check.end(says="late@1 is NOT erased")
     site("bucket", "check", says="late@1 is erased")
     same(home.names, [], "the objects are")
+
+
+def test_an_erasure_says_which_chunks_stay_although_the_record_changes(world):
+    """The bucket is full until the check has made room. Then the leader writes the record of the deletion."""
+    site, home, _ = owner_of(world, "kept@1", settings=QUICK)
+    home.store(site, "m@1", content=site.state.models["kept@1"] | {"own": world.random.randbytes(20_000)})
+    eventually("both had a record", lambda: sum("versions/" in name for name in list(home.liar.objects)) == 2)
+    has_room = threading.Event()
+
+    def hook(request):
+        if request.method == "PUT" and "holds/" not in request.name and not has_room.is_set():
+            return "full"
+        if request.method == "DELETE" and "chunks/" in request.name:
+            has_room.set()
+        elif "chunks/" in request.prefix and has_room.is_set():
+            eventually("the record had changed", lambda: sum(
+                name.endswith(".listed") for name in list(home.liar.objects)) == 1)
+    home.liar.hook = hook
+    site.delete("m@1")
+    site("bucket", "check", says="m@1 is erased, except for the chunks that other versions have too")
 
 
 def test_the_status_warns_while_the_bucket_throttles_the_record_of_an_undelete(world):

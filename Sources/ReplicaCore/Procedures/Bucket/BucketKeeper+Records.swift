@@ -58,7 +58,7 @@ extension BucketKeeper {
         -> [String]
     {
         var (repaired, unreadable) = ([String](), Refusal?.none)
-        let records = try await bucket.records()
+        let records = try await listForWriting(bucket)
         let (versions, point) = try await versions(record)
         // A server may take many seconds to fail, so these reads run side by side.
         let tried = versions.filter { verifies && $0.isKept(at: point) }.compactMap {
@@ -106,6 +106,13 @@ extension BucketKeeper {
         }
         if let unreadable { throw unreadable }
         return repaired
+    }
+
+    /// Counts as a writer, because no record is written while the bucket throttles this listing.
+    private func listForWriting(_ bucket: any OpenBucket) async throws(Refusal) -> [UInt64: [RecordedVersion.Entry]] {
+        let writer = writers.begin(at: milliseconds)
+        defer { writers.end(writer) }
+        return try await bucket.records()
     }
 
     /// The listed versions whose chunks the bucket has, but no sound record. Only the owner can write one.

@@ -77,7 +77,11 @@ extension BucketKeeper {
             if sweep.reach == .due, !backups.isEmpty { new[place].version.isChosen = false }
         }
         for case (let key, var version, let tags, _) in new {
-            version.obstacles = sweep.versions[key]?.obstacles ?? []
+            // Its record has changed, but what the sweep has found of its objects still holds.
+            if let old = sweep.versions[key] {
+                (version.obstacles, version.bytes) = (old.obstacles, old.bytes)
+                (version.losesObjects, version.hasKeptChunks) = (old.losesObjects, old.hasKeptChunks)
+            }
             if sweep.hasChosen, version.isChosen, sweep.versions[key]?.isChosen != true {
                 version.obstacles.insert(.late)
             }
