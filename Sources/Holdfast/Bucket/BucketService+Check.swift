@@ -153,7 +153,7 @@ extension BucketService {
             waiting.map { "WARNING: \($0) is NOT erased. The second site does not have its deletion yet." }
             + erased.versions.filter(\.isChosen).map { version in
                 if let reason = version.staysBecause {
-                    return "WARNING: \(version.name) is NOT erased\(version.bytes > 0 ? " wholly" : ""). \(reason)"
+                    return "WARNING: \(version.name) is NOT erased\(version.losesObjects ? " wholly" : ""). \(reason)"
                 }
                 if swept.unknownObjects > 0, partial.contains(version.name) {
                     return "WARNING: \(version.name) is NOT erased wholly. Its record does not name all of its objects."

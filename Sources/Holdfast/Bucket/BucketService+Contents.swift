@@ -112,7 +112,8 @@ extension BucketPurge {
                 }
             return Version(
                 name: version.stored.fullName, isChosen: version.isChosen, bytes: version.bytes,
-                backups: version.losesObjects ? version.backups : [], staysBecause: reason)
+                losesObjects: version.losesObjects, backups: version.losesObjects ? version.backups : [],
+                staysBecause: reason)
         }
         self.init(
             versions: versions.sorted { $0.name < $1.name }, objects: sweep.objects, bytes: sweep.bytes,

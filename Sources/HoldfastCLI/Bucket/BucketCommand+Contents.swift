@@ -120,14 +120,15 @@ extension BucketCommand {
 
 extension BucketPurge.Version {
     /// Whether the list says that this version goes. The operator confirms only such versions.
-    fileprivate var goes: Bool { staysBecause == nil || bytes > 0 }
+    fileprivate var goes: Bool { staysBecause == nil || losesObjects }
 }
 
 extension BucketPurge {
     fileprivate func lines(isDone: Bool) -> [String] {
         var lines = versions.flatMap { version in
             let goes = version.goes
-            let what = version.bytes > 0 ? Units.bytes(version.bytes) : "no bytes of its own; record"
+            let rest = version.staysBecause == nil ? "record" : "shared objects"
+            let what = version.bytes > 0 ? Units.bytes(version.bytes) : "no bytes of its own; \(rest)"
             return (goes ? ["\(version.name): \(what) \(isDone ? "deleted" : "would go")."] : [])
                 + (version.staysBecause.map { ["\(goes ? "  The rest" : version.name) stays. \($0)"] } ?? [])
                 + version.backups.map { "  This breaks it in the backup \($0)." }

@@ -211,6 +211,20 @@ def test_an_erasure_says_which_chunks_stay_although_the_record_changes(world):
     site("bucket", "check", says="m@1 is erased, except for the chunks that other versions have too")
 
 
+def test_a_purge_names_both_twins_that_lose_an_object(world):
+    """Its bytes count for one of them. Another cluster holds their other objects."""
+    site, home, _ = owner_of(world, "base@1", settings=QUICK)
+    fresh(world, QUICK)("bucket", "import", home.url, "--key", home.key)
+    home.store(site, "a@1", content=site.state.models["base@1"] | {"own": world.random.randbytes(20_000)})
+    site("model", "copy", "a@1", "b@1")
+    eventually("all had a record", lambda: sum("versions/" in name for name in list(home.liar.objects)) == 3)
+    for version in ("base@1", "a@1", "b@1"):
+        site("model", "delete", version, "--now", "--force")
+    seldom("something could go", lambda: "would go" in site("bucket", "purge", "--dry-run").text)
+    said = site("bucket", "purge", "--yes", says="shared objects deleted").text
+    expect("a@1 stays" not in said and "b@1 stays" not in said, said)
+
+
 def test_the_status_warns_while_the_bucket_throttles_the_record_of_an_undelete(world):
     """An import would skip the version meanwhile."""
     site, home, _ = owner_of(world, "m@1", settings=QUICK)
