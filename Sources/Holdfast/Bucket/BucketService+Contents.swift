@@ -91,7 +91,7 @@ extension BucketPurge {
                         + "orphan, add --content \(BucketHold.label(version.stored.contentID))."
                 } else if !version.isChosen, version.isOrphaned {
                     "A failover has made it an orphan. If no site will replay it, drop it and purge it by its name."
-                } else if !version.isChosen {
+                } else if !version.isChosen, !version.stored.record.isDeleted || !version.obstacles.contains(.held) {
                     version.stored.record.isDeleted
                         ? "The question did not list it. Purge again." : "Nobody has deleted it."
                 } else if version.obstacles.contains(.held) {

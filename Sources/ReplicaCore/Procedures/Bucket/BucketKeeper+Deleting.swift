@@ -62,7 +62,9 @@ extension BucketKeeper {
         if sweep.reach == .erased, !sweep.isBucketFull, !mayHaveLeftovers,
             try await read(record, { try $0.marks(from: .zero, limit: 1, in: $1).isEmpty })
         {
-            guard try await bucket.records().values.contains(where: { $0.last?.state.isErased == true }) else {
+            // A check also names what it does not erase, such as orphans and the deletions of a former owner.
+            let newest = try await bucket.records().values.compactMap(\.last)
+            if newest.allSatisfy({ $0.state == .listed || $0.state == .deleted && $0.era == record.era }) {
                 return sweep
             }
         }
