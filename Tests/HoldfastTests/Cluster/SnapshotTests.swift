@@ -15,6 +15,9 @@ extension ClusterTests {
             configuration.flushBytes = 1
         }
 
+        /// A new cluster records its features and keys by itself. A follower may get these entries just before it stops.
+        private static let earlyEntriesMax: UInt64 = 10
+
         @Test func aFollowerThatWasAwayPastCompactionGetsTheStateAndGoesOn() async throws {
             try await withCluster(configure: Self.impatient) { cluster in
                 let client = try await cluster.client()
@@ -24,7 +27,7 @@ extension ClusterTests {
                 let had = try await cluster.applied(away)
                 try await cluster.stop(away)
                 for number in 1...200 { try await client.put(Key("k/\(number % 70)"), "\(number)") }
-                try await cluster.compacted(past: had)
+                try await cluster.compacted(past: had + Self.earlyEntriesMax)
                 // Writes go on while it comes back.
                 let writer = Task {
                     var number = 0
@@ -71,7 +74,7 @@ extension ClusterTests {
                 try await cluster.stop(away)
                 var last = first
                 for number in 1...120 { last = try await client.put(Key("w/\(number % 100)"), "\(number)").revision }
-                try await cluster.compacted(past: had)
+                try await cluster.compacted(past: had + Self.earlyEntriesMax)
                 try await cluster.start(away)
                 let store = try cluster.store(away)
                 // The node has the old value in memory then.
@@ -124,7 +127,7 @@ extension ClusterTests {
                 let had = try await cluster.applied(away)
                 try await cluster.stop(away)
                 for number in 1...120 { try await client.put(Key("k/\(number % 7)"), "\(number)") }
-                try await cluster.compacted(past: had)
+                try await cluster.compacted(past: had + Self.earlyEntriesMax)
                 isArmed.withLock { $0 = cluster.directory(away) }
                 try await cluster.start(away)
                 try await eventually("every step was seen") {
@@ -164,7 +167,7 @@ extension ClusterTests {
                 try bytes.write(to: URL(fileURLWithPath: "\(model)/weights.bin"))
                 _ = try await client.push(model, as: "m")
                 for number in 1...80 { try await client.put("k", "\(number)") }
-                try await cluster.compacted(past: had)
+                try await cluster.compacted(past: had + Self.earlyEntriesMax)
                 try await cluster.start(away)
                 try await eventually("the follower has installed a state snapshot", seconds: 90) {
                     try await cluster.figure("snapshots_installed", at: away) ?? 0 >= 1
