@@ -153,7 +153,8 @@ extension BucketService {
             waiting.map { "WARNING: \($0) is NOT erased. The second site does not have its deletion yet." }
             + erased.versions.filter(\.isChosen).map { version in
                 if let reason = version.staysBecause {
-                    return "WARNING: \(version.name) is NOT erased\(version.losesObjects ? " wholly" : ""). \(reason)"
+                    let extent = version.losesObjects == true ? " wholly" : ""
+                    return "WARNING: \(version.name) is NOT erased\(extent). \(reason)"
                 }
                 if swept.unknownObjects > 0, partial.contains(version.name) {
                     return "WARNING: \(version.name) is NOT erased wholly. Its record does not name all of its objects."

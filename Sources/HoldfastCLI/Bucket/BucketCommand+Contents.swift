@@ -120,7 +120,7 @@ extension BucketCommand {
 
 extension BucketPurge.Version {
     /// Whether the list says that this version goes. The operator confirms only such versions.
-    fileprivate var goes: Bool { staysBecause == nil || losesObjects }
+    fileprivate var goes: Bool { staysBecause == nil || losesObjects ?? (bytes > 0) }
 }
 
 extension BucketPurge {

@@ -343,6 +343,8 @@ def test_orphans_keep_their_backups_whole_and_are_not_erased_silently(world):
     wake(new)("site", "promote", "--force", "--accept-loss", "unknown")
     condition(wake(old), "site-fenced")
     old("site", "rejoin", "--timeout", 60)
+    await_standby(new, old)
+    seldom("a check named the orphan", lambda: "erased@1, which is NOT erased" in old("bucket", "check").text)
     old("site", "orphans", "replay", "--if-unchanged", status=None)
     await_standby(new, old)
     stored(old)

@@ -28,7 +28,7 @@ public struct BucketPurge: Codable, Sendable, Hashable {
         /// What its deleted objects took. A shared object counts for one version.
         public var bytes: UInt64
         /// Whether any of its objects is deleted, also one that counts for another version.
-        public var losesObjects: Bool
+        public var losesObjects: Bool?
         /// The backups that list it and lack its bytes. Afterwards they cannot bring it back.
         public var backups: [String]
         /// Why some or all of it stays, as a sentence.
