@@ -14,7 +14,7 @@ struct History: Sendable {
     /// The name as the caller has spelt it.
     let asked: String
     let home: ModelHome
-    /// False if a standby has answered. It may not have heard yet that the name was pushed.
+    /// False if `home` comes from a standby, which may not know of a recent push.
     let isCurrent: Bool
     /// The model that has the versions, or that would get them.
     let name: String

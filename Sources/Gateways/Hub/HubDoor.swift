@@ -64,7 +64,7 @@ struct HubDoor: Sendable {
         if address.rest == ["settings"], !address.name.contains("/") {
             (address.name, address.rest) = (address.name + "/settings", [])
         }
-        // The route of a pushed model must not go upstream as the name of another model.
+        // `secret/discussions` may be a route of the pushed model `secret`. Then it must not go upstream.
         if let short = address.shortName {
             try await visit.inTime { [name = address.name] in
                 guard try await catalog.home(of: short, as: caller)?.wasPushed != false else { return }

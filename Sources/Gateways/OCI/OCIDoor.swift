@@ -98,7 +98,7 @@ struct OCIDoor: Sendable {
         for name in name.hasPrefix("library/") ? [name, String(name.drop { $0 != "/" }.dropFirst())] : [name] {
             if let home = try await catalog.home(of: name, as: caller) { homes.append((name, home)) }
         }
-        // No fetch changes what the name of a pushed model means, even after its deletion.
+        // If either name was ever pushed, fetched models do not count.
         let pushed = homes.filter { $0.home.wasPushed }
         for (name, home) in pushed.isEmpty ? homes : pushed {
             guard home.pushed.count < 2 else { throw Refusal.ambiguous(name, home) }

@@ -4,7 +4,7 @@ internal import Holdfast
 /// A branch of a model: an alias. Without such an alias, `main` is `latest`.
 ///
 /// A commit to `main` makes no alias, so Hub clients go on seeing what `holdfast model push` publishes. A commit to
-/// an alias has a label, for which `latest` passes over it.
+/// an alias gets a label, and `latest` skips versions with that label.
 struct Branch: Sendable {
     static let main = Resolver.main
 

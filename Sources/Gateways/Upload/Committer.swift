@@ -22,7 +22,7 @@ struct Committer {
     /// Versions of earlier attempts, at which the alias never pointed.
     private var leftovers: [ModelVersion] = []
     private var hasPublished = false
-    /// Whether the branch had a commit when the request came.
+    /// Whether the branch pointed at a version when the request arrived.
     private let hadHead: Bool
 
     private var author: Author { branch.author }
@@ -68,7 +68,7 @@ struct Committer {
         }
 
         let sources = try await sources(of: outcome.files, in: base)
-        // `latest` passes over a commit for an alias, because the move of the alias may fail.
+        // A commit to an alias must not become `latest` yet, because moving the alias may fail.
         let isApart = (head.isAlias || !branch.isMain) && author.home?.keepsBranchesApart == true
         if !branch.isMain, !isApart, head.latest != nil { try await Branch.pinMain(of: author, in: branch.catalog) }
         let bytes = outcome.files.reduce(0) { $0 + min($1.bytes ?? 0, Limits.uploadedFileBytesMax) }
@@ -76,7 +76,7 @@ struct Committer {
         hasPublished = true
         // Without an alias, readers of `main` may have seen the version.
         let isLeftover = !result.isUnchanged && (head.isAlias || isApart || (!branch.isMain && head.latest != nil))
-        // A task of its own, so that a lost connection does not stop between the steps.
+        // A separate task moves the names, so that it finishes even if the client disconnects.
         let moving = Task { [self] in
             guard try await branch.move(from: head, to: result.model) else { return false }
             if isApart, branch.isMain { await advanceLatest(to: result.model, from: head) }
@@ -97,7 +97,8 @@ struct Committer {
         return result.model
     }
 
-    /// `latest` follows the alias `main` if both had the same files. Release 0.2.0 made that alias by itself.
+    /// Copies a commit to `latest` if that had the same files as the alias `main` before. Stores of release 0.2.0 need
+    /// this, because that release made `main` an alias at the first commit to another branch.
     private func advanceLatest(to version: ModelVersion, from head: Branch.Head) async {
         guard head.latest?.root == head.version?.root else { return }
         do {

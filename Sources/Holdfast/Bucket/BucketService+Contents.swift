@@ -97,7 +97,7 @@ extension BucketPurge {
                 } else if version.obstacles.contains(.held) {
                     "Another cluster holds it: \(holds.joined(separator: ", "))."
                 } else if version.obstacles.contains(.late) {
-                    "It was deleted after this command had begun. Try again."
+                    "Somebody deleted it while this command ran. Run the command again."
                 } else if version.obstacles.contains(.inUse) {
                     "A pull or a backup still reads it."
                 } else if version.obstacles.contains(.arriving) {

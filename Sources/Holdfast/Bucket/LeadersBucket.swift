@@ -74,7 +74,7 @@ struct LeadersBucket: OpenBucket {
         try await node.refusing { () throws(HoldfastError) in try await bucket.document(at: name) }
     }
 
-    /// Gives up at the end of the leader's term. A later attempt could bring back a record that the next leader has erased.
+    /// Stops retrying when this node stops leading. A retry could restore a record that the next leader has erased.
     func put(_ document: [UInt8], at name: String) async throws(Refusal) {
         guard let term = node.ledTerm else { throw .notLeader }
         let result = await withTaskGroup(of: Result<Void, HoldfastError>?.self) { group in

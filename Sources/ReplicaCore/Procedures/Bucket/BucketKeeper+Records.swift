@@ -108,7 +108,7 @@ extension BucketKeeper {
         return repaired
     }
 
-    /// Counts as a writer, because no record is written while the bucket throttles this listing.
+    /// Lists the records. `isRecordOverdue` counts this time too, because all updates wait for the listing.
     private func listForWriting(_ bucket: any OpenBucket) async throws(Refusal) -> [UInt64: [RecordedVersion.Entry]] {
         let writer = writers.begin(at: milliseconds)
         defer { writers.end(writer) }
@@ -239,7 +239,7 @@ extension BucketKeeper {
         }
     }
 
-    /// Whether the write of a record has taken over a minute. At a bucket that throttles, it fails only much later.
+    /// Whether a record has waited over a minute to be written. A throttled request fails only after five minutes.
     package var isRecordOverdue: Bool {
         writers.earliestMilliseconds.map { milliseconds > $0 + 2 * settings.lookMilliseconds } == true
     }
