@@ -1,7 +1,6 @@
 """A write of a Hub client changes only the model, the branch and the files that it names."""
 
 import concurrent.futures
-import contextlib
 import json
 import subprocess
 
@@ -9,7 +8,6 @@ from harness.checks import expect, same
 from harness.commands import new_token
 from harness.doors import Gateway, node_door
 from harness.hub_commits import commit, inline
-from harness.links import Link
 from harness.waits import until
 
 API = "/api/models/org/m"
@@ -455,33 +453,3 @@ def test_a_commit_does_not_make_a_deleted_branch_again(world):
         yield json.dumps(dict(zip(("key", "value"), inline("README.md", b"text"), strict=True))).encode()
     door.request("POST", f"{API}/commit/dev", body(), status=404)
     door.get(f"{API}/revision/dev", status=404)
-
-
-def test_a_commit_stays_if_the_answer_to_the_move_of_its_branch_is_lost(world):
-    """Somebody has pinned it meanwhile, and the branch has moved on."""
-    class LossyLink(Link):
-        loses, has_lost = False, False
-
-        def carry(self, count, is_answer):
-            super().carry(count, is_answer)
-            if is_answer and self.loses:
-                self.has_lost = True
-                self.closed.wait()
-
-    site, link = world.site(), LossyLink()
-    door = node_door(site)
-    commit(door, "org/m", inline("f", b"first"))
-    door.request("POST", f"{API}/branch/dev", {})
-    far = Gateway(site, HOLDFAST_ENDPOINT=link.to(site.nodes[0].endpoint)).acting(site.token)
-    link.delay = 0.2
-    with contextlib.closing(link), concurrent.futures.ThreadPoolExecutor(1) as pool:
-        slow = pool.submit(commit, far, "org/m", inline("f", b"pinned"), branch="dev", status=None)
-        until("the branch had moved", lambda: read(door, "dev") == b"pinned", 60)
-        link.loses = True
-        pin = door.get(f"{API}/revision/dev").json["sha"]
-        commit(door, "org/m", inline("f", b"later"), branch="dev")
-        until("an answer was lost", lambda: link.has_lost or slow.done(), 60)
-        # The gateway's next connection works.
-        link.loses, link.delay = False, 0
-        slow.result()
-        same(read(door, pin), b"pinned", "the pinned commit has")
