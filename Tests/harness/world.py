@@ -4,6 +4,7 @@ import collections
 import contextlib
 import itertools
 import os
+import pathlib
 import random
 import shutil
 
@@ -15,6 +16,7 @@ from harness.node import variables_of
 from harness.places import Bucket, Folder
 from harness.processes import endings, spawn
 from harness.sites import Site
+from harness.waits import until
 
 # A repository without backups that has the program already. Tests copy it, which saves them an init.
 Seed = collections.namedtuple("Seed", "directory key objects")
@@ -54,7 +56,11 @@ class World(Caller):
         site = Site(self, arguments=serve, environment=variables_of(settings or {}) | (environment or {}))
         site.work = self.path("site")
         site.format(members)
+        authorities = [node.directory / "ca.pem" for node in site.nodes]
+        founding = authorities[0].read_bytes()
         site.start_all()
+        # Once the founders have met, the leader replaces the authority that their secret gives.
+        until("it had its own authority", lambda: founding not in map(pathlib.Path.read_bytes, authorities), 60)
         return site
 
     def folder(self): return Folder(self.path("repository"), self.seed.key, self.seed.directory)
