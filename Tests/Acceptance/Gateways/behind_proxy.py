@@ -151,6 +151,11 @@ def test_nodes_work_behind_nginx(world):
     site = world.site()
     down, spare = (f"127.0.0.1:{port}" for port in free_ports(2))
     proxy = Nginx(site, nodes=[down, site.nodes[0].endpoint, spare])
+    # A removal makes a new authority, so the chain to the one that nginx has saved grows.
+    saved = site("access", "certificate").output
+    site("cluster", "add-learner", "2=127.0.0.1:1")
+    site("cluster", "remove", "2")
+    eventually("the cluster had a new authority", lambda: site("access", "certificate").output != saved)
     reader = proxy.acting(new_token(site, "reader"))
     uploads_and_downloads(site, proxy, reader)
     proxy.get("/api/models/team/m", status=401)
