@@ -1,13 +1,17 @@
 """A write of a Hub client changes only the model, the branch and the files that it names."""
 
 import concurrent.futures
+import contextlib
 import json
+import signal
 import subprocess
+import time
 
 from harness.checks import expect, same
 from harness.commands import new_token
 from harness.doors import Gateway, node_door
 from harness.hub_commits import commit, inline
+from harness.links import Link
 from harness.waits import until
 
 API = "/api/models/org/m"
@@ -453,3 +457,35 @@ def test_a_commit_does_not_make_a_deleted_branch_again(world):
         yield json.dumps(dict(zip(("key", "value"), inline("README.md", b"text"), strict=True))).encode()
     door.request("POST", f"{API}/commit/dev", body(), status=404)
     door.get(f"{API}/revision/dev", status=404)
+
+
+def test_a_commit_stays_if_the_answer_to_the_move_of_its_branch_is_lost(world):
+    """Somebody pins it, and the branch moves on. The gateway is frozen until its request has timed out."""
+    class LossyLink(Link):
+        has_lost, is_repaired = False, False
+
+        def carry(self, count, is_answer):
+            if is_answer and not self.is_repaired and read(door, "dev") == b"pinned":
+                self.has_lost = True
+                self.closed.wait()
+
+    # The timeout is that of `Limits.callMilliseconds`.
+    site, link, timeout = world.site(), LossyLink(), 8
+    door = node_door(site)
+    commit(door, "org/m", inline("f", b"first"))
+    door.request("POST", f"{API}/branch/dev", {})
+    far = Gateway(site, HOLDFAST_ENDPOINT=link.to(site.nodes[0].endpoint))
+    with contextlib.closing(link), concurrent.futures.ThreadPoolExecutor(1) as pool:
+        slow = pool.submit(commit, far.acting(site.token), "org/m", inline("f", b"pinned"), branch="dev", status=None)
+        until("an answer was lost", lambda: link.has_lost, 60)
+        far.process.send_signal(signal.SIGSTOP)
+        try:
+            frozen = time.monotonic()
+            pin = door.get(f"{API}/revision/dev").json["sha"]
+            commit(door, "org/m", inline("f", b"later"), branch="dev")
+            link.is_repaired = True
+            until("the request had timed out", lambda: time.monotonic() > frozen + timeout)
+        finally:
+            far.process.send_signal(signal.SIGCONT)
+        expect(slow.result().status >= 500, "the gateway has learnt the outcome, so this test shows nothing")
+    same(read(door, pin), b"pinned", "the pinned commit has")
