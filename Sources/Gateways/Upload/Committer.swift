@@ -84,7 +84,8 @@ struct Committer {
         }
         do {
             guard try await moving.value else {
-                if isLeftover { leftovers.append(result.model) }
+                // Below feature version 5 it has been `latest`, so somebody may have pinned it.
+                if isLeftover, isApart { leftovers.append(result.model) }
                 return nil
             }
         } catch let error as HoldfastError where [.preconditionFailed, .permissionDenied].contains(error.code) {
