@@ -71,6 +71,16 @@ extension BucketRecord {
         try rows.get(RowKey.wholeUpload(upload, number: number, in: self.number)) != nil
     }
 
+    /// Whether every chunk of a kept version has a row, whether that counts or not.
+    func hasRows(of version: ModelRecord, in rows: borrowing some RowReader & ~Copyable) throws -> Bool {
+        if try hasWhole(version.upload, number: version.uploadNumber, in: rows) { return true }
+        guard try row(of: version.root, in: rows) != nil else { return false }
+        for chunk in try ModelReader.chunks(of: version, rows: rows) where try row(of: chunk, in: rows) == nil {
+            return false
+        }
+        return true
+    }
+
     /// The uploads that the bucket may not have whole: the versions in their order, and then those that are open.
     package func waitingUploads(
         open: [UploadInfo], in rows: borrowing some RowReader & ~Copyable

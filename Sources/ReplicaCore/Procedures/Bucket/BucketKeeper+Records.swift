@@ -69,7 +69,8 @@ extension BucketKeeper {
         }
         if let failure { throw failure }
         let unsound = Set(failed)
-        for version in versions {
+        // Deletions come last. Otherwise the bucket could list a renamed version under neither name.
+        for version in versions.filter({ !$0.record.isDeleted }) + versions.filter(\.record.isDeleted) {
             let (entries, isKept) = (records[bucket.key(of: version)] ?? [], version.isKept(at: point))
             var (isDamaged, isStale) = (false, false)
             if let newest = entries.last {
@@ -89,8 +90,8 @@ extension BucketKeeper {
                 }
                 if !isDamaged, !isStale, entries.count == 1, says(newest, state, record) { continue }
             } else {
-                let (id, number) = (version.record.upload, version.record.uploadNumber)
-                guard isKept, try await read(record, { try $0.hasWhole(id, number: number, in: $1) }) else { continue }
+                // A copy of a stored version must not wait until `keepStoring` gets to it.
+                guard isKept, try await read(record, { try $0.hasRows(of: version.record, in: $1) }) else { continue }
             }
             let fault = try await unlessUnreadable { () throws(Refusal) in
                 try await writeRecord(

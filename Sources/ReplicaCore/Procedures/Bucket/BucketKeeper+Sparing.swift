@@ -71,9 +71,18 @@ extension BucketKeeper {
             (new[place].version.isChosen, new[place].version.isAmbiguous) = (false, true)
         }
         let asked = new.indices.filter { new[$0].version.isChosen && !(sweep.reach == .due && new[$0].isPastLimit) }
-        let promises = asked.isEmpty ? [] : await host.backups(lacking: asked.map { new[$0].version.stored })
-        for (place, backups) in zip(asked, promises) {
-            new[place].version.backups = backups
+        // A copy that was freed before it got a record has left its chunks to the other versions with its root.
+        let unrecorded = Dictionary(
+            grouping: versions.filter { !$0.isKept(at: point) && records[bucket.key(of: $0)] == nil }, by: \.record.root
+        )
+        let questions = asked.flatMap { place in
+            let own = new[place].version.stored
+            return ([own] + unrecorded[own.record.root, default: []]).map { (place: place, version: $0) }
+        }
+        let promises = questions.isEmpty ? [] : await host.backups(lacking: questions.map(\.version))
+        for (place, backups) in zip(questions.map(\.place), promises) {
+            let named = Set(new[place].version.backups)
+            new[place].version.backups += backups.filter { !named.contains($0) }
             if sweep.reach == .due, !backups.isEmpty { new[place].version.isChosen = false }
         }
         for case (let key, var version, let tags, _) in new {
