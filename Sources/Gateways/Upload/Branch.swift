@@ -97,10 +97,10 @@ struct Branch: Sendable {
     /// A name for a version that sorts just behind this one; nil if it would be too long.
     static func freeWord(after word: String, of author: Author) async throws -> String? {
         let infix = word.ranges(of: Resolver.versionInfix).last
-        let last = infix.flatMap { UInt32(word[$0.upperBound...]) }.map { Int($0) }
+        let last = infix.flatMap { isNumber(String(word[$0.upperBound...])) ? UInt64(word[$0.upperBound...]) : nil }
         let stem = last == nil ? word[...] : word[..<(infix?.lowerBound ?? word.endIndex)]
-        for number in (last ?? 0)... {
-            let next = "\(stem)\(Resolver.versionInfix)\(number + 1)"
+        for number in max((last ?? 0) + 1, author.home?.leap ?? 0)... {
+            let next = "\(stem)\(Resolver.versionInfix)\(number)"
             guard Names.isWord(next) else { break }
             if try await author.store.version(next, of: author.name) == nil { return next }
         }

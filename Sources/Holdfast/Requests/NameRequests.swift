@@ -89,6 +89,7 @@ extension ReadView {
             )
             home.keepsBranchesApart = try ModelReader.featureVersion(rows: rows) >= FeatureVersion.fifth
             home.revision = point.revision
+            home.leap = try Leaps.last(before: .max, at: point, rows: rows)
             return home
         }
     }

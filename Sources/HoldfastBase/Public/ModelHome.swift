@@ -21,6 +21,9 @@ public struct ModelHome: Codable, Sendable, Hashable {
     public var keepsBranchesApart = false
     /// The revision of the answer.
     public var revision: Revision = 0
+    /// The revision to which the cluster has jumped at its last forced promotion, recovery or restore. A name that
+    /// Holdfast numbers by itself must not get a lower number, because a lost version may have had that.
+    package var leap: Revision?
 
     /// - Parameters:
     ///   - mayShare: whether this name may mean this other model.

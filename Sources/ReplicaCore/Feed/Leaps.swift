@@ -86,7 +86,7 @@ package enum Leaps {
     }
 
     /// Where the last leap that began below `revision` has ended; 0 if there is none.
-    static func last<Rows: RowReader & ~Copyable>(
+    package static func last<Rows: RowReader & ~Copyable>(
         before revision: UInt64, at point: ReadPoint, rows: borrowing Rows
     ) throws(RowError) -> UInt64 {
         let query = RangeQuery(

@@ -1,11 +1,12 @@
 """Extractions, imports from a bucket, replays and `--keep` leave the meaning of names and branches as it was."""
 
-from harness.checks import same
+from harness.checks import expect, same
 from harness.doors import node_door
 from harness.fake_hub import FakeHub
 from harness.homes import QUICK, Home, stored
 from harness.hub_commits import commit, inline
 from harness.pairs import await_site, await_standby, follow
+from harness.sites import Site
 from harness.small_models import folder
 
 from .names import NAME, gateway, imports, load, model
@@ -158,3 +159,30 @@ def test_keep_counts_only_the_versions_of_main(world):
         commit(door, NAME, inline("a", text), branch="dev")
     site("model", "push", NAME, folder(world, {"a": b"5"}), "--keep", 2)
     same({name.split("@")[1] for name in site.versions()}, {sha, "v1", "2", "3", "4", "5"}, "the versions are")
+
+
+def test_a_commit_or_a_tag_after_a_restore_gets_no_name_of_a_lost_one(world):
+    """Its name also sorts behind the lost ones. So it stays latest if an import or a replay brings them back."""
+    site, place = world.site(), world.folder()
+    site.publish("team/m@v1.0", content={"f": b"base"})
+    door = node_door(site)
+    door.request("POST", "/api/models/team/m/tag/main", {"tag": "best"})
+    door.request("DELETE", "/api/models/team/m/tag/best")
+    site.adopt(place)
+    site.back_up()
+
+    def go_on(store, *contents):
+        door = node_door(store)
+        for content in contents:
+            commit(door, "team/m", inline("f", content))
+        door.request("POST", "/api/models/team/m/tag/main", {"tag": "best"})
+        return set(store.versions()) - {"team/m@v1.0"}
+
+    lost = go_on(site, b"1", b"2", b"3")
+    site.kill_all()
+    restored = Site.restore(world, place)
+    new = go_on(restored, b"fixed", b"better")
+    same(len(new), 3, "the number of new versions is")
+    expect(new.isdisjoint(lost), f"{new} has a name of {lost}")
+    restored.publish("team/m@v1.0-0.hub.3", content={"f": b"3"})
+    same(restored.pull("team/m"), {"f": b"better"}, "latest has")

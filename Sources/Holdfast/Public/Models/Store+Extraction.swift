@@ -120,7 +120,7 @@ extension Store {
             try await restoration.copy(lacking) { (chunk, bytes) throws(HoldfastError) in
                 try await plane.send(upload, ordinal: chunk.place, id: chunk.reference.hash, bytes: bytes)
             }
-            var (word, number) = (target.version, 1)
+            var (word, number) = (target.version, UInt64(1))
             while true {
                 do throws(HoldfastError) {
                     return try await plane.publish(
@@ -133,6 +133,7 @@ extension Store {
                     // With a plain number, a fetched version would count as pushed, and gateways would fetch no more.
                     number += 1
                     let isTag = version.notes.labels[Resolver.refLabel]?.hasPrefix(Resolver.tagPrefix) == true
+                    if isTag { number = max(number, try await self.home(of: target.name).leap ?? 0) }
                     word =
                         version.fetched.map { "\($0.commit).\(number)" }
                         ?? (isTag ? "\(version.version)\(Resolver.versionInfix)\(number)" : nil)
