@@ -141,7 +141,7 @@ struct Committer {
             _ = try await store(for: version.bytes).push(
                 files, as: author.name, options: PushOptions(version: version.version))
         } catch {
-            // The same bytes can have another manifest, because a commit does not say which files are executable.
+            // The version may have another manifest for the same files.
             guard error.code == .alreadyExists else { throw error }
             _ = try await author.store.verify(version.reference)
         }

@@ -160,7 +160,7 @@ extension HubUploads {
         return WebResponse(.ok)
     }
 
-    /// Deletes the version, unless that would change a branch. It can be undeleted for a day.
+    /// Deletes the version, unless that would change a branch or `latest`. It can be undeleted for a day.
     func deleteTag(_ tag: String, of asked: String, _ visit: Visit) async throws -> WebResponse {
         let author = try await Author(of: visit, to: asked, in: self)
         let (name, versions) = (author.name, try await versions(of: author, visit))
@@ -176,15 +176,14 @@ extension HubUploads {
                 "A tag with such a long name could not be created again. To delete it anyway, use: holdfast model delete "
                     + "\(version.reference)")
         }
-        let others = versions.filter { $0.version != version.version }
-        let isMain = !versions.contains { $0.aliases.contains(Branch.main) } && versions.latest == version
-        let movesMain = isMain && others.latest?.root != version.root
-        if let branch = movesMain ? Branch.main : version.aliases.first {
-            // A branch that began at the tag can stand at the commit that was tagged. But `latest` is never a tag.
-            guard !movesMain, let twin = others.first(where: { $0.root == version.root }) else {
+        // Another version with the same files is not enough for `latest`, because somebody may delete that meanwhile.
+        let isLatest = versions.latest == version
+        if let branch = isLatest ? "latest" : version.aliases.first {
+            // A branch that began at the tag can stand at the commit that was tagged.
+            guard !isLatest, let twin = versions.first(where: { $0.root == version.root && $0 != version }) else {
                 throw Refusal(
                     .conflict,
-                    "The tag \(tag) is the version that the branch \(branch) reads. To delete its files too, use: "
+                    "The tag \(tag) is the version that '\(branch)' names. To delete it anyway, use: "
                         + "holdfast model delete \(version.reference)")
             }
             for branch in version.aliases {
