@@ -106,10 +106,8 @@ struct HubDoor: Sendable {
                 let theirs =
                     isFetched
                     ? try await pullThrough.refs(in: history, withPullRequests: visit.query.isOn("include_prs")) : nil
-                return try .json(
-                    HubRefs(
-                        main: snapshot.commit, history, empty: await uploads.newBranches(of: name, for: visit),
-                        upstream: theirs))
+                let empty = try await uploads.newBranches(of: name, for: visit, as: caller)
+                return try .json(HubRefs(main: snapshot.commit, history, empty: empty, upstream: theirs))
             }
         case "commits":
             return try await commits(through: snapshot, visit, as: caller)
@@ -141,7 +139,7 @@ struct HubDoor: Sendable {
                 return try await whole(found)
             }
             // A repository that the caller has just made stores nothing, and is not the upstream's.
-            let made = await uploads.newBranches(of: name, for: visit)
+            let made = try await uploads.newBranches(of: name, for: visit, as: caller)
             let isNew = made.contains(Resolver.main)
             guard
                 let history = try await catalog.history(

@@ -57,11 +57,13 @@ struct HubUploads: Sendable {
     }
 
     /// The branches that the caller has made, and to which nobody has committed here. `main` stands for the repository.
-    func newBranches(of name: String, for visit: Visit) async -> Set<String> {
+    func newBranches(of name: String, for visit: Visit, as caller: Store) async throws -> Set<String> {
         // The door refuses a mistyped token before it asks.
         guard let token = try? visit.token(),
             let made = await newRepositories.spelling(of: Author.ID(token: token.id, name: name))
         else { return [] }
+        // Somebody may have fetched the name since. Then it is the upstream's, and takes no commit.
+        if let home = try await catalog.home(of: name, as: caller), !home.wasPushed, home.fetched != nil { return [] }
         return await newRepositories.branches(of: Author.ID(token: token.id, name: made))
     }
 
@@ -82,6 +84,8 @@ struct HubUploads: Sendable {
     func branch(_ revision: String, of name: String, _ visit: Visit) async throws -> (Branch, Branch.Head) {
         let author = try await Author(of: visit, to: name, in: self)
         guard !visit.query.isOn("create_pr") else {
+            // `hf upload` has made the repository first, which would hide the upstream's model from this token.
+            await newRepositories.remove([Branch.main], for: author.id)
             throw Refusal(.badRequest, "Holdfast has no pull requests. Commit to a branch instead.")
         }
         let branch = try Branch(revision, of: author, in: catalog)

@@ -48,9 +48,11 @@ actor NewRepositories {
 
     /// Forgets branches of a model, or all of them, for every token.
     func remove(_ branches: Set<String>? = nil, of name: String) {
-        for (id, repository) in repositories where id.name == name {
-            let left = repository.branches.subtracting(branches ?? repository.branches)
-            if left.isEmpty { repositories[id] = nil } else { repositories[id]?.branches = left }
-        }
+        for (id, repository) in repositories where id.name == name { remove(branches ?? repository.branches, for: id) }
+    }
+
+    func remove(_ branches: Set<String>, for id: Author.ID) {
+        repositories[id]?.branches.subtract(branches)
+        if repositories[id]?.branches.isEmpty == true { repositories[id] = nil }
     }
 }

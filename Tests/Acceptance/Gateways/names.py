@@ -321,3 +321,17 @@ def test_no_fetch_changes_what_the_library_means_for_a_pushed_model(world):
     same(image(door, "library/tiny"), files, "the image has")
     store("model", "delete", "tiny@1")
     door.get("/v2/library/tiny/manifests/latest", status=404)
+
+
+def test_an_empty_repository_does_not_hide_a_model_of_the_upstream(world):
+    """`hf upload` makes the repository first, also if it is then refused. Or somebody fetches the name meanwhile."""
+    site, hub, files = world.site(), FakeHub(world), model("upstream")
+    author = gateway(site, hub).acting(site.token)
+    for name in ("org/fetched", "org/refused"):
+        hub.commit(name, files)
+        author.request("POST", "/api/repos/create", {"name": name})
+        same(load(author, name), {}, "the new repository has")
+    imports(site, hub, "org/fetched")
+    author.request("POST", "/api/models/org/refused/preupload/main?create_pr=1", {"files": []}, status=400)
+    for name in ("org/fetched", "org/refused"):
+        expect(load(author, name) == files, f"{name} lacks the upstream's files")
