@@ -157,7 +157,7 @@ extension BucketService {
         if let reason = state.withLock({ $0.sweepFailure }), found.isEmpty {
             add(.bucketGrowing, "The leader cannot delete what is due in the bucket. \(reason)")
         }
-        let delay = keeper.isRecordOverdue ? "The bucket has kept one of them waiting for over a minute." : nil
+        let delay = keeper.isRecordOverdue ? "Some of them may have waited for over a minute." : nil
         if let reason = state.withLock({ $0.recordingFailure }) ?? delay, found.isEmpty {
             add(.bucketUnavailable, "The leader cannot update the bucket's records, which an import needs. \(reason)")
         }

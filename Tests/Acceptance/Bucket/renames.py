@@ -4,7 +4,7 @@ import threading
 
 from harness.checks import expect, same
 from harness.homes import EXTENSIBLE, QUICK, stored
-from harness.waits import eventually
+from harness.waits import eventually, seldom, until
 
 from .doubles import attached, fresh, new_repository, owner_of, restored
 
@@ -58,3 +58,24 @@ def test_a_backup_keeps_a_version_that_was_freed_before_it_got_a_record(world):
     home.has_not_deleted(names)
     site.kill_all()
     same(attached(restored(world, place, saved), home).pull("b@1"), saved.models["b@1"], "the restored version has")
+
+
+def test_the_status_warns_while_many_slow_records_keep_a_deletion_waiting(world):
+    """No request fails, and each takes only two seconds. An import would bring the version back meanwhile."""
+    site, home, _ = owner_of(world, "m@1", settings=QUICK)
+    copied, ended = threading.Event(), threading.Event()
+    world.closing.callback(copied.set)
+
+    def delay(request):
+        if "versions/" in request.name:
+            copied.wait(15)
+            ended.wait(2)
+    home.liar.hook = delay
+    for number in range(2, 22):
+        site("model", "copy", "m@1", f"m@{number}")
+    site("model", "delete", "m@1")
+    copied.set()
+    until("the status warned", lambda: "over a minute" in site("status", status=None).text, 120, pause=1)
+    ended.set()
+    seldom("the warning had ended", lambda: "over a minute" not in site("status", status=None).text)
+    same(record_states(home), ["deleted"] + ["listed"] * 20, "the records say")

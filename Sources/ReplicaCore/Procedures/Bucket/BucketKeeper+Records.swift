@@ -9,15 +9,22 @@ extension BucketKeeper {
             state, record in
             [state.applied.revision, state.applied.freedFloor, record.listedAt]
         } work: { record, failures throws(Refusal) in
-            guard hasMarks, record.takesChunks else { return host.noteRecording(nil) }
+            let (term, begun, revision) = (node.ledTerm, milliseconds, node.state.applied.revision)
+            guard hasMarks, record.takesChunks else {
+                writers.noteBehind(since: nil, in: term)
+                return host.noteRecording(nil)
+            }
             // Most revisions change no version, and a listing has its price.
             let calls = try await read(record) { try $0.ledger(in: $1).listingCalls }
             if verifiedCalls == nil, record.listedAt != 0, record.doubted == 0 { verifiedCalls = calls }
             var versions = [
-                node.ledTerm ?? 0, record.number, record.era, record.listedAt, node.state.applied.freedFloor, calls,
+                term ?? 0, record.number, record.era, record.listedAt, node.state.applied.freedFloor, calls,
             ]
             versions += try await self.versions(record).all.map(\.modRevision)
-            guard versions != done.versions || milliseconds >= done.at + settings.sweepMilliseconds else { return }
+            guard versions != done.versions || milliseconds >= done.at + settings.sweepMilliseconds else {
+                return writers.noteBehind(since: nil, in: term)
+            }
+            writers.noteBehind(since: writers.behindSince(in: term) ?? begun, in: term)
             do throws(Refusal) {
                 for name in try await updateRecords(
                     record, try await host.open(record), verifies: calls != verifiedCalls)
@@ -30,6 +37,8 @@ extension BucketKeeper {
                 if failures > 0, error.isAboutBucket { host.noteRecording(error) }
                 throw error
             }
+            // What has changed during this pass waits for the next one.
+            writers.noteBehind(since: node.state.applied.revision == revision ? nil : begun, in: term)
             host.noteRecording(nil)
             (done, verifiedCalls) = ((versions, milliseconds), calls)
         }
@@ -58,7 +67,7 @@ extension BucketKeeper {
         -> [String]
     {
         var (repaired, unreadable) = ([String](), Refusal?.none)
-        let records = try await listForWriting(bucket)
+        let records = try await bucket.records()
         let (versions, point) = try await versions(record)
         // A server may take many seconds to fail, so these reads run side by side.
         let tried = versions.filter { verifies && $0.isKept(at: point) }.compactMap {
@@ -109,18 +118,11 @@ extension BucketKeeper {
         return repaired
     }
 
-    /// Lists the records. `isRecordOverdue` counts this time too, because all updates wait for the listing.
-    private func listForWriting(_ bucket: any OpenBucket) async throws(Refusal) -> [UInt64: [RecordedVersion.Entry]] {
-        let writer = writers.begin(at: milliseconds)
-        defer { writers.end(writer) }
-        return try await bucket.records()
-    }
-
     /// The listed versions whose chunks the bucket has, but no sound record. Only the owner can write one.
     package func unrecordedVersions(_ record: BucketRecord) async throws(Refusal) -> [(name: String, isDamaged: Bool)] {
         let listed = try await versions(record).all.filter { !$0.record.isDeleted }
         let stored = try await read(record) { now, rows in
-            try listed.filter { try now.hasWhole($0.record.upload, number: $0.record.uploadNumber, in: rows) }
+            try listed.filter { try now.hasRows(of: $0.record, in: rows) }
         }
         guard !stored.isEmpty else { return [] }
         let bucket = try await host.open(record)
@@ -240,9 +242,11 @@ extension BucketKeeper {
         }
     }
 
-    /// Whether a record has waited over a minute to be written. A throttled request fails only after five minutes.
+    /// Whether a record may have waited over a minute, behind other records or for its own put. A throttled request fails
+    /// only after five minutes.
     package var isRecordOverdue: Bool {
-        writers.earliestMilliseconds.map { milliseconds > $0 + 2 * settings.lookMilliseconds } == true
+        [writers.earliestMilliseconds, writers.behindSince(in: node.ledTerm)].compactMap(\.self)
+            .contains { milliseconds > $0 + 2 * settings.lookMilliseconds }
     }
 
     /// Waits for the tasks that are writing a record now. At a slow bucket, their puts could arrive after a deletion.

@@ -72,17 +72,18 @@ extension BucketKeeper {
         }
         let asked = new.indices.filter { new[$0].version.isChosen && !(sweep.reach == .due && new[$0].isPastLimit) }
         // A copy that was freed before it got a record has left its chunks to the other versions with its root.
-        let unrecorded = Dictionary(
-            grouping: versions.filter { !$0.isKept(at: point) && records[bucket.key(of: $0)] == nil }, by: \.record.root
-        )
-        let questions = asked.flatMap { place in
-            let own = new[place].version.stored
-            return ([own] + unrecorded[own.record.root, default: []]).map { (place: place, version: $0) }
+        let roots = Set(asked.map { new[$0].version.stored.record.root })
+        let copies = versions.filter {
+            roots.contains($0.record.root) && !$0.isKept(at: point) && records[bucket.key(of: $0)] == nil
         }
-        let promises = questions.isEmpty ? [] : await host.backups(lacking: questions.map(\.version))
-        for (place, backups) in zip(questions.map(\.place), promises) {
-            let named = Set(new[place].version.backups)
-            new[place].version.backups += backups.filter { !named.contains($0) }
+        let promises = asked.isEmpty ? [] : await host.backups(lacking: asked.map { new[$0].version.stored } + copies)
+        var ofCopies: [ChunkID: Set<String>] = [:]
+        for (copy, backups) in zip(copies, promises.dropFirst(asked.count)) {
+            ofCopies[copy.record.root, default: []].formUnion(backups)
+        }
+        for (place, own) in zip(asked, promises) {
+            let backups = own + ofCopies[new[place].version.stored.record.root, default: []].subtracting(own).sorted()
+            new[place].version.backups = backups
             if sweep.reach == .due, !backups.isEmpty { new[place].version.isChosen = false }
         }
         for case (let key, var version, let tags, _) in new {

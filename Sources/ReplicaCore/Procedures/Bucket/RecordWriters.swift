@@ -1,14 +1,20 @@
 internal import Synchronization
 
-/// The tasks of one node that are writing a version's record.
+/// The tasks of one node that are writing a version's record, and how long the records have been behind the rows.
 package final class RecordWriters: Sendable {
     /// `running` has the time at which each has begun.
     private let state = Mutex<(count: UInt64, running: [UInt64: UInt64])>((0, [:]))
+    private let backlog = Mutex<(term: UInt64?, since: UInt64)?>(nil)
 
     package init() {}
 
     var running: Set<UInt64> { state.withLock { Set($0.running.keys) } }
     var earliestMilliseconds: UInt64? { state.withLock { $0.running.values.min() } }
+
+    /// The time of the oldest change that may lack its record, as the leader of this term knows it.
+    func behindSince(in term: UInt64?) -> UInt64? { backlog.withLock { $0?.term == term ? $0?.since : nil } }
+
+    func noteBehind(since time: UInt64?, in term: UInt64?) { backlog.withLock { $0 = time.map { (term, $0) } } }
 
     /// Returns the number that `end` needs.
     func begin(at milliseconds: UInt64) -> UInt64 {
