@@ -173,12 +173,14 @@ extension Applier {
         let query = RangeQuery(
             .prefix(ModelName.wholeNumberKeys(of: name)), space: .system, limit: 1, order: .descending, keysOnly: true)
         var all = RowAllowance(.max, at: readPoint)
-        let highest =
-            try read(query, bytesMax: .max, &all, &group).kvs.first.flatMap { ModelName.decode($0.key) }
-            .flatMap { ModelName.wholeNumber($0.version) } ?? 0
+        let row = try read(query, bytesMax: .max, &all, &group).kvs.first
+        let highest = row.flatMap { ModelName.decode($0.key) }.flatMap { ModelName.wholeNumber($0.version) } ?? 0
         // An unconfirmed version gets the number that its client may have been told.
         let gap = renumbering?.gap
         let begun = try Leaps.last(before: gap?.after ?? .max, at: readPoint, rows: group.overlay)
-        return highest >= begun ? highest + 1 : max(gap?.withoutLeap(nextRevision) ?? nextRevision, highest + 1)
+        guard highest >= begun else { return max(gap?.withoutLeap(nextRevision) ?? nextRevision, highest + 1) }
+        // A number such as a timestamp is above the revisions already. So it must make a leap of its own.
+        let mustLeap = featureVersion >= FeatureVersion.fifth && row?.createRevision ?? 0 < begun
+        return highest + (mustLeap ? begun : 1)
     }
 }
