@@ -78,11 +78,10 @@ extension BucketCommand {
 
         func run() async throws {
             let (location, names) = (try BucketCommand.location(url, key: key), try BucketCommand.names(models))
-            let (found, status) = try await global.withStore(showing: "bucket import") { store, _ in
+            let (found, status, versions) = try await global.withStore(showing: "bucket import") { store, _ in
                 _ = try await store.attachBucket(location)
-                return (
-                    try await store.importFromBucket(names, history: history), try await store.bucketStatus()
-                )
+                let found = try await store.importFromBucket(names, history: history)
+                return (found, try await store.bucketStatus(), try await Self.visibleVersions(in: store))
             }
             if global.json {
                 StandardOutput.json(found)
@@ -109,7 +108,30 @@ extension BucketCommand {
                 StandardError.text(
                     "WARNING: This cluster has no hold, so the owner may delete these versions. \(trouble)")
             }
+            Self.warnOfNewLatest(among: versions, imported: Set(found.imported))
             if !found.failed.isEmpty { throw ExitCode(ExitStatus.failed) }
+        }
+
+        /// A token may be allowed to import, and not to pull.
+        private static func visibleVersions(in store: Store) async throws -> [ModelVersion] {
+            do throws(HoldfastError) {
+                return try await store.models()
+            } catch {
+                guard error.code == .permissionDenied else { throw error }
+                return []
+            }
+        }
+
+        /// Only names decide what is `latest`, and those of two histories say nothing about which is newer.
+        private static func warnOfNewLatest(among all: [ModelVersion], imported: Set<String>) {
+            for (_, versions) in Dictionary(grouping: all, by: \.name).sorted(by: { $0.key < $1.key }) {
+                guard let former = versions.filter({ !imported.contains("\($0.reference)") }).latest, !former.isFetched,
+                    let latest = versions.latest, latest.root != former.root
+                else { continue }
+                StandardError.text(
+                    "WARNING: The latest version is now the imported \(latest.reference), and no longer "
+                        + "\(former.reference). To undo that, type: holdfast model retire \(latest.reference)")
+            }
         }
     }
 
