@@ -8,6 +8,7 @@ from harness.hub_commits import commit, inline
 from harness.pairs import await_site, await_standby, follow
 from harness.sites import Site
 from harness.small_models import folder
+from harness.waits import eventually
 
 from .names import NAME, gateway, imports, load, model
 
@@ -186,3 +187,48 @@ def test_a_commit_or_a_tag_after_a_restore_gets_no_name_of_a_lost_one(world):
     expect(new.isdisjoint(lost), f"{new} has a name of {lost}")
     restored.publish("team/m@v1.0-0.hub.3", content={"f": b"3"})
     same(restored.pull("team/m"), {"f": b"better"}, "latest has")
+
+
+def test_a_timestamp_as_a_version_gives_no_number_twice(world):
+    """It is above the revision to which a restore leaps."""
+    site, place, stamp = world.site(), world.folder(), 20261231093000
+    site.publish(f"team/m@{stamp}", content={"f": b"base"})
+    site.adopt(place)
+    site.back_up()
+    site.kill_all()
+    restored = Site.restore(world, place)
+    eventually("the feature version was the newest", lambda: restored.status()["featureVersion"] >= 5)
+    for content in (b"1", b"2"):
+        commit(node_door(restored), "team/m", inline("f", content))
+    _, first, second = (int(name.split("@")[1]) for name in restored.versions())
+    expect(first > stamp + 1_000_000 and second == first + 1, f"the commits are {first} and {second}")
+
+
+def test_an_import_warns_if_it_changes_what_latest_is(world):
+    site, heir = world.site(settings=QUICK), world.site(settings=QUICK)
+    home = Home(site)
+    for name in ("outranks@9", "older@1", "alone@1"):
+        site.publish(name)
+    stored(site)
+    site.kill_all()
+    own = heir.publish("outranks@2")
+    heir.publish("older@2")
+    warnings = heir("bucket", "import", home.url, "--key", home.key).text.count("The latest version is now")
+    same(warnings, 1, "the number of warnings is")
+    heir("model", "retire", "outranks@9")
+    same(heir.pull("outranks"), own, "after the advice, latest has")
+
+
+def test_a_standby_does_not_say_that_a_tag_or_a_branch_exists(world):
+    """The primary may have deleted it, and `exist_ok` takes 409 for success."""
+    primary, standby = world.site(), world.site()
+    follow(standby, primary)
+    standby.token = primary.token
+    primary.publish("team/m@1")
+    wishes = {"tag/main": {"tag": "best"}, "branch/dev": {}}
+    for route, body in wishes.items():
+        node_door(primary).request("POST", f"/api/models/team/m/{route}", body)
+    await_standby(primary, standby)
+    primary.kill_all()
+    for route, body in wishes.items():
+        node_door(standby).request("POST", f"/api/models/team/m/{route}", body, status=503)
