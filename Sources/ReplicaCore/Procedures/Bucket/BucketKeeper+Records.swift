@@ -4,6 +4,7 @@ extension BucketKeeper {
     /// it also reads all records, because what has damaged an object may have damaged these too.
     func keepRecording() async {
         var done: (versions: [UInt64], at: UInt64) = ([], 0)
+        var changedAt: UInt64 = 0
         var verifiedCalls: UInt64?
         await whileLeading("record versions in the bucket", every: settings.lookMilliseconds, rests: true) {
             state, record in
@@ -21,7 +22,11 @@ extension BucketKeeper {
                 term ?? 0, record.number, record.era, record.listedAt, node.state.applied.freedFloor, calls,
             ]
             versions += try await self.versions(record).all.map(\.modRevision)
-            guard versions != done.versions || milliseconds >= done.at + settings.sweepMilliseconds else {
+            if versions != done.versions { changedAt = begun }
+            // A put that this leader or the one before it has given up may still arrive, with an outdated state.
+            let mayArrive = done.at < changedAt + Limits.bucketPutMillisecondsMax
+            let pause = min(settings.sweepMilliseconds, mayArrive ? settings.lookMilliseconds : .max)
+            guard versions != done.versions || milliseconds >= done.at + pause else {
                 return writers.noteBehind(since: nil, in: term)
             }
             writers.noteBehind(since: writers.behindSince(in: term) ?? begun, in: term)
@@ -94,7 +99,7 @@ extension BucketKeeper {
                     state = try await read(record) { try version.recordedState(in: $1) }
                 }
                 // The name is the same after a deletion and an undelete, and `isOutdated` reads the content.
-                if version.record.state == .undeleted, !version.record.isRetired, newest.state == .listed, !isDamaged {
+                if newest.state == .listed, !isDamaged, try await wasUndeleted(version, record) {
                     isStale = try await bucket.soundRecord(newest)?.version.modRevision ?? 0 < version.modRevision
                 }
                 if !isDamaged, !isStale, entries.count == 1, says(newest, state, record) { continue }
@@ -116,6 +121,17 @@ extension BucketKeeper {
         }
         if let unreadable { throw unreadable }
         return repaired
+    }
+
+    /// Whether the version's last change was an undelete. Retiring gives the same state, but no entry in the model's log.
+    private func wasUndeleted(_ version: StoredVersion, _ record: BucketRecord) async throws(Refusal) -> Bool {
+        guard version.record.state == .undeleted else { return false }
+        return version.record.isRetired ? try await isLogged(version, record) : true
+    }
+
+    private func isLogged(_ version: StoredVersion, _ record: BucketRecord) async throws(Refusal) -> Bool {
+        let key = ModelLog.key(version.name, ModelLog.Place(revision: version.modRevision, subject: version.version))
+        return try await read(record) { try History.key(key, in: .system, at: .max, rows: $1) != nil }
     }
 
     /// The listed versions whose chunks the bucket has, but no sound record. Only the owner can write one.
@@ -283,8 +299,7 @@ extension BucketKeeper {
         guard recorded.record.upload == own.record.upload, recorded.record.state == .undeleted else { return false }
         // Retiring gives the same state as an undelete, and leaves no entry in the model's log.
         if recorded.record.isRetired { return era != record.era }
-        let key = ModelLog.key(recorded.name, ModelLog.Place(revision: recorded.modRevision, subject: recorded.version))
-        return try await read(record) { try History.key(key, in: .system, at: .max, rows: $1) == nil }
+        return try await !isLogged(recorded, record)
     }
 
     /// The version that an upload has brought; nil if it is open, aborted or undone.
