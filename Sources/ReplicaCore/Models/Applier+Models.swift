@@ -170,17 +170,26 @@ extension Applier {
     /// versions included. The first version in a new history takes the number of its revision instead (`Leaps`),
     /// because the lost history may have used the next numbers already.
     func nextWholeNumber(of name: String, _ group: inout ApplyGroup) throws(RowError) -> UInt64 {
-        let query = RangeQuery(
-            .prefix(ModelName.wholeNumberKeys(of: name)), space: .system, limit: 1, order: .descending, keysOnly: true)
-        var all = RowAllowance(.max, at: readPoint)
-        let row = try read(query, bytesMax: .max, &all, &group).kvs.first
-        let highest = row.flatMap { ModelName.decode($0.key) }.flatMap { ModelName.wholeNumber($0.version) } ?? 0
+        let keys = ModelName.wholeNumberKeys(of: name)
+        let highest = try highestNumber(among: .prefix(keys), &group)
         // An unconfirmed version gets the number that its client may have been told.
         let gap = renumbering?.gap
         let begun = try Leaps.last(before: gap?.after ?? .max, at: readPoint, rows: group.overlay)
-        guard highest >= begun else { return max(gap?.withoutLeap(nextRevision) ?? nextRevision, highest + 1) }
-        // A number such as a timestamp is above the revisions already. So it must make a leap of its own.
-        let mustLeap = featureVersion >= FeatureVersion.fifth && row?.createRevision ?? 0 < begun
-        return highest + (mustLeap ? begun : 1)
+        let revision = gap?.withoutLeap(nextRevision) ?? nextRevision
+        guard highest >= begun else { return max(revision, highest + 1) }
+        guard begun > 0, highest > revision, featureVersion >= FeatureVersion.fifth else { return highest + 1 }
+        // A number such as a timestamp is above the revisions, so it leaps by adding `begun`. The numbers that follow
+        // such a leap exceed the one before it by no more than the revision.
+        let bound = ModelName.key(name, String(highest - begun + 1))
+        let before = try highestNumber(among: .range(from: keys, below: bound), &group)
+        return highest + (highest - before <= revision ? 1 : begun)
+    }
+
+    /// 0 if these keys of versions have none.
+    private func highestNumber(among keys: KeySelector, _ group: inout ApplyGroup) throws(RowError) -> UInt64 {
+        let query = RangeQuery(keys, space: .system, limit: 1, order: .descending, keysOnly: true)
+        var all = RowAllowance(.max, at: readPoint)
+        return try read(query, bytesMax: .max, &all, &group).kvs.first.flatMap { ModelName.decode($0.key) }
+            .flatMap { ModelName.wholeNumber($0.version) } ?? 0
     }
 }
