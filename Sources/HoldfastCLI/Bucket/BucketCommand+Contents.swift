@@ -81,7 +81,7 @@ extension BucketCommand {
             let (found, status, versions) = try await global.withStore(showing: "bucket import") { store, _ in
                 _ = try await store.attachBucket(location)
                 let found = try await store.importFromBucket(names, history: history)
-                return (found, try await store.bucketStatus(), try await Self.visibleVersions(in: store))
+                return (found, try await store.bucketStatus(), await Self.visibleVersions(in: store))
             }
             if global.json {
                 StandardOutput.json(found)
@@ -112,12 +112,12 @@ extension BucketCommand {
             if !found.failed.isEmpty { throw ExitCode(ExitStatus.failed) }
         }
 
-        /// A token may be allowed to import, and not to pull.
-        private static func visibleVersions(in store: Store) async throws -> [ModelVersion] {
+        /// A failure must not cost the import's report. A token may be allowed to import, and not to pull.
+        private static func visibleVersions(in store: Store) async -> [ModelVersion] {
             do throws(HoldfastError) {
                 return try await store.models()
             } catch {
-                guard error.code == .permissionDenied else { throw error }
+                StandardError.text("WARNING: The import may have changed which versions are latest. \(error.message)")
                 return []
             }
         }
@@ -130,7 +130,8 @@ extension BucketCommand {
                 else { continue }
                 StandardError.text(
                     "WARNING: The latest version is now the imported \(latest.reference), and no longer "
-                        + "\(former.reference). To undo that, type: holdfast model retire \(latest.reference)")
+                        + "\(former.reference). To undo that, retire each imported version with a higher name. See: "
+                        + "holdfast model list \(latest.name)")
             }
         }
     }
