@@ -33,6 +33,10 @@ final class Catalog: Sendable {
     private let state = Mutex(State())
     /// How many versions are being opened.
     private let loads = Watched(0)
+    private let acceptsStandby: Bool
+
+    /// - Parameter acceptsStandby: false for writers. They would tag old files, or report that nothing needs doing.
+    init(acceptsStandby: Bool = true) { self.acceptsStandby = acceptsStandby }
 
     // MARK: Finding
 
@@ -131,7 +135,7 @@ final class Catalog: Sendable {
         let isAtStandby = state.withLock { start < $0.standbyUntil }
         do {
             return try await ask(brief, isAtStandby ? .atLeast(0) : .linearizable)
-        } catch let error as HoldfastError where error.code == .fenced {
+        } catch let error as HoldfastError where error.code == .fenced && acceptsStandby {
             // A node says so at once. A client first tries the primary, which is too slow to do for each request.
             if ContinuousClock.now - start > .milliseconds(Limits.readAttemptMilliseconds / 2) {
                 state.withLock { $0.standbyUntil = .now + Limits.standbyTime }

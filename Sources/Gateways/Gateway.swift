@@ -43,7 +43,7 @@ public struct Gateway: Sendable {
         (self.store, readsWithoutToken, self.logger) = (store, options.readsWithoutToken, logger)
         let (catalog, directory) = (Catalog(), options.directory)
         hub = HubDoor(
-            catalog: catalog, uploads: HubUploads(directory: directory, catalog: catalog, logger: logger),
+            catalog: catalog, uploads: HubUploads(directory: directory, logger: logger),
             pullThrough: PullThrough(
                 store: store, upstream: options.upstream, directory: directory, catalog: catalog, logger: logger),
             dataSets: options.upstream.map { DataSets(upstream: $0.anonymous, catalog: catalog) })

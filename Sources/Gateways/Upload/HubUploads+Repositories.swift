@@ -73,7 +73,6 @@ extension HubUploads {
         let isTag = Refusal(
             .badRequest, "\(branch.name) is or was the name of a tag or a version. Choose another name.")
         guard !branch.isMain else { throw exists }
-        try await author.require("alias")
         if let named = try await branch.named() { throw named.version == branch.name ? isTag : exists }
         let from = Resolver.word(of: start ?? Branch.main)
         let hasNoCommit = await newRepositories.has(from, of: author.id)
@@ -82,6 +81,7 @@ extension HubUploads {
             beginsEmpty = true
         }
         if beginsEmpty {
+            try await author.require("alias")
             guard try await newRepositories.add(branch.name, to: author.id) else { throw exists }
             return WebResponse(.ok)
         }
@@ -133,14 +133,13 @@ extension HubUploads {
                 "That cannot be the name of a tag. Use up to 64 letters, digits, '.', '_' and '-', but no commit ID, "
                     + "and neither 'main' nor 'latest'.")
         }
-        // A standby refuses this. Its "exists already" might be outdated, and `exist_ok` takes that for success.
-        try await author.require("push")
         guard !versions.contains(where: { [$0.version, $0.tag].contains(asked.tag) }) else {
             throw Self.exists(asked.tag)
         }
         guard !versions.contains(where: { $0.aliases.contains(asked.tag) }),
             await !newRepositories.has(asked.tag, of: author.id)
         else { throw Self.isBranch(asked.tag) }
+        try await author.require("push")
         // Below feature version 5, the tag may become `latest`, unless that is a whole number and the tag is none.
         if author.home?.keepsBranchesApart != true, let latest = versions.latest, latest.root != source.root,
             Branch.isNumber(asked.tag) || !Branch.isNumber(latest.version)

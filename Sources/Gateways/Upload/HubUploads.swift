@@ -10,15 +10,13 @@ struct HubUploads: Sendable {
     /// The commit ID of a repository without a version.
     static let emptyCommit = String(repeating: "0", count: 40)
 
-    let catalog: Catalog
+    let catalog = Catalog(acceptsStandby: false)
     let logger: Logger
     let spool: Spool
     let newRepositories = NewRepositories()
     let queue = CommitQueue()
 
-    init(directory: String, catalog: Catalog, logger: Logger) {
-        (self.catalog, self.logger, spool) = (catalog, logger, Spool(directory: directory))
-    }
+    init(directory: String, logger: Logger) { (self.logger, spool) = (logger, Spool(directory: directory)) }
 
     /// Nil if the request is for no such route.
     func answer(_ visit: Visit) async throws -> WebResponse? {

@@ -1,11 +1,11 @@
 """Extractions, imports from a bucket, replays and `--keep` leave the meaning of names and branches as it was."""
 
 from harness.checks import expect, same
-from harness.doors import node_door
+from harness.doors import Gateway, node_door
 from harness.fake_hub import FakeHub
 from harness.homes import QUICK, Home, stored
 from harness.hub_commits import commit, inline
-from harness.pairs import await_site, await_standby, follow
+from harness.pairs import await_site, await_standby, follow, pause_link
 from harness.sites import Site
 from harness.small_models import folder
 from harness.waits import eventually
@@ -190,18 +190,20 @@ def test_a_commit_or_a_tag_after_a_restore_gets_no_name_of_a_lost_one(world):
 
 
 def test_a_timestamp_as_a_version_gives_no_number_twice(world):
-    """It is above the revision to which a restore leaps."""
+    """It is above the revision to which a restore leaps. A job may also push it again after the restore."""
     site, place, stamp = world.site(), world.folder(), 20261231093000
-    site.publish(f"team/m@{stamp}", content={"f": b"base"})
+    site.publish(f"team/saved@{stamp}")
     site.adopt(place)
     site.back_up()
     site.kill_all()
     restored = Site.restore(world, place)
     eventually("the feature version was the newest", lambda: restored.status()["featureVersion"] >= 5)
-    for content in (b"1", b"2"):
-        commit(node_door(restored), "team/m", inline("f", content))
-    _, first, second = (int(name.split("@")[1]) for name in restored.versions())
-    expect(first > stamp + 1_000_000 and second == first + 1, f"the commits are {first} and {second}")
+    restored.publish(f"team/again@{stamp}")
+    for name in ("team/saved", "team/again"):
+        for content in (b"1", b"2", b"3"):
+            commit(node_door(restored), name, inline("f", content))
+        _, first, *rest = (int(each.split("@")[1]) for each in restored.versions() if each.startswith(name))
+        expect(first > stamp + 1_000_000 and rest == [first + 1, first + 2], f"{name} has {first} and {rest}")
 
 
 def test_an_import_warns_if_it_changes_what_latest_is(world):
@@ -219,8 +221,8 @@ def test_an_import_warns_if_it_changes_what_latest_is(world):
     same(heir.pull("outranks"), own, "after the advice, latest has")
 
 
-def test_a_standby_does_not_say_that_a_tag_or_a_branch_exists(world):
-    """The primary may have deleted it, and `exist_ok` takes 409 for success."""
+def test_a_standby_does_not_say_that_a_write_is_needless(world):
+    """The primary may know better. `exist_ok` takes 409 for success, and `missing_ok` takes 404."""
     primary, standby = world.site(), world.site()
     follow(standby, primary)
     standby.token = primary.token
@@ -230,5 +232,24 @@ def test_a_standby_does_not_say_that_a_tag_or_a_branch_exists(world):
         node_door(primary).request("POST", f"/api/models/team/m/{route}", body)
     await_standby(primary, standby)
     primary.kill_all()
-    for route, body in wishes.items():
+    for route, body in (wishes | {"branch/main": {}}).items():
         node_door(standby).request("POST", f"/api/models/team/m/{route}", body, status=503)
+    node_door(standby).request("DELETE", "/api/repos/delete", {"name": "team/other"}, status=503)
+
+
+def test_a_gateway_tags_no_old_files_just_after_an_outage(world):
+    """Its readers stay at the standby for some seconds, and that lags behind."""
+    primary, standby = world.site(), world.site()
+    follow(standby, primary)
+    standby.token = primary.token
+    primary.publish("team/m@1", content={"f": b"old"})
+    await_standby(primary, standby)
+    pause_link(standby)
+    primary.publish("team/m@2", content={"f": b"new"})
+    door = Gateway(standby, HOLDFAST_ENDPOINT=f"{primary.endpoints},{standby.endpoints}").acting(primary.token)
+    same(load(door, "team/m"), {"f": b"new"}, "main has")
+    primary.kill_all()
+    same(load(door, "team/m"), {"f": b"old"}, "in the outage, main has")
+    primary.start_all()
+    door.request("POST", "/api/models/team/m/tag/main", {"tag": "best"})
+    same(primary.pull("team/m@best"), {"f": b"new"}, "the tag has")
