@@ -1,6 +1,7 @@
 """The put of a record arrives after its leader has died, and after the version's state has changed again."""
 
 import threading
+import time
 
 from harness.checks import same
 from harness.homes import QUICK
@@ -57,8 +58,13 @@ def test_the_leader_finds_a_late_undelete_that_undoes_a_deletion(world):
     site("model", "delete", "m@1")
     eventually("the deletion had a record", lambda: records(home) == ["1.2.deleted"])
     arrive = abandon_put(site, home, "undelete", ".listed")
+    deleted = time.monotonic()
     site("model", "delete", "m@1")
-    site("bucket", "check", "--timeout", 100)
+
+    def rests():
+        last = max(each.seconds for each in list(home.liar.requests) if "versions/" in each.prefix)
+        return deleted < last < time.monotonic() - 6
+    until("the leader had looked at the records, and rested", rests, 90)
     arrive()
-    until("the leader had corrected the record", lambda: records(home) == ["1.4.deleted"], 90)
+    until("the leader had corrected the record", lambda: records(home) == ["1.4.deleted"], 60)
     same(imported(world, site, home), [], "the import has brought")
