@@ -292,6 +292,8 @@ public struct BackupVerdict: Codable, Sendable {
     public var uncheckedVersions: [String]?
     /// Versions that a drill could not restore, because its backup is incomplete. Nil for none.
     public var lackingVersions: [String]?
+    /// The backups that have passed, but lack versions that the cluster had lost. Nil for none.
+    public var incomplete: [String]?
     /// How much it has read.
     public var readBytes: UInt64 = 0
     /// How long it took.

@@ -74,6 +74,8 @@ struct Verification: Sendable {
         let listed = Set(try await repository.listed())
         verdict.failed = verdict.failed.filter { listed.contains($0.key) }
         verdict.passed = backups.map(\.id).filter { listed.contains($0) && verdict.failed[$0] == nil }
+        let incomplete = backups.filter { !$0.lacking.isEmpty }.map(\.id).filter(verdict.passed.contains)
+        if !incomplete.isEmpty { verdict.incomplete = incomplete }
         if id == nil { for name in catalog.unreadable { verdict.failed[name] = "Its manifest is damaged." } }
         verdict.milliseconds = UInt64((NIODeadline.now() - begun).nanoseconds / 1_000_000)
         verdict.readBytes = progress.now.bytes

@@ -154,6 +154,8 @@ struct BackupVerify: AsyncParsableCommand {
         if let versions = verdict.lackingVersions {
             lines.append("INCOMPLETE: The drill could not restore " + Self.some(versions))
             lines.append("The cluster lacked parts of that when it made the backup. Push it again, or delete it.")
+        } else {
+            lines += (verdict.incomplete ?? []).map { "WARNING: Backup \($0) is incomplete. See: holdfast backup list" }
         }
         lines += verdict.failed.sorted { $0.key < $1.key }.map { "DAMAGED: backup \($0.key). \($0.value)" }
         if verdict.hasDamagedArchive {

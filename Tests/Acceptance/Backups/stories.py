@@ -100,7 +100,10 @@ def test_a_backup_is_whole_or_names_what_it_leaves_out(world):
     for options in ([], place.options):
         site("backup", "run", *options, status=1, says="broken@1")
     same([each["lackingVersions"] for each in world.catalog(place)["backups"]], [["broken@1"]] * 2, "the backups lack")
+    incomplete = world.listed(place)
     backup = site.back_up("--exclude", "broken")
+    same(site.json("backup", "verify", "--level", "all")["incomplete"], incomplete, "a verification calls incomplete")
+    site("backup", "verify", says=f"Backup {incomplete[0]} is incomplete")
     versions = site.json("backup", "show", backup["id"])["versions"]
     same({each["name"]: each["isLeftOut"] for each in versions}, {"broken": True, "sound": False}, "left out are")
     same(world.restores(place, site.state, lacking=["broken@1"])["excludedVersions"], ["broken@1"], "the restore misses")
