@@ -42,7 +42,7 @@ final class SpoolFile: Sendable {
         guard free < bytes + reserve else { return }
         throw Refusal(
             .insufficientStorage,
-            "The upload does not fit. It waits for its commit on a disk with \(free / 1_000_000) MB free, and uploads "
+            "The upload does not fit. It waits for its commit on a disk with \(ByteSize.roundedDown(free)) free, and uploads "
                 + "may take half of that. Commit fewer files at once, or use: holdfast model push NAME PATH")
     }
 

@@ -1,6 +1,7 @@
 internal import ChunkReplication
 internal import NIOCore
 internal import ObjectStores
+internal import Primitives
 internal import ReplicaCore
 internal import Synchronization
 
@@ -255,8 +256,8 @@ extension BucketService {
             guard record.objects > 0, all > used + report.roomBytes else { continue }
             throw HoldfastError(
                 .resourceExhausted,
-                "The models do not fit, so the bucket stays. Node \(member) needs \((all - used) / 1_000_000 + 1) MB more, and "
-                    + "its disk has room for \(report.roomBytes / 1_000_000) MB. Enlarge the disk, or delete versions.",
+                "The models do not fit, so the bucket stays. Node \(member) needs \(ByteSize.text(all - used)) more, and "
+                    + "its disk has room for \(ByteSize.roundedDown(report.roomBytes)). Enlarge the disk, or delete versions.",
                 details: ["node": "\(member)", "roomBytes": "\(report.roomBytes)"])
         }
         let lost = try await node.answering { () throws(ReplicaCore.Refusal) in try await keeper.lostVersions(record) }

@@ -1,5 +1,6 @@
 internal import ChunkReplication
 internal import NIOCore
+internal import Primitives
 internal import ReplicaCore
 internal import Storage
 
@@ -53,8 +54,8 @@ extension Store {
                 guard needed > room else { continue }
                 throw HoldfastError(
                     .resourceExhausted,
-                    "The model does not fit, so nothing was sent. It needs up to \((needed + unread) / 1_000_000 + 1) MB, and "
-                        + "the disk of node \(node) has room for \(room / 1_000_000) MB. Enlarge the disk, or delete "
+                    "The model does not fit, so nothing was sent. It needs up to \(ByteSize.text(needed + unread)), and "
+                        + "the disk of node \(node) has room for \(ByteSize.roundedDown(room)). Enlarge the disk, or delete "
                         + "versions. See what they cost with: holdfast model list",
                     details: ["node": "\(node)", "roomBytes": "\(room)"])
             }

@@ -1,5 +1,6 @@
 internal import Glibc
 internal import HoldfastBase
+internal import Primitives
 internal import ReplicaCore
 internal import Storage
 internal import Synchronization
@@ -153,8 +154,8 @@ final class VersionShelf: Sendable {
         guard needed > free else { return }
         throw HoldfastError(
             .resourceExhausted,
-            "The disk of '\(home.folder.path)' is too full: the version needs \((needed + 999_999) / 1_000_000) MB "
-                + "more, and \(free / 1_000_000) MB are free. Make room.", details: ["file": home.folder.path])
+            "The disk of '\(home.folder.path)' is too full: the version needs \(ByteSize.text(needed)) "
+                + "more, and \(ByteSize.roundedDown(free)) are free. Make room.", details: ["file": home.folder.path])
     }
 
     // MARK: Checking

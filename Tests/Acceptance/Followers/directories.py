@@ -256,7 +256,7 @@ def test_a_full_disk_loses_nothing(world):
         follower.serves("2")
         follower.stop()
         os.truncate(disk / "filler", 1 << 20)
-        once(site, "a/b@3", directory, status="failure", says="is too full: the version needs 2 MB more")
+        once(site, "a/b@3", directory, status="failure", says="is too full: the version needs 1.20 MB more")
         # A disk that tells no size gets past that check, like one that somebody else fills during the fetch.
         failed, _ = traced(site, ["-e", "trace=fstatfs", "-e", "inject=fstatfs:error=ENOSYS"], "model", "follow",
                            "a/b@3", directory, "--once", status="failure")

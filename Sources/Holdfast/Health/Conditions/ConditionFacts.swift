@@ -1,3 +1,5 @@
+internal import Primitives
+
 /// What a node looks at to find out what is wrong: about once a second, and whenever somebody asks.
 ///
 /// A new condition is a case of `Kind` and its sentence in `conditions`, here or in `SiteStatus`. Status, metrics and verbs read them from there.
@@ -175,7 +177,7 @@ struct ConditionFacts: Sendable {
             let effect = cluster == nil || isStandby ? "It stores no new models." : "Puts and pushes are refused."
             add(
                 .diskFull, node: node,
-                "The disk of node \(node) is full: \(freeBytes >> 20) MiB are free. \(effect) "
+                "The disk of node \(node) is full: \(ByteSize.roundedDown(freeBytes)) are free. \(effect) "
                     + SpaceWatch.remedy(isStandby: isStandby), isStandby ? nil : "holdfast model list")
         }
         if missingBytes > 0 { found.append(.incomplete(node, missingBytes: missingBytes)) }
@@ -324,7 +326,7 @@ extension Condition {
         Condition(
             .incomplete, node: node,
             missingBytes > 0
-                ? "Node \(node) lacks about \(max(missingBytes / 1_000_000, 1)) MB of published models. It fetches what other nodes have."
+                ? "Node \(node) lacks about \(ByteSize.text(missingBytes)) of published models. It fetches what other nodes have."
                 : "Node \(node) has not confirmed yet that it has all published models.")
     }
 

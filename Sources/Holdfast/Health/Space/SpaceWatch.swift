@@ -1,6 +1,7 @@
 internal import Glibc
 internal import Logging
 internal import NIOCore
+internal import Primitives
 internal import ReplicaCore
 internal import Storage
 internal import Synchronization
@@ -200,8 +201,9 @@ final class SpaceWatch: Sendable {
     private func refusal(_ free: UInt64, _ gate: SpaceGate) -> HoldfastError {
         HoldfastError(
             .resourceExhausted,
-            "The disk of node \(node) is full: \(free >> 20) MiB are free, and it needs \(gate.lowBytes >> 20) MiB "
-                + "for itself. \(Self.remedy(isStandby: state.withLock { $0.isStandby }))",
+            "The disk of node \(node) is full: \(ByteSize.roundedDown(free)) are free, and it needs "
+                + "\(ByteSize.text(gate.lowBytes)) for itself. "
+                + Self.remedy(isStandby: state.withLock { $0.isStandby }),
             details: ["node": String(node), "freeBytes": String(free)])
     }
 

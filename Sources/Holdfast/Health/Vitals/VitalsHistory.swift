@@ -1,4 +1,5 @@
 internal import NIOCore
+internal import Primitives
 
 /// A node's vitals of the last hour, and what they say about the resources that run out.
 struct VitalsHistory: Sendable {
@@ -53,8 +54,9 @@ struct VitalsHistory: Sendable {
             found.append(
                 Condition(
                     .memoryHigh, node: node,
-                    "Node \(node) uses \(vitals.memoryBytes >> 20) of the \(vitals.memoryBytesMax >> 20) MiB of memory "
-                        + "that it may have. Give it more, or the system may end it.", metrics))
+                    "Node \(node) uses \(ByteSize.text(vitals.memoryBytes)) of the "
+                        + "\(ByteSize.text(vitals.memoryBytesMax)) of memory that it may have. "
+                        + "Give it more, or the system may end it.", metrics))
         }
         if areFilesHigh {
             found.append(
