@@ -106,7 +106,7 @@ struct HubDoor: Sendable {
                 let theirs =
                     isFetched
                     ? try await pullThrough.refs(in: history, withPullRequests: visit.query.isOn("include_prs")) : nil
-                let empty = try await uploads.newBranches(of: name, for: visit, as: caller)
+                let empty = try await uploads.newBranches(of: name, in: catalog, for: visit, as: caller)
                 return try .json(HubRefs(main: snapshot.commit, history, empty: empty, upstream: theirs))
             }
         case "commits":
@@ -139,7 +139,7 @@ struct HubDoor: Sendable {
                 return try await whole(found)
             }
             // A repository that the caller has just made stores nothing, and is not the upstream's.
-            let made = try await uploads.newBranches(of: name, for: visit, as: caller)
+            let made = try await uploads.newBranches(of: name, in: catalog, for: visit, as: caller)
             let isNew = made.contains(Resolver.main)
             guard
                 let history = try await catalog.history(

@@ -55,7 +55,11 @@ struct HubUploads: Sendable {
     }
 
     /// The branches that the caller has made, and to which nobody has committed here. `main` stands for the repository.
-    func newBranches(of name: String, for visit: Visit, as caller: Store) async throws -> Set<String> {
+    ///
+    /// - Parameter catalog: that of the readers, which may ask a standby.
+    func newBranches(of name: String, in catalog: Catalog, for visit: Visit, as caller: Store) async throws -> Set<
+        String
+    > {
         // The door refuses a mistyped token before it asks.
         guard let token = try? visit.token(),
             let made = await newRepositories.spelling(of: Author.ID(token: token.id, name: name))

@@ -253,3 +253,15 @@ def test_a_gateway_tags_no_old_files_just_after_an_outage(world):
     primary.start_all()
     door.request("POST", "/api/models/team/m/tag/main", {"tag": "best"})
     same(primary.pull("team/m@best"), {"f": b"new"}, "the tag has")
+
+
+def test_a_standby_answers_a_reader_who_has_made_an_empty_repository(world):
+    primary, standby = world.site(), world.site()
+    follow(standby, primary)
+    standby.token = primary.token
+    door = Gateway(standby, HOLDFAST_ENDPOINT=f"{primary.endpoints},{standby.endpoints}").acting(primary.token)
+    door.request("POST", "/api/repos/create", {"name": "team/m"})
+    primary.publish("team/m@1", content={"f": b"pushed"})
+    await_standby(primary, standby)
+    primary.kill_all()
+    same([each["name"] for each in door.request("GET", "/api/models/team/m/refs").json["tags"]], ["1"], "the tags are")
