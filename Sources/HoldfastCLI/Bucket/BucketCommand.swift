@@ -111,7 +111,7 @@ struct BucketCommand: AsyncParsableCommand {
                   holdfast bucket check --all
                 """)
 
-        @Flag(help: "Also read every object. Without it, only names, sizes and samples are checked.")
+        @Flag(help: "Also read every object. Without it, wrong bytes can go unnoticed.")
         var all = false
         @OptionGroup(title: "Global options")
         var global: GlobalOptions

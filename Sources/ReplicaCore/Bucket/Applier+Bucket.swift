@@ -136,7 +136,9 @@ extension Applier {
         case .doubt(let objects):
             let before = record.doubted
             for object in objects { try doubt(object, in: &record, &group) }
-            if objects.isEmpty || record.doubted > before { try askForListing(&record, &group) }
+            if objects.isEmpty || record.doubted > before {
+                try askForListing(&record, near: objects.last?.chunk, &group)
+            }
         case .hurry(let chunks):
             record.hurries += 1
             for chunk in chunks { try unmarkOwners(of: chunk, in: record, &group) }
@@ -145,6 +147,7 @@ extension Applier {
         case .answer(let calls):
             group.overlay.settle()
             guard try record.ledger(in: group.overlay).listingCalls == calls else { return false }
+            try changeLedger(of: record, &group) { $0.doubtedChunk = .zero }
             record.listedAt = group.time
         case .read(let chunk):
             record.readFrom = chunk
@@ -183,10 +186,15 @@ extension Applier {
         group.overlay.put(RowKey.bucket, record.encoded())
     }
 
-    private func askForListing(_ record: inout BucketRecord, _ group: inout ApplyGroup) throws(RowError) {
+    private func askForListing(_ record: inout BucketRecord, near chunk: ChunkID? = nil, _ group: inout ApplyGroup)
+        throws(RowError)
+    {
         guard featureVersion >= FeatureVersion.fifth else { return }
         record.listedAt = 0
-        try changeLedger(of: record, &group) { $0.listingCalls += 1 }
+        try changeLedger(of: record, &group) {
+            $0.listingCalls += 1
+            if let chunk { $0.doubtedChunk = chunk }
+        }
     }
 
     private func keep(_ row: BucketRow, in record: inout BucketRecord, _ group: inout ApplyGroup) throws(RowError) {

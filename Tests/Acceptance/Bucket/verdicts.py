@@ -286,3 +286,14 @@ def test_an_undelete_warns_of_a_version_that_is_lost(world):
     home.liar.change(dict.fromkeys(home.largest(1)))
     site("bucket", "check", status=1)
     site("model", "undelete", "m@1", says="WARNING: m@1 cannot be pulled")
+
+
+def test_one_object_with_wrong_bytes_leads_to_the_others(world):
+    """Nobody reads the second version, and it has more objects than one sample."""
+    site, home, first = owner_of(world, "read@1", settings=QUICK)
+    second = home.store(site, "unread@1", files=40)
+    drop_cache(site, site.nodes[0])
+    wrong = [name for name in first | second if len(home.liar.objects[name]) > 10_000]
+    home.liar.change({name: flipped(home.liar.objects[name]) for name in wrong})
+    site("model", "pull", "read@1", site.path("pulled"), status="failure")
+    eventually("the leader had found all", lambda: status(site)["badObjects"] == len(wrong))

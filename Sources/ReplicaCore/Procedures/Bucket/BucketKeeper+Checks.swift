@@ -83,6 +83,10 @@ extension BucketKeeper {
                 try await compare(part, of: bucket, &listing)
                 listing.parts.removeFirst()
             }
+            for count in try await seekWrongBytes(now, bucket) {
+                listing.findings.bad += UInt64(count)
+                listing.calls += 1
+            }
         }
         guard node.state.bucket?.url == listing.begun.url else { throw .bucketChanged }
         return try await propose(hasMarks ? .answer(listingCalls: listing.calls) : .listed, listing.begun)
@@ -264,7 +268,8 @@ extension BucketKeeper {
         return lost
     }
 
-    private func doubt(_ objects: [BucketObject], in bucket: any OpenBucket, _ record: BucketRecord)
+    /// Doubts the rows of these objects, which calls for a listing.
+    func doubt(_ objects: [BucketObject], in bucket: any OpenBucket, _ record: BucketRecord)
         async throws(Refusal)
     {
         guard !objects.isEmpty else { return }
