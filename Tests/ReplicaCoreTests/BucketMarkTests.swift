@@ -96,6 +96,20 @@ import Testing
         #expect(counted(uptime: 86_400_000, server: nil) == 200_000)
     }
 
+    /// The last record may be far ahead of the revisions, if the cluster runs on an old copy of its disk.
+    @Test(arguments: [UInt64(300), 90_000])
+    func aLaterChangeOutranksAPutThatHasNotArrived(sequence: UInt64) {
+        typealias Entry = RecordedVersion.Entry
+        let last = Entry(key: 1, era: 2, sequence: sequence, state: .deleted)
+        let late = Entry(key: 1, era: 2, revision: 4, state: .listed, after: last, recorded: 3)
+        let later = Entry(key: 1, era: 2, revision: 5, state: .deleted, after: last, recorded: 3)
+        #expect(last < late && late < later)
+        let heirs = Entry(key: 1, era: 3, revision: 1, state: .deleted, after: later, recorded: 5)
+        #expect(later < heirs && heirs.isFirst(at: 1))
+        let highest = Entry(key: 1, era: 2, revision: .max, state: .listed, after: last, recorded: 3)
+        #expect(Entry(name: highest.name) == highest)
+    }
+
     @Test func onlyExactNamesAreRecords() {
         let entry = RecordedVersion.Entry(key: 0xAB, era: 2, sequence: 10, state: .deleted)
         #expect(entry.name == "versions/00000000000000ab.2.10.deleted")

@@ -175,13 +175,7 @@ extension BucketService {
                 "WARNING: \(name) is NOT erased, because another owner may have undone its deletion. Remove it with: "
                     + "holdfast bucket purge \(name)")
         }
-        let unrecorded = try await node.answering { () throws(ReplicaCore.Refusal) in
-            try await keeper.unrecordedDeletions(record)
-        }
-        check.findings? += unrecorded.map {
-            "WARNING: An import would bring \($0) back, because another owner may have undone its deletion. Undelete it, "
-                + "or delete it with --now."
-        }
+        check.findings? += keeper.unrecordedDeletions.map { "WARNING: " + Self.warning(unrecorded: $0) }
         if swept.unknownObjects > 0 {
             check.findings?.append(
                 "WARNING: A former owner, a clone or release 0.2.0 has left \(Wording.count(swept.unknownObjects, "object")) "

@@ -127,6 +127,12 @@ extension BucketService {
         }
     }
 
+    /// Says that the bucket still lists a deleted version.
+    static func warning(unrecorded name: String) -> String {
+        "An import would bring \(name) back, because another owner or a clone may have undone its deletion. Undelete it, "
+            + "or delete it with --now."
+    }
+
     /// What is wrong with the bucket. Only the leader speaks for the cluster.
     var conditions: [Condition] {
         guard let record = node.state.bucket else { return [] }
@@ -160,6 +166,9 @@ extension BucketService {
         let delay = keeper.isRecordOverdue ? "Some of them may have waited for over a minute." : nil
         if let reason = state.withLock({ $0.recordingFailure }) ?? delay, found.isEmpty {
             add(.bucketUnavailable, "The leader cannot update the bucket's records, which an import needs. \(reason)")
+        }
+        if let name = keeper.unrecordedDeletions.first, found.isEmpty {
+            add(.bucketGrowing, Self.warning(unrecorded: name), "holdfast model undelete \(name)")
         }
         if record.doubted > 0 {
             add(

@@ -47,13 +47,32 @@ package struct RecordedVersion: Sendable, Hashable {
 }
 
 extension RecordedVersion.Entry {
+    /// Room for the records that one change of a version may need, such as repairs.
+    private static let sequencesPerRevision: UInt64 = 100
+
+    /// Whether it is the first name for a change at this revision. Any other name may hide another change.
+    func isFirst(at revision: UInt64) -> Bool {
+        sequence.quotientAndRemainder(dividingBy: Self.sequencesPerRevision) == (revision, 0)
+    }
+
+    /// The name for a version's change at a revision. A later change gets a higher name, even if the put of this one
+    /// has not arrived yet.
+    ///
+    /// - Parameter recorded: the revision in the record `last`, if it can be read.
+    init(key: UInt64, era: UInt64, revision: UInt64, state: State, after last: Self?, recorded: UInt64?) {
+        self.init(key: key, era: era, sequence: min(revision, 1 << 55) * Self.sequencesPerRevision, state: state)
+        guard let last, last.era >= era else { return }
+        let distance = revision - min(recorded ?? revision, revision)
+        (self.era, sequence) = (last.era, max(sequence, last.sequence + 1 + min(distance, 1 << 32)))
+    }
+
     /// Nil for a name of another form.
     init?(name: String) {
         let words = name.dropFirst(Self.folder.count).split(separator: ".")
         guard words.count == 4, let key = UInt64(words[0], radix: 16), let era = UInt32(words[1]),
-            let sequence = UInt32(words[2]), let state = State(rawValue: String(words[3]))
+            let sequence = UInt64(words[2]), sequence < 1 << 63, let state = State(rawValue: String(words[3]))
         else { return nil }
-        self.init(key: key, era: UInt64(era), sequence: UInt64(sequence), state: state)
+        self.init(key: key, era: UInt64(era), sequence: sequence, state: state)
         guard self.name == name else { return nil }
     }
 }
@@ -67,6 +86,28 @@ extension StoredVersion {
 
     /// Whether a list of `NAME` and `NAME@VERSION` has it.
     func isAmong(_ names: [String]) -> Bool { names.contains(name) || names.contains(fullName) }
+
+    /// Whether the undelete or retirement in a record may have followed this version's deletion.
+    func mayBeUndeleted(by recorded: StoredVersion, in rows: borrowing some RowReader & ~Copyable) throws -> Bool {
+        guard let deletion = try lastDeletion(in: rows), deletion.revision > recorded.modRevision else { return true }
+        // A clone's revisions say nothing about the order. A clock can only make the record stay.
+        let key = ModelLog.key(name, ModelLog.Place(revision: recorded.modRevision, subject: version))
+        return try deletion.time < recorded.modTime && History.key(key, in: .system, at: .max, rows: rows) == nil
+    }
+
+    /// An expiry has a later revision, and no entry.
+    private func lastDeletion(in rows: borrowing some RowReader & ~Copyable) throws -> ModelLogEntry? {
+        let point = ReadPoint(try AppliedState(loading: rows))
+        var next = ModelLog.Place?.some(.init(revision: modRevision + 1))
+        while let place = next {
+            let page = try ModelLog.entries(of: name, after: place, .descending, limit: 64, at: point, rows: rows)
+            if let entry = page.entries.first(where: { $0.kind == .deleted && $0.version == version }) {
+                return entry
+            }
+            next = page.more ? page.entries.last?.place : nil
+        }
+        return nil
+    }
 
     /// What its record should say.
     func recordedState(in rows: borrowing some RowReader & ~Copyable) throws -> RecordedVersion.Entry.State {

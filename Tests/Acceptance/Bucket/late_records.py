@@ -1,16 +1,15 @@
 """The put of a record arrives after its leader has died, and after the version's state has changed again."""
 
 import threading
-import time
+
+import pytest
 
 from harness.checks import same
 from harness.homes import QUICK
-from harness.waits import eventually, until
+from harness.waits import eventually
 
 from .doubles import fresh, owner_of, wake
-
-
-def records(home): return sorted(name.split(".", 1)[1] for name in list(home.liar.objects) if "versions/" in name)
+from .heirs import records, records_say
 
 
 def abandon_put(site, home, verb, state):
@@ -40,31 +39,39 @@ def imported(world, site, home):
     return fresh(world, QUICK).json("bucket", "import", home.url, "--key", home.key)["imported"]
 
 
-def test_a_late_deletion_does_not_undo_the_undelete_of_a_retired_version(world):
+def replaced(home, old):
+    eventually("the record was replaced", lambda: records(home) and set(old).isdisjoint(records(home)))
+
+
+@pytest.mark.parametrize("retires", ["before", "after"])
+def test_a_late_deletion_does_not_undo_the_undelete_of_a_retired_version(world, retires):
     site, home, _ = owner_of(world, "m@1", settings=QUICK)
-    site("model", "retire", "m@1")
+    if retires == "before":
+        old = records(home)
+        site("model", "retire", "m@1")
+        replaced(home, old)
     arrive = abandon_put(site, home, "delete", ".deleted")
+    old, hook = records(home), home.liar.hook
+    home.liar.hook = lambda each: "denied" if "versions/" in each.prefix + each.name else None
     site("model", "undelete", "m@1")
-    eventually("the undelete had a record", lambda: records(home) == ["1.2.listed"])
+    site("model", "retire", "m@1")
+    home.liar.hook = hook
+    replaced(home, old)
     site.kill_all()
     arrive()
-    eventually("the put had arrived", lambda: "1.2.deleted" in records(home))
+    records_say(home, "deleted", "listed")
     same(imported(world, site, home), ["m@1"], "the import has brought")
 
 
-def test_the_leader_finds_a_late_undelete_that_undoes_a_deletion(world):
-    """No version changes after the put has arrived."""
+def test_a_late_undelete_does_not_undo_a_deletion(world):
     site, home, _ = owner_of(world, "m@1", settings=QUICK)
     site("model", "delete", "m@1")
-    eventually("the deletion had a record", lambda: records(home) == ["1.2.deleted"])
+    records_say(home, "deleted")
+    old = records(home)
     arrive = abandon_put(site, home, "undelete", ".listed")
-    deleted = time.monotonic()
     site("model", "delete", "m@1")
-
-    def rests():
-        last = max(each.seconds for each in list(home.liar.requests) if "versions/" in each.prefix)
-        return deleted < last < time.monotonic() - 6
-    until("the leader had looked at the records, and rested", rests, 90)
+    replaced(home, old)
+    site.kill_all()
     arrive()
-    until("the leader had corrected the record", lambda: records(home) == ["1.4.deleted"], 60)
+    records_say(home, "deleted", "listed")
     same(imported(world, site, home), [], "the import has brought")

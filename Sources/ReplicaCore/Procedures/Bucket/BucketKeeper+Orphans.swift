@@ -44,8 +44,10 @@ extension BucketKeeper {
         let content = try await read(record) { [found] in
             try found ?? RecordedVersion(version, signed: Endorsement(), of: $0, in: $1)
         }
+        // Its name must outrank the late put of any change in the lost history.
         let entry = RecordedVersion.Entry(
-            key: key, era: max(record.era, last?.era ?? 0), sequence: (last?.sequence ?? 0) + 1, state: .orphaned)
+            key: key, era: record.era, revision: version.modRevision + Leaps.least, state: .orphaned, after: last,
+            recorded: version.modRevision)
         try await confirm(record, bucket)
         do throws(Refusal) {
             _ = try await bucket.putRecord(content.encoded(), as: entry)

@@ -13,6 +13,7 @@ extension BucketKeeper {
             let (term, begun, revision) = (node.ledTerm, milliseconds, node.state.applied.revision)
             guard hasMarks, record.takesChunks else {
                 writers.noteBehind(since: nil, in: term)
+                writers.unrecordedDeletions = []
                 return host.noteRecording(nil)
             }
             // Most revisions change no version, and a listing has its price.
@@ -71,7 +72,7 @@ extension BucketKeeper {
     func updateRecords(_ record: BucketRecord, _ bucket: any OpenBucket, verifies: Bool = false) async throws(Refusal)
         -> [String]
     {
-        var (repaired, unreadable) = ([String](), Refusal?.none)
+        var (repaired, unrecorded, unreadable) = ([String](), [String](), Refusal?.none)
         let records = try await bucket.records()
         let (versions, point) = try await versions(record)
         // A server may take many seconds to fail, so these reads run side by side.
@@ -86,7 +87,7 @@ extension BucketKeeper {
         // Deletions come last. Otherwise the bucket could list a renamed version under neither name.
         for version in versions.filter({ !$0.record.isDeleted }) + versions.filter(\.record.isDeleted) {
             let (entries, isKept) = (records[bucket.key(of: version)] ?? [], version.isKept(at: point))
-            var (isDamaged, isStale) = (false, false)
+            var isDamaged = false
             if let newest = entries.last {
                 if unsound.contains(newest) {
                     // It may only have been replaced since the listing.
@@ -98,40 +99,29 @@ extension BucketKeeper {
                 if !isKept, newest.state == .freed, newest.era < record.era {
                     state = try await read(record) { try version.recordedState(in: $1) }
                 }
-                // The name is the same after a deletion and an undelete, and `isOutdated` reads the content.
-                if newest.state == .listed, !isDamaged, try await wasUndeleted(version, record) {
-                    isStale = try await bucket.soundRecord(newest)?.version.modRevision ?? 0 < version.modRevision
-                }
-                if !isDamaged, !isStale, entries.count == 1, says(newest, state, record) { continue }
+                let isCurrent =
+                    !isKept || newest.isFirst(at: version.modRevision) || writers.hasCompared(newest, with: version)
+                if !isDamaged, isCurrent, entries.count == 1, says(newest, state, record) { continue }
             } else {
                 // A copy of a stored version must not wait until `keepStoring` gets to it.
                 guard isKept, try await read(record, { try $0.hasRows(of: version.record, in: $1) }) else { continue }
             }
             let fault = try await unlessUnreadable { () throws(Refusal) in
-                try await writeRecord(
-                    of: version, record, bucket, isForced: isDamaged || isStale, damaged: isDamaged ? entries.last : nil
-                )
+                let agrees = try await writeRecord(of: version, record, bucket, damaged: isDamaged ? entries.last : nil)
+                if !agrees, version.record.state == .deleted, entries.last?.state == .listed {
+                    unrecorded.append(version.fullName)
+                }
             }
             if isDamaged, fault == nil { repaired.append(version.fullName) }
             unreadable = unreadable ?? fault
         }
+        writers.unrecordedDeletions = unrecorded
         for orphan in try await orphanedVersions(record)
         where verifies || records[bucket.key(of: orphan)]?.last?.state != .orphaned {
             try await recordOrphan(orphan, record, bucket)
         }
         if let unreadable { throw unreadable }
         return repaired
-    }
-
-    /// Whether the version's last change was an undelete. Retiring gives the same state, but no entry in the model's log.
-    private func wasUndeleted(_ version: StoredVersion, _ record: BucketRecord) async throws(Refusal) -> Bool {
-        guard version.record.state == .undeleted else { return false }
-        return version.record.isRetired ? try await isLogged(version, record) : true
-    }
-
-    private func isLogged(_ version: StoredVersion, _ record: BucketRecord) async throws(Refusal) -> Bool {
-        let key = ModelLog.key(version.name, ModelLog.Place(revision: version.modRevision, subject: version.version))
-        return try await read(record) { try History.key(key, in: .system, at: .max, rows: $1) != nil }
     }
 
     /// The listed versions whose chunks the bucket has, but no sound record. Only the owner can write one.
@@ -156,17 +146,8 @@ extension BucketKeeper {
         return found.sorted { $0.name < $1.name }
     }
 
-    /// The deleted versions that are not freed yet, and that a former owner's record still lists.
-    package func unrecordedDeletions(_ record: BucketRecord) async throws(Refusal) -> [String] {
-        let deleted = try await versions(record).all.filter { $0.record.state == .deleted }
-        guard record.era > 1, !deleted.isEmpty else { return [] }
-        let bucket = try await host.open(record)
-        let records = try await bucket.records()
-        return deleted.filter { version in
-            guard let entry = records[bucket.key(of: version)]?.last else { return false }
-            return entry.state == .listed && entry.era < record.era
-        }.map(\.fullName)
-    }
+    /// The versions that wait for an undelete, and that the bucket still lists because their deletion may be outdated.
+    package var unrecordedDeletions: [String] { writers.unrecordedDeletions }
 
     /// What a former owner has freed stays that owner's, so only a purge or an erasure removes it.
     private func says(_ entry: RecordedVersion.Entry, _ state: RecordedVersion.Entry.State, _ record: BucketRecord)
@@ -179,11 +160,13 @@ extension BucketKeeper {
     /// Brings the record of one version up to date, and deletes its older ones.
     ///
     /// - Parameter damaged: a record that need not be read again.
+    /// - Returns: false if it has left a record that may be newer than the version's deletion.
     /// - Throws: `corrupted` if it has left a record that cannot be read, and that may know more than the rows.
+    @discardableResult
     func writeRecord(
-        of known: StoredVersion, _ record: BucketRecord, _ bucket: any OpenBucket, isForced: Bool = false,
+        of known: StoredVersion, _ record: BucketRecord, _ bucket: any OpenBucket,
         damaged: RecordedVersion.Entry? = nil
-    ) async throws(Refusal) {
+    ) async throws(Refusal) -> Bool {
         let (key, writer) = (bucket.key(of: known), writers.begin(at: milliseconds))
         defer { writers.end(writer) }
         var entries = try await bucket.records(of: key)[key] ?? []
@@ -198,19 +181,20 @@ extension BucketKeeper {
             let new = try RecordedVersion(version, signed: signed, of: now, in: rows)
             return (new, try version.recordedState(in: rows))
         }
-        guard case (var new, let state)? = found else { return }
+        guard case (var new, let state)? = found else { return true }
         // A sweep may have deleted the record since the caller looked.
-        if entries.isEmpty, state.isFreed, try await !hasRowsToForget(new, record) { return }
+        if entries.isEmpty, state.isFreed, try await !hasRowsToForget(new, record) { return true }
         // A name is not enough, because the put of that record may have failed its read-back.
         var old: RecordedVersion?
         if let last = entries.last, last != damaged { old = try await bucket.soundRecord(last) }
-        if isForced || old == nil || entries.last.map({ says($0, state, record) }) != true {
+        let isCurrent = old.map { state.isFreed || $0.covers(new.version) } == true
+        if !isCurrent || entries.last.map({ says($0, state, record) }) != true {
             if old == nil, !entries.isEmpty || !new.hasAllChunks,
                 try await bucket.records(of: key)[key] ?? [] != entries
             {
                 // Another task has written the record, and may have forgotten the chunks. This one would replace that
                 // record by one without them.
-                return try await writeRecord(of: known, record, bucket, isForced: isForced, damaged: damaged)
+                return try await writeRecord(of: known, record, bucket, damaged: damaged)
             }
             var sound = old
             for entry in entries.dropLast().reversed() where sound == nil {
@@ -231,22 +215,25 @@ extension BucketKeeper {
                 try await isOutdated(deletionOf: new.version, as: state, beside: old, era: last.era, record)
             {
                 guard old != nil else { throw .unreadable(last) }
-                return
+                return false
             }
             let entry = RecordedVersion.Entry(
-                key: key, era: max(record.era, entries.last?.era ?? 0), sequence: (entries.last?.sequence ?? 0) + 1,
-                state: state.isFreed && entries.last?.state == .removing ? .removing : state)
-            guard try await bucket.putRecord(new.encoded(), as: entry) else { return }
+                key: key, era: record.era, revision: new.version.modRevision,
+                state: state.isFreed && entries.last?.state == .removing ? .removing : state, after: entries.last,
+                recorded: old?.version.modRevision)
+            guard try await bucket.putRecord(new.encoded(), as: entry) else { return true }
             entries.append(entry)
         }
+        if let last = entries.last { writers.noteCompared(last, with: new.version) }
         if entries.count > 1 { try await bucket.delete(entries.dropLast().map(\.name)) }
         // `keepRecording` may have looked for the record before it had arrived.
         let written = new.version.modRevision
         if let now = try await version(of: known.record.upload, number: known.record.uploadNumber, record),
             now.modRevision != written
         {
-            try await writeRecord(of: now, record, bucket)
+            return try await writeRecord(of: now, record, bucket)
         }
+        return true
     }
 
     private func hasRowsToForget(_ version: RecordedVersion, _ record: BucketRecord) async throws(Refusal) -> Bool {
@@ -286,7 +273,7 @@ extension BucketKeeper {
     }
 
     /// Whether a deletion in these rows may be older than a record that keeps more, as after a restore.
-    private func isOutdated(
+    func isOutdated(
         deletionOf own: StoredVersion, as state: RecordedVersion.Entry.State, beside old: RecordedVersion?, era: UInt64,
         _ record: BucketRecord
     ) async throws(Refusal) -> Bool {
@@ -297,9 +284,7 @@ extension BucketKeeper {
         // A record that cannot be read may be that of an undelete.
         guard let recorded = old?.version else { return true }
         guard recorded.record.upload == own.record.upload, recorded.record.state == .undeleted else { return false }
-        // Retiring gives the same state as an undelete, and leaves no entry in the model's log.
-        if recorded.record.isRetired { return era != record.era }
-        return try await !isLogged(recorded, record)
+        return try await read(record) { try own.mayBeUndeleted(by: recorded, in: $1) }
     }
 
     /// The version that an upload has brought; nil if it is open, aborted or undone.
@@ -309,6 +294,13 @@ extension BucketKeeper {
 }
 
 extension RecordedVersion {
+    /// Whether it has this change of the version, or a later one that an old copy of a disk does not know.
+    fileprivate func covers(_ own: StoredVersion) -> Bool {
+        guard version.record.upload == own.record.upload else { return false }
+        return (version.modRevision, version.modTime) == (own.modRevision, own.modTime)
+            || version.modRevision > own.modRevision && version.modTime >= own.modTime
+    }
+
     /// The first record of a version, as the rows have it.
     init(
         _ version: StoredVersion, signed: Endorsement, of record: BucketRecord,

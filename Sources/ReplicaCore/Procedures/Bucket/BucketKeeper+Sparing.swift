@@ -40,6 +40,9 @@ extension BucketKeeper {
             // A full bucket has not taken the record of this owner's deletion.
             if sweep.isBucketFull, !state.isFreed, entry.era == record.era, let own = known[key] {
                 state = try await read(record) { try own.recordedState(in: $1) }
+                if try await isOutdated(deletionOf: own, as: state, beside: recorded, era: entry.era, record) {
+                    state = entry.state
+                }
             }
             let isChosen =
                 switch sweep.reach {

@@ -1,15 +1,34 @@
 internal import Synchronization
 
-/// The tasks of one node that are writing a version's record, and how long the records have been behind the rows.
+/// The tasks of one node that are writing a version's record, and how far the records are behind the rows.
 package final class RecordWriters: Sendable {
     /// `running` has the time at which each has begun.
     private let state = Mutex<(count: UInt64, running: [UInt64: UInt64])>((0, [:]))
     private let backlog = Mutex<(term: UInt64?, since: UInt64)?>(nil)
+    private let deletions = Mutex<[String]>([])
+    /// The records whose names do not show their revision, by their keys.
+    private let compared = Mutex<[UInt64: (entry: RecordedVersion.Entry, revision: UInt64)]>([:])
 
     package init() {}
 
     var running: Set<UInt64> { state.withLock { Set($0.running.keys) } }
     var earliestMilliseconds: UInt64? { state.withLock { $0.running.values.min() } }
+
+    /// The deleted versions that the last pass over all records has left listed.
+    var unrecordedDeletions: [String] {
+        get { deletions.withLock { $0 } }
+        set { deletions.withLock { $0 = newValue } }
+    }
+
+    /// Whether this node has seen that the record is up to date. It then need not read the record in every pass.
+    func hasCompared(_ entry: RecordedVersion.Entry, with version: StoredVersion) -> Bool {
+        compared.withLock { $0[entry.key].map { $0 == (entry, version.modRevision) } == true }
+    }
+
+    func noteCompared(_ entry: RecordedVersion.Entry, with version: StoredVersion) {
+        let isNeeded = !entry.state.isFreed && !entry.isFirst(at: version.modRevision)
+        compared.withLock { $0[entry.key] = isNeeded ? (entry, version.modRevision) : nil }
+    }
 
     /// The time of the oldest change that may lack its record, as the leader of this term knows it.
     func behindSince(in term: UInt64?) -> UInt64? { backlog.withLock { $0?.term == term ? $0?.since : nil } }
