@@ -155,10 +155,13 @@ extension ModelDeletion {
                 ? "This frees no space: other versions have the same bytes."
                 : "Each node frees \(bytes.map(Units.bytes) ?? "the bytes") \(when).")
         if hasSecondSite { StandardOutput.line("The second site deletes its copy too, once it has caught up.") }
-        StandardOutput.line("Copies remain in backups that have the bytes, saved snapshots and pulled directories.")
+        StandardOutput.line(
+            "Copies remain in backups that have the bytes, saved snapshots, former buckets and pulled directories.")
         if hasBucket {
             let step = (["holdfast bucket check"] + GlobalOptions.placeWords(in: CommandLine.arguments).map(Shell.word))
-            let advice = freedAfterMilliseconds == nil ? " Erase them now with: \(step.joined(separator: " "))" : ""
+            let advice =
+                freedAfterMilliseconds == nil
+                ? " Its owner can erase them now with: \(step.joined(separator: " "))" : ""
             StandardOutput.line("The bucket keeps freed bytes for its grace period." + advice)
         }
         if hasSecondSite, freedAfterMilliseconds == nil {
