@@ -48,7 +48,7 @@ extension BucketService {
         // No purge may run meanwhile.
         try await changing.take(1)
         defer { changing.give(1) }
-        state.withLock { $0.isHeldForImport = false }
+        state.withLock { ($0.isHeldForImport, $0.importHoldFailure) = (false, nil) }
         defer { state.withLock { $0.isHeldForImport = nil } }
         while node.leads, state.withLock({ $0.isHeldForImport == false }), await node.sleeps(.milliseconds(20)) {}
         let outcome = try await node.answering { () throws(ReplicaCore.Refusal) in
@@ -57,7 +57,7 @@ extension BucketService {
         let failed = outcome.failed.map { BucketImport.Failure(name: $0.subject, reason: $0.reason) }
         return BucketImport(
             imported: outcome.imported, present: outcome.present, deleted: outcome.deleted,
-            passedOver: outcome.passedOver, failed: failed)
+            passedOver: outcome.passedOver, failed: failed, holdTrouble: state.withLock { $0.importHoldFailure })
     }
 
     func sweep(_ wish: BucketSweep, _ record: BucketRecord) async throws(HoldfastError) -> BucketSweep {

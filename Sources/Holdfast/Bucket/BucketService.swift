@@ -20,6 +20,8 @@ final class BucketService: Sendable {
         var renewal: (term: UInt64?, secrets: Identifier?, result: Result<BucketLedger, ReplicaCore.Refusal>)?
         /// While an import runs: whether the leader has tried to hold everything for it.
         var isHeldForImport: Bool?
+        /// Why that has failed.
+        var importHoldFailure: String?
         /// The chunks without rows that the last full check has found damaged.
         var damagedChunks: Set<ChunkID> = []
         /// How many full checks run.
@@ -258,7 +260,9 @@ extension BucketService: BucketServices {
     func noteRenewal(_ result: Result<BucketLedger, ReplicaCore.Refusal>, of record: BucketRecord, forImport: Bool) {
         state.withLock { [term = node.ledTerm] state in
             state.renewal = (term, record.secrets, result)
-            if forImport { state.isHeldForImport? = true }
+            guard forImport, state.isHeldForImport == false else { return }
+            state.isHeldForImport = true
+            if case .failure(let error) = result { state.importHoldFailure = error.message }
         }
     }
 

@@ -95,7 +95,7 @@ extension BucketCommand {
                 lines += found.failed.map { "FAILED: \($0.name): \($0.reason)" }
                 lines += [
                     "\(Report.count(found.imported.count, "version")) came back, and the cluster had \(found.present.count) already.",
-                    "The bucket has no aliases, retirements, policies, quotas, keys, tokens or audit trail, and no version that was "
+                    "The bucket has no aliases, policies, quotas, keys, tokens or audit trail, and no version that was "
                         + "still waiting for it.",
                 ]
                 if status?.isOwn == false {
@@ -107,6 +107,10 @@ extension BucketCommand {
             if let trouble = status?.holdTrouble {
                 StandardError.text(
                     "WARNING: This cluster has no hold, so the owner may delete these versions. \(trouble)")
+            } else if let trouble = found.holdTrouble {
+                StandardError.text(
+                    "WARNING: The import began without a hold, so the owner may have deleted some of these versions. "
+                        + "\(trouble) See: holdfast bucket check")
             }
             Self.warnOfNewLatest(among: versions, imported: Set(found.imported))
             if !found.failed.isEmpty { throw ExitCode(ExitStatus.failed) }

@@ -277,7 +277,7 @@ import Testing
             ),
             try job(
                 BucketRequests.import, #"{"history":"h","names":["m"]}"#,
-                #"{"deleted":["a"],"failed":[{"name":"b","reason":"r"}],"imported":["c"],"passedOver":[],"present":["d"]}"#
+                #"{"deleted":["a"],"failed":[{"name":"b","reason":"r"}],"holdTrouble":"t","imported":["c"],"passedOver":[],"present":["d"]}"#
             ),
             try job(BucketRequests.leave, "{}", "{}"),
             try job(BucketRequests.check, #"{"readsAll":true}"#, #"{"badObjects":1,"deletedObjects":2,"objects":3}"#),

@@ -69,6 +69,8 @@ public struct BucketImport: Codable, Sendable, Hashable {
     public var passedOver: [String]
     /// Everything else.
     public var failed: [Failure]
+    /// Why the import began without a hold, so that the owner could delete its versions. Nil if it had one.
+    public var holdTrouble: String?
 }
 
 extension Store {

@@ -7,6 +7,9 @@ extension BucketKeeper {
     private struct Holder {
         var place: [UInt64]
         var id: UInt64
+        /// The ID that it had before it began to hold everything, and whether it still holds everything.
+        var formerID: UInt64?
+        var holdsEverything = true
         /// Where it has last put its hold.
         var url: String?
         var clock = GraceClock()
@@ -61,6 +64,12 @@ extension BucketKeeper {
         let isImporting = host.isImporting
         var hold = try await needs(record, bucket, recorded: holder.recorded)
         if isImporting { hold.needsEverything = true }
+        // An import adds needs, and a late put of an earlier hold must not take them back.
+        if !exchange(&holder.holdsEverything, with: hold.needsEverything), hold.needsEverything,
+            holder.url ?? record.url == record.url
+        {
+            holder.formerID = exchange(&holder.id, with: host.random())
+        }
         var ledger = old
         (hold.token, ledger.clock) = (host.random() | 1, old.clock.plus(step))
         let tokens = old.renewal.tokens.enumerated().filter { place, token in
@@ -87,7 +96,9 @@ extension BucketKeeper {
         // stays, and so nothing is deleted.
         if own.contains(where: { $0.id == holder.id }) { holder.heldMilliseconds += step }
         let former = own.filter { $0.id != holder.id }
-        let waited = former.max { $0.hold.silenceMilliseconds < $1.hold.silenceMilliseconds }
+        let waited = former.filter { $0.id != holder.formerID }.max {
+            $0.hold.silenceMilliseconds < $1.hold.silenceMilliseconds
+        }
         var stale = former.filter { $0.id != waited?.id || holder.heldMilliseconds >= $0.hold.silenceMilliseconds }
         // The put may be lost, and the cluster must never be without its newest hold.
         if !stale.isEmpty, try await bucket.read(BucketHold.self, at: BucketHold.name(holder.id)) != hold { stale = [] }

@@ -23,7 +23,7 @@ extension BucketKeeper {
         -> ImportOutcome
     {
         let bucket = try await host.open(record)
-        var outcome = ImportOutcome()
+        var (outcome, keys) = (ImportOutcome(), [(name: String, key: UInt64)]())
         let entries = try await bucket.records().values.compactMap(\.last)
         let (all, failure) = await entries.gather(window: settings.window) { entry throws(Refusal) -> Found? in
             try await bucket.soundRecord(entry).map { (entry, $0.version, $0.histories) }
@@ -78,6 +78,7 @@ extension BucketKeeper {
                     let changed = each.version.fetched?.labels(leaving: left, joining: Array(newer)) ?? [:]
                     if try await revive(each.entry, changing: changed, record, bucket) {
                         outcome.imported.append(each.version.fullName)
+                        keys.append((each.version.fullName, each.entry.key))
                     } else {
                         outcome.present.append(each.version.fullName)
                     }
@@ -86,6 +87,13 @@ extension BucketKeeper {
                     outcome.failed.append((each.version.fullName, error.message))
                 }
             }
+        }
+        // A hold that fails protects nothing, and an owner records each removal before it begins.
+        let now = keys.isEmpty ? [:] : try await bucket.records()
+        for (name, key) in keys where now[key]?.last?.state ?? .removing == .removing {
+            outcome.imported.removeAll { $0 == name }
+            outcome.failed.append(
+                (name, "This cluster lists it, but its owner has begun to delete it. See: holdfast bucket check"))
         }
         guard !outcome.present.isEmpty else { return outcome }
         try await findLost(record)
