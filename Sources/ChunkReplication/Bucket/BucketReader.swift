@@ -35,13 +35,20 @@ package final class BucketReader: Sendable {
         }
     }
 
-    /// The checked bytes of a chunk from an object that no row names; nil if there is none.
+    /// The checked bytes of a chunk from any of its objects, after `read` has given none; nil if there is none.
     func search(_ id: ChunkID) async throws(HoldfastError) -> ByteBuffer? {
         guard let plane = keeper.bucket, let record = keeper.commands.bucket else { return nil }
         let row = try await keeper.object(of: id)?.row
         if let bytes = try await plane.search(id, besides: row?.object, of: record) { return bytes }
-        if row?.isDoubted == false { try await plane.requireClaims(of: record) }
-        return nil
+        guard let row, !row.isDoubted else { return nil }
+        try await plane.requireClaims(of: record)
+        do throws(HoldfastError) {
+            // The leader may have replaced a bad object by this one since the caller's read.
+            return try await plane.read(row, of: record)
+        } catch {
+            guard error.code == .notFound else { throw error }
+            return nil
+        }
     }
 
     // MARK: Trying rows
