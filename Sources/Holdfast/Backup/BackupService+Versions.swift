@@ -90,7 +90,10 @@ extension BackupService {
     /// What a backup notes of the cluster's bucket.
     var bucket: BackupManifest.Bucket? {
         node.state.bucket.map {
-            .init(url: $0.url, graceMillisecondsMax: UInt64(configuration.bucketGraceMillisecondsMax))
+            .init(
+                url: $0.url,
+                graceMillisecondsMax: UInt64(
+                    max(configuration.bucketGraceMillisecondsMax, configuration.bucketGraceMilliseconds)))
         }
     }
 }
