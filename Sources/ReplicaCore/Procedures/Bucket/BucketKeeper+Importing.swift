@@ -26,11 +26,12 @@ extension BucketKeeper {
         var (outcome, keys) = (ImportOutcome(), [(name: String, key: UInt64)]())
         let entries = try await bucket.records().values.compactMap(\.last)
         let (all, failure) = await entries.gather(window: settings.window) { entry throws(Refusal) -> Found? in
-            try await bucket.soundRecord(entry).map { (entry, $0.version, $0.histories) }
+            try await bucket.newestRecord(from: entry).map { ($0.entry, $0.content.version, $0.content.histories) }
         }
         if let failure { throw failure }
-        for name in Set(entries).subtracting(all.map(\.entry)).map(\.name).sorted() {
-            outcome.failed.append((name, "This record is damaged, or its owner has just replaced it."))
+        let readable = Set(all.map(\.entry.key))
+        for name in entries.filter({ !readable.contains($0.key) }).map(\.name).sorted() {
+            outcome.failed.append((name, "This record is damaged, or its owner has just removed it."))
         }
         if let history,
             !all.contains(where: { $0.histories.contains(history) || $0.version.contentID == history })
@@ -147,8 +148,11 @@ extension BucketKeeper {
     )
         async throws(Refusal) -> Bool
     {
-        guard entry.state != .removing else { throw Refusal(.notFound, "Its owner has begun to delete its objects.") }
-        guard let recorded = try await bucket.soundRecord(entry), recorded.hasAllChunks else {
+        let newest = try await bucket.newestRecord(from: entry)
+        guard (newest?.entry ?? entry).state != .removing else {
+            throw Refusal(.notFound, "Its owner has begun to delete its objects.")
+        }
+        guard let recorded = newest?.content, recorded.hasAllChunks else {
             throw Refusal(.notFound, "The bucket has only a part of it.")
         }
         let (name, label, old) = (recorded.version.name, recorded.version.version, recorded.version.record)

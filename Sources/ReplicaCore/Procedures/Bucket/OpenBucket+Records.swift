@@ -32,6 +32,15 @@ extension OpenBucket {
         throw .writeLost
     }
 
+    /// This record, or the one by which its owner has replaced it. Nil if that is missing or damaged.
+    func newestRecord(from entry: RecordedVersion.Entry) async throws(Refusal) -> (
+        entry: RecordedVersion.Entry, content: RecordedVersion
+    )? {
+        if let content = try await soundRecord(entry) { return (entry, content) }
+        guard let newer = try await records(of: entry.key)[entry.key]?.last, newer > entry else { return nil }
+        return try await newestRecord(from: newer)
+    }
+
     /// Nil if it is missing or damaged.
     func soundRecord(_ entry: RecordedVersion.Entry) async throws(Refusal) -> RecordedVersion? {
         do throws(Refusal) {
