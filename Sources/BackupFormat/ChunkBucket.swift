@@ -98,7 +98,9 @@ package struct ChunkBucket: Sendable {
         } catch {
             guard error.code == .corrupted else { throw error }
         }
-        throw HoldfastError(.notFound, "The object \(name) in the bucket is damaged.")
+        throw HoldfastError(
+            .notFound,
+            "The object \(name) in the bucket is damaged, and 'holdfast bucket check --all' finds any others.")
     }
 
     /// If only this object gets the status 500, the error tells a reader that this may pass.

@@ -50,6 +50,8 @@ package enum Limits {
     static let bucketSweepMax = 4_096
     /// So long after a put has begun, an erasure expects that its object may still arrive: ten minutes.
     static let bucketPutMillisecondsMax: UInt64 = 600_000
+    /// Bad objects whose versions one listing samples. Each sample can be 128 MiB.
+    static let bucketSuspectsMax = 32
     /// Other clusters' holds whose age the log keeps. Further ones begin to expire when these have gone.
     static let holdsMax = 64
     /// The log knows so many of its last holds, even if the bucket does not show them: a put may be late.

@@ -103,7 +103,13 @@ extension BucketService {
             }
         }
         // A version also waits for its record.
-        let versions = node.state.bucket?.takesChunks == true ? uploads.count { $0.revision != nil } : 0
+        guard let record = node.state.bucket, record.takesChunks else { return sum }
+        var versions = uploads.count { $0.revision != nil }
+        if node.state.featureVersion >= FeatureVersion.fifth {
+            versions += try await node.answering { () throws(ReplicaCore.Refusal) -> Int in
+                try await node.read { try record.storedBeforeRecords(in: $0).count }
+            }
+        }
         return max(sum, UInt64(versions) * Self.recordBytesMin)
     }
 

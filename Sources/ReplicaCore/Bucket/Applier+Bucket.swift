@@ -128,7 +128,9 @@ extension Applier {
                 try Pins.isLive(id, number, at: point, rows: rows)
             }
             guard isLive else { return false }
-            group.overlay.put(RowKey.wholeUpload(id, number: number, in: record.number), [1])
+            // From feature version 5 on, an owner has written the version's record first.
+            let format: UInt8 = featureVersion >= FeatureVersion.fifth ? 2 : 1
+            group.overlay.put(RowKey.wholeUpload(id, number: number, in: record.number), [format])
         case .forget(let chunks):
             record.losses += 1
             for chunk in chunks { try forget(chunk, in: &record, &group) }
@@ -137,7 +139,7 @@ extension Applier {
             let before = record.doubted
             for object in objects { try doubt(object, in: &record, &group) }
             if objects.isEmpty || record.doubted > before {
-                try askForListing(&record, near: objects.last?.chunk, &group)
+                try askForListing(&record, near: objects.first?.chunk, &group)
             }
         case .hurry(let chunks):
             record.hurries += 1
@@ -147,7 +149,7 @@ extension Applier {
         case .answer(let calls):
             group.overlay.settle()
             guard try record.ledger(in: group.overlay).listingCalls == calls else { return false }
-            try changeLedger(of: record, &group) { $0.doubtedChunk = .zero }
+            try changeLedger(of: record, &group) { $0.doubtedChunks = [] }
             record.listedAt = group.time
         case .read(let chunk):
             record.readFrom = chunk
@@ -193,7 +195,7 @@ extension Applier {
         record.listedAt = 0
         try changeLedger(of: record, &group) {
             $0.listingCalls += 1
-            if let chunk { $0.doubtedChunk = chunk }
+            if let chunk, $0.doubtedChunks.count < Limits.bucketSuspectsMax { $0.doubtedChunks.append(chunk) }
         }
     }
 

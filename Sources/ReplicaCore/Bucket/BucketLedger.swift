@@ -8,8 +8,8 @@ package struct BucketLedger: Sendable, Hashable {
     package var markedBytes: UInt64 = 0
     /// Counts the calls for a listing. A listing answers only those that came before it began.
     var listingCalls: UInt64 = 0
-    /// A chunk whose row was doubted since the last listing, or zero.
-    var doubtedChunk = ChunkID.zero
+    /// One chunk of each of the first commands that have doubted rows since the last listing.
+    var doubtedChunks: [ChunkID] = []
     package var renewal = HoldRenewal()
 
     package init() {}
@@ -91,7 +91,7 @@ extension BucketLedger: Coded {
 
     package func encode(into writer: inout ByteWriter) {
         for number in [clock, markedObjects, markedBytes, listingCalls] { writer.varint(number) }
-        writer.digest(doubtedChunk)
+        doubtedChunks.encode(into: &writer)
         renewal.encode(into: &writer)
     }
 
@@ -99,7 +99,7 @@ extension BucketLedger: Coded {
         var ledger = BucketLedger()
         (ledger.clock, ledger.markedObjects) = (try reader.varint(), try reader.varint())
         (ledger.markedBytes, ledger.listingCalls) = (try reader.varint(), try reader.varint())
-        ledger.doubtedChunk = try reader.digest()
+        ledger.doubtedChunks = try .decode(from: &reader)
         ledger.renewal = try .decode(from: &reader)
         return ledger
     }

@@ -71,6 +71,13 @@ extension BucketRecord {
         try rows.get(RowKey.wholeUpload(upload, number: number, in: self.number)) != nil
     }
 
+    /// The versions that feature version 4 has stored whole, and that may still lack their records.
+    package func storedBeforeRecords(in rows: borrowing some RowReader & ~Copyable) throws -> [ModelRecord] {
+        try ModelReader.kept(at: AppliedState(loading: rows), rows: rows).map(\.record).filter {
+            try rows.get(RowKey.wholeUpload($0.upload, number: $0.uploadNumber, in: number)) == [1]
+        }
+    }
+
     /// Whether every chunk of a kept version has a row, whether that counts or not.
     func hasRows(of version: ModelRecord, in rows: borrowing some RowReader & ~Copyable) throws -> Bool {
         if try hasWhole(version.upload, number: version.uploadNumber, in: rows) { return true }

@@ -40,10 +40,28 @@ package struct RecordedVersion: Sendable, Hashable {
     var histories: [UInt64]
     /// The writer's `BucketLedger.clock`.
     var clock: UInt64
+    /// The writer's `rejoinLeap`.
+    var leap: UInt64
     /// Its chunks in their order, with the objects that they had. Only a freed version may lack some.
     var rows: [BucketRow]
 
     var hasAllChunks: Bool { rows.count == version.record.chunks }
+    /// The revision at which its state was last decided.
+    var revision: UInt64 { max(version.modRevision, leap) }
+
+    /// The last leap of the revisions if this site has ever rejoined, and else 0. A rejoin may have undone a change of
+    /// any version, and the leap is above all those changes.
+    static func rejoinLeap(in rows: borrowing some RowReader & ~Copyable) throws -> UInt64 {
+        guard try rows.value(SiteRecord.self, at: RowKey.site)?.rewoundIndex ?? 0 > 0 else { return 0 }
+        return try Leaps.last(before: .max, at: ReadPoint(AppliedState(loading: rows)), rows: rows)
+    }
+
+    /// Whether it has the same change of the version, or a later one that an old copy of a disk does not know.
+    func covers(_ new: RecordedVersion) -> Bool {
+        guard version.record.upload == new.version.record.upload else { return false }
+        if revision == new.revision { return version.modTime == new.version.modTime }
+        return revision > new.revision && version.modTime > new.version.modTime
+    }
 }
 
 extension RecordedVersion.Entry {
@@ -87,9 +105,14 @@ extension StoredVersion {
     /// Whether a list of `NAME` and `NAME@VERSION` has it.
     func isAmong(_ names: [String]) -> Bool { names.contains(name) || names.contains(fullName) }
 
-    /// Whether the undelete or retirement in a record may have followed this version's deletion.
-    func mayBeUndeleted(by recorded: StoredVersion, in rows: borrowing some RowReader & ~Copyable) throws -> Bool {
-        guard let deletion = try lastDeletion(in: rows), deletion.revision > recorded.modRevision else { return true }
+    /// Whether a record shows an undelete, a retirement or a rejoin that may have followed this version's deletion.
+    func mayBeUndeleted(by old: RecordedVersion, in rows: borrowing some RowReader & ~Copyable) throws -> Bool {
+        let (recorded, hasChanged) = (old.version, old.version.record.state == .undeleted)
+        guard recorded.record.upload == record.upload, hasChanged || old.leap > recorded.modRevision else {
+            return false
+        }
+        guard let deletion = try lastDeletion(in: rows), deletion.revision > old.revision else { return true }
+        guard hasChanged else { return false }
         // A clone's revisions say nothing about the order. A clock can only make the record stay.
         let key = ModelLog.key(name, ModelLog.Place(revision: recorded.modRevision, subject: version))
         return try deletion.time < recorded.modTime && History.key(key, in: .system, at: .max, rows: rows) == nil
@@ -131,12 +154,13 @@ extension RecordedVersion: Coded {
         signed.encode(into: &writer)
         writer.numbers(histories)
         writer.varint(clock)
+        writer.varint(leap)
         rows.encode(into: &writer)
     }
 
     package static func decode(from reader: inout ByteReader) throws(DecodeError) -> RecordedVersion {
         RecordedVersion(
             version: try .decode(from: &reader), signed: try .decode(from: &reader), histories: try reader.numbers(),
-            clock: try reader.varint(), rows: try .decode(from: &reader))
+            clock: try reader.varint(), leap: try reader.varint(), rows: try .decode(from: &reader))
     }
 }

@@ -297,3 +297,15 @@ def test_one_object_with_wrong_bytes_leads_to_the_others(world):
     home.liar.change({name: flipped(home.liar.objects[name]) for name in wrong})
     site("model", "pull", "read@1", site.path("pulled"), status="failure")
     eventually("the leader had found all", lambda: status(site)["badObjects"] == len(wrong))
+
+
+def test_the_version_of_a_bad_object_is_sampled_among_many_sound_objects(world):
+    """A newer version shares the bad chunk, and the listing misses an object of a third one."""
+    site, home = owner_of(world, settings=QUICK)
+    many = home.store(site, "many@1", files=300, size=300)
+    wrong = [name for name in home.store(site, "m@1", files=6) if len(home.liar.objects[name]) > 10_000]
+    home.store(site, "shares@1", content={"0.bin": site.state.models["m@1"]["0.bin"]})
+    drop_cache(site, site.nodes[0])
+    home.liar.change({name: flipped(home.liar.objects[name]) for name in wrong} | {min(many): None})
+    site("model", "pull", "shares@1", site.path("pulled"), status="failure", says="bucket check --all")
+    eventually("the leader had found all", lambda: status(site)["badObjects"] == len(wrong) + 1)

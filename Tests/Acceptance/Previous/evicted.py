@@ -61,8 +61,7 @@ def test_evicted_models_stay_readable_and_get_their_records(world):
             restart(site, node, world)
         await_features(site)
         expect(stored(site)["isOwn"], "the upgraded cluster only reads its bucket")
-        # The older release has marked its versions as stored, so nothing waits for their records.
-        eventually("every version had a record", lambda: len(objects("versions")) >= len(site.state.models))
+        expect(len(objects("versions")) >= len(site.state.models), "nothing waits, but a version lacks its record")
         same(objects("chunks"), before, "after the upgrade, the objects are")
         exchange(site, "after", world, old)
 

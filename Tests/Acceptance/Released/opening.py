@@ -132,8 +132,13 @@ def packed(world, recorded):
 
 def goes_on_with_bucket(world, recorded, home):
     """The node is still the owner, and a check costs it nothing. Then the bucket and its key alone have all models."""
+    home.liar.hook = lambda each: "denied" if each.method == "PUT" and "versions/" in each.name else None
     node, = start(world, recorded)
     client = world.client(node)
+    eventually("the leader had tried to write a record", lambda: any(
+        each.method == "PUT" and "versions/" in each.name for each in list(home.liar.requests)))
+    expect(client.json("bucket", "status")["bucket"]["waitingBytes"], "nothing waits, although no version has a record")
+    home.liar.hook = None
     contents.compare(client, recorded)
     writer = Writer(client)
     writer.push("new", model(5))

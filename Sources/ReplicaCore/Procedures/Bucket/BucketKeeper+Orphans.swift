@@ -46,8 +46,8 @@ extension BucketKeeper {
         }
         // Its name must outrank the late put of any change in the lost history.
         let entry = RecordedVersion.Entry(
-            key: key, era: record.era, revision: version.modRevision + Leaps.least, state: .orphaned, after: last,
-            recorded: version.modRevision)
+            key: key, era: record.era, revision: content.revision + Leaps.least, state: .orphaned, after: last,
+            recorded: content.revision)
         try await confirm(record, bucket)
         do throws(Refusal) {
             _ = try await bucket.putRecord(content.encoded(), as: entry)

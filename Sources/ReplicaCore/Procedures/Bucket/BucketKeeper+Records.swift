@@ -17,10 +17,12 @@ extension BucketKeeper {
                 return host.noteRecording(nil)
             }
             // Most revisions change no version, and a listing has its price.
-            let calls = try await read(record) { try $0.ledger(in: $1).listingCalls }
+            let (calls, leap) = try await read(record) {
+                (try $0.ledger(in: $1).listingCalls, try RecordedVersion.rejoinLeap(in: $1))
+            }
             if verifiedCalls == nil, record.listedAt != 0, record.doubted == 0 { verifiedCalls = calls }
             var versions = [
-                term ?? 0, record.number, record.era, record.listedAt, node.state.applied.freedFloor, calls,
+                term ?? 0, record.number, record.era, record.listedAt, node.state.applied.freedFloor, calls, leap,
             ]
             versions += try await self.versions(record).all.map(\.modRevision)
             if versions != done.versions { changedAt = begun }
@@ -43,10 +45,21 @@ extension BucketKeeper {
                 if failures > 0, error.isAboutBucket { host.noteRecording(error) }
                 throw error
             }
+            try await noteRecordsOfUpgrade(record)
             // What has changed during this pass waits for the next one.
             writers.noteBehind(since: node.state.applied.revision == revision ? nil : begun, in: term)
             host.noteRecording(nil)
             (done, verifiedCalls) = ((versions, milliseconds), calls)
+        }
+    }
+
+    /// After a pass, the versions that feature version 4 has stored no longer wait. The next pass repeats a
+    /// command that comes too late.
+    private func noteRecordsOfUpgrade(_ record: BucketRecord) async throws(Refusal) {
+        for version in try await read(record, { try $0.storedBeforeRecords(in: $1) }) {
+            let (id, number) = (version.upload, version.uploadNumber)
+            let losses = try await read(record) { try $0.hasWhole(id, number: number, in: $1) ? $0.losses : nil }
+            if let losses { try await propose(.whole(id, number: number, losses: losses), record) }
         }
     }
 
@@ -75,15 +88,13 @@ extension BucketKeeper {
         var (repaired, unrecorded, unreadable) = ([String](), [String](), Refusal?.none)
         let records = try await bucket.records()
         let (versions, point) = try await versions(record)
-        // A server may take many seconds to fail, so these reads run side by side.
+        let leap = try await read(record) { try RecordedVersion.rejoinLeap(in: $1) }
         let tried = versions.filter { verifies && $0.isKept(at: point) }.compactMap {
             records[bucket.key(of: $0)]?.last
         }
-        let (failed, failure) = await tried.gather(window: settings.window) { entry throws(Refusal) in
-            try await bucket.soundRecord(entry) == nil ? entry : nil
-        }
-        if let failure { throw failure }
-        let unsound = Set(failed)
+        let unsound = try await unsound(among: tried, in: bucket)
+        // These have the right state, so they can wait for all others.
+        var rejoined: [StoredVersion] = []
         // Deletions come last. Otherwise the bucket could list a renamed version under neither name.
         for version in versions.filter({ !$0.record.isDeleted }) + versions.filter(\.record.isDeleted) {
             let (entries, isKept) = (records[bucket.key(of: version)] ?? [], version.isKept(at: point))
@@ -99,9 +110,13 @@ extension BucketKeeper {
                 if !isKept, newest.state == .freed, newest.era < record.era {
                     state = try await read(record) { try version.recordedState(in: $1) }
                 }
-                let isCurrent =
-                    !isKept || newest.isFirst(at: version.modRevision) || writers.hasCompared(newest, with: version)
-                if !isDamaged, isCurrent, entries.count == 1, says(newest, state, record) { continue }
+                if !isDamaged, entries.count == 1, says(newest, state, record) {
+                    if !isKept || writers.isCurrent(newest, at: max(version.modRevision, leap)) { continue }
+                    if leap > version.modRevision {
+                        rejoined.append(version)
+                        continue
+                    }
+                }
             } else {
                 // A copy of a stored version must not wait until `keepStoring` gets to it.
                 guard isKept, try await read(record, { try $0.hasRows(of: version.record, in: $1) }) else { continue }
@@ -120,8 +135,25 @@ extension BucketKeeper {
         where verifies || records[bucket.key(of: orphan)]?.last?.state != .orphaned {
             try await recordOrphan(orphan, record, bucket)
         }
+        for version in rejoined {
+            let fault = try await unlessUnreadable { () throws(Refusal) in
+                try await writeRecord(of: version, record, bucket)
+            }
+            unreadable = unreadable ?? fault
+        }
         if let unreadable { throw unreadable }
         return repaired
+    }
+
+    /// A server may take many seconds to fail, so these reads run side by side.
+    private func unsound(among entries: [RecordedVersion.Entry], in bucket: any OpenBucket) async throws(Refusal)
+        -> Set<RecordedVersion.Entry>
+    {
+        let (failed, failure) = await entries.gather(window: settings.window) { entry throws(Refusal) in
+            try await bucket.soundRecord(entry) == nil ? entry : nil
+        }
+        if let failure { throw failure }
+        return Set(failed)
     }
 
     /// The listed versions whose chunks the bucket has, but no sound record. Only the owner can write one.
@@ -187,7 +219,7 @@ extension BucketKeeper {
         // A name is not enough, because the put of that record may have failed its read-back.
         var old: RecordedVersion?
         if let last = entries.last, last != damaged { old = try await bucket.soundRecord(last) }
-        let isCurrent = old.map { state.isFreed || $0.covers(new.version) } == true
+        let isCurrent = old.map { state.isFreed || $0.covers(new) } == true
         if !isCurrent || entries.last.map({ says($0, state, record) }) != true {
             if old == nil, !entries.isEmpty || !new.hasAllChunks,
                 try await bucket.records(of: key)[key] ?? [] != entries
@@ -218,13 +250,13 @@ extension BucketKeeper {
                 return false
             }
             let entry = RecordedVersion.Entry(
-                key: key, era: record.era, revision: new.version.modRevision,
+                key: key, era: record.era, revision: new.revision,
                 state: state.isFreed && entries.last?.state == .removing ? .removing : state, after: entries.last,
-                recorded: old?.version.modRevision)
+                recorded: old?.revision)
             guard try await bucket.putRecord(new.encoded(), as: entry) else { return true }
             entries.append(entry)
         }
-        if let last = entries.last { writers.noteCompared(last, with: new.version) }
+        if let last = entries.last { writers.noteCompared(last, at: new.revision) }
         if entries.count > 1 { try await bucket.delete(entries.dropLast().map(\.name)) }
         // `keepRecording` may have looked for the record before it had arrived.
         let written = new.version.modRevision
@@ -282,9 +314,8 @@ extension BucketKeeper {
         if isInherited, era < record.era { return true }
         guard state != .erased else { return false }
         // A record that cannot be read may be that of an undelete.
-        guard let recorded = old?.version else { return true }
-        guard recorded.record.upload == own.record.upload, recorded.record.state == .undeleted else { return false }
-        return try await read(record) { try own.mayBeUndeleted(by: recorded, in: $1) }
+        guard let old else { return true }
+        return try await read(record) { try own.mayBeUndeleted(by: old, in: $1) }
     }
 
     /// The version that an upload has brought; nil if it is open, aborted or undone.
@@ -294,13 +325,6 @@ extension BucketKeeper {
 }
 
 extension RecordedVersion {
-    /// Whether it has this change of the version, or a later one that an old copy of a disk does not know.
-    fileprivate func covers(_ own: StoredVersion) -> Bool {
-        guard version.record.upload == own.record.upload else { return false }
-        return (version.modRevision, version.modTime) == (own.modRevision, own.modTime)
-            || version.modRevision > own.modRevision && version.modTime >= own.modTime
-    }
-
     /// The first record of a version, as the rows have it.
     init(
         _ version: StoredVersion, signed: Endorsement, of record: BucketRecord,
@@ -308,7 +332,7 @@ extension RecordedVersion {
     ) throws {
         self.init(
             version: version, signed: signed, histories: [record.claim], clock: try record.ledger(in: rows).clock,
-            rows: [])
+            leap: try Self.rejoinLeap(in: rows), rows: [])
         for chunk in try ModelReader.chunks(of: version.record, rows: rows) {
             let none = BucketRow(BucketObject(chunk: chunk, generation: 0, random: 0), rawBytes: 0, storedBytes: 0)
             self.rows.append(try record.row(of: chunk, in: rows) ?? none)

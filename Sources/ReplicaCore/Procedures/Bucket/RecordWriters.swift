@@ -20,14 +20,15 @@ package final class RecordWriters: Sendable {
         set { deletions.withLock { $0 = newValue } }
     }
 
-    /// Whether this node has seen that the record is up to date. It then need not read the record in every pass.
-    func hasCompared(_ entry: RecordedVersion.Entry, with version: StoredVersion) -> Bool {
-        compared.withLock { $0[entry.key].map { $0 == (entry, version.modRevision) } == true }
+    /// Whether the record's name, or an earlier comparison, shows that it is up to date.
+    func isCurrent(_ entry: RecordedVersion.Entry, at revision: UInt64) -> Bool {
+        entry.isFirst(at: revision) || compared.withLock { $0[entry.key].map { $0 == (entry, revision) } == true }
     }
 
-    func noteCompared(_ entry: RecordedVersion.Entry, with version: StoredVersion) {
-        let isNeeded = !entry.state.isFreed && !entry.isFirst(at: version.modRevision)
-        compared.withLock { $0[entry.key] = isNeeded ? (entry, version.modRevision) : nil }
+    /// Saves reading this record in every pass.
+    func noteCompared(_ entry: RecordedVersion.Entry, at revision: UInt64) {
+        let isNeeded = !entry.state.isFreed && !entry.isFirst(at: revision)
+        compared.withLock { $0[entry.key] = isNeeded ? (entry, revision) : nil }
     }
 
     /// The time of the oldest change that may lack its record, as the leader of this term knows it.

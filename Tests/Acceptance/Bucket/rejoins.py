@@ -1,0 +1,53 @@
+"""A rejoin undoes a change of a version that both sites have. The record must not keep that change."""
+
+from harness.checks import same
+from harness.pairs import await_standby
+
+from .doubles import cloned, fresh, owner_of, wake
+from .heirs import records_say
+from .late_records import abandon_put, imported
+from .orphans import fail_over, part
+
+
+def parted_with(world, *versions):
+    old, home, *_ = owner_of(world, *versions)
+    new = fresh(world)
+    part(old, new)
+    return old, new, home
+
+
+def rejoin_and_end(old, new):
+    fail_over(old, new)
+    await_standby(new, old)
+    old("bucket", "check")
+    old.kill_all()
+    new.kill_all()
+
+
+def test_an_import_brings_no_undone_retirement(world):
+    old, new, home = parted_with(world, "m@1", "m@2")
+    old("model", "retire", "m@2")
+    old("bucket", "check")
+    rejoin_and_end(old, new)
+    heir = fresh(world)
+    heir("bucket", "import", home.url, "--key", home.key)
+    same(heir.pull("m"), old.state.models["m@2"], "latest has")
+
+
+def test_the_late_put_of_an_undone_deletion_changes_nothing(world):
+    old, new, home = parted_with(world, "m@1")
+    arrive = abandon_put(old, home, "delete", ".deleted")
+    rejoin_and_end(old, new)
+    arrive()
+    records_say(home, "deleted", "listed")
+    same(imported(world, old, home), ["m@1"], "the import has brought")
+
+
+def test_an_old_disk_does_not_record_an_undone_deletion_again(world):
+    old, new, home = parted_with(world, "m@1")
+    old("model", "delete", "m@1")
+    records_say(home, "deleted")
+    image = cloned(old)
+    rejoin_and_end(old, new)
+    wake(image)("bucket", "check", says="An import would bring m@1 back")
+    same(imported(world, image, home), ["m@1"], "the import has brought")
