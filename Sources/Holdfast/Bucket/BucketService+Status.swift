@@ -107,9 +107,10 @@ extension BucketService {
         var versions = uploads.count { $0.revision != nil }
         if node.state.featureVersion >= FeatureVersion.fifth {
             versions += try await node.answering { () throws(ReplicaCore.Refusal) -> Int in
-                try await node.read { try record.storedBeforeRecords(in: $0).count }
+                try await node.read { try record.awaitingRecords(in: $0).count }
             }
         }
+        if self.keeper.hasOutdatedRecords { versions = max(versions, 1) }
         return max(sum, UInt64(versions) * Self.recordBytesMin)
     }
 

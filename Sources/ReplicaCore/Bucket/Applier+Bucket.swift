@@ -129,8 +129,8 @@ extension Applier {
             }
             guard isLive else { return false }
             // From feature version 5 on, an owner has written the version's record first.
-            let format: UInt8 = featureVersion >= FeatureVersion.fifth ? 2 : 1
-            group.overlay.put(RowKey.wholeUpload(id, number: number, in: record.number), [format])
+            let value = featureVersion >= FeatureVersion.fifth && record.isOwn ? record.recordedValue : [1]
+            group.overlay.put(RowKey.wholeUpload(id, number: number, in: record.number), value)
         case .forget(let chunks):
             record.losses += 1
             for chunk in chunks { try forget(chunk, in: &record, &group) }

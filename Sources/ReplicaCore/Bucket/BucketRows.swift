@@ -71,10 +71,18 @@ extension BucketRecord {
         try rows.get(RowKey.wholeUpload(upload, number: number, in: self.number)) != nil
     }
 
-    /// The versions that feature version 4 has stored whole, and that may still lack their records.
-    package func storedBeforeRecords(in rows: borrowing some RowReader & ~Copyable) throws -> [ModelRecord] {
+    /// The row of a whole upload whose version has a record of this era.
+    var recordedValue: [UInt8] {
+        var value: [UInt8] = [2]
+        value.appendVarint(era)
+        return value
+    }
+
+    /// The versions that were whole before an upgrade or a take-over, and whose records may be missing or outdated.
+    package func awaitingRecords(in rows: borrowing some RowReader & ~Copyable) throws -> [ModelRecord] {
         try ModelReader.kept(at: AppliedState(loading: rows), rows: rows).map(\.record).filter {
-            try rows.get(RowKey.wholeUpload($0.upload, number: $0.uploadNumber, in: number)) == [1]
+            let value = try rows.get(RowKey.wholeUpload($0.upload, number: $0.uploadNumber, in: number))
+            return value != nil && value != recordedValue
         }
     }
 

@@ -4,11 +4,11 @@ import threading
 
 import pytest
 
-from harness.checks import same
-from harness.homes import QUICK
+from harness.checks import expect, same
+from harness.homes import QUICK, status, stored
 from harness.waits import eventually, seldom
 
-from .doubles import attached, cloned, fresh, holding, owner_of, source, wake
+from .doubles import attached, cloned, fresh, holding, names_only, owner_of, restored, source, wake
 from .heirs import records_say
 from .late_records import imported
 
@@ -96,3 +96,23 @@ def test_a_late_put_of_an_older_hold_leaves_an_import_protected(world):
     site.delete("m@1")
     site("bucket", "check", says="Another cluster holds it")
     home.has_not_deleted(names)
+
+
+@pytest.mark.parametrize("cause", ["take-over", "undelete"])
+def test_a_version_waits_while_its_record_still_says_deleted(world, cause):
+    site, home, _ = owner_of(world, "m@1", settings=QUICK)
+    place = names_only(site)
+    site("model", "delete", "m@1")
+    records_say(home, "deleted")
+    home.liar.hook = lambda each: "denied" if each.method == "PUT" and "versions/" in each.name else None
+    if cause == "undelete":
+        site("model", "undelete", "m@1")
+        eventually("the version waited", lambda: status(site)["waitingBytes"])
+    else:
+        site.kill_all()
+        site = attached(restored(world, place, site.state, settings=QUICK), home)
+        site("bucket", "take-over")
+        expect(status(site)["waitingBytes"], "nothing waits")
+    home.liar.hook = None
+    stored(site)
+    same(imported(world, site, home), ["m@1"], "the import has brought")

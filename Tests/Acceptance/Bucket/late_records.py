@@ -13,7 +13,10 @@ from .heirs import records, records_say
 
 
 def abandon_put(site, home, verb, state):
-    """The node is killed during the put that this verb causes, and cannot repeat it. Returns what lets it arrive."""
+    """The node is killed during the put that this verb causes, and cannot repeat it. Returns what lets it arrive.
+
+    Without a verb, the put is one that the leader makes by itself.
+    """
     begun, may_arrive, arrives = threading.Event(), threading.Event(), threading.Event()
     site.world.closing.callback(may_arrive.set)
 
@@ -27,7 +30,8 @@ def abandon_put(site, home, verb, state):
         arrives.set()
         return None
     home.liar.hook = hook
-    site("model", verb, "m@1")
+    if verb:
+        site("model", verb, "m@1")
     eventually("the put had begun", begun.is_set)
     site.kill_all()
     wake(site)

@@ -1,12 +1,14 @@
-"""A rejoin undoes a change of a version that both sites have. The record must not keep that change."""
+"""A rejoin undoes a change of a version. The record must not keep that change."""
 
 from harness.checks import same
+from harness.homes import stored
 from harness.pairs import await_standby
 
 from .doubles import cloned, fresh, owner_of, wake
 from .heirs import records_say
 from .late_records import abandon_put, imported
 from .orphans import fail_over, part
+from .replays import replay
 
 
 def parted_with(world, *versions):
@@ -51,3 +53,19 @@ def test_an_old_disk_does_not_record_an_undone_deletion_again(world):
     rejoin_and_end(old, new)
     wake(image)("bucket", "check", says="An import would bring m@1 back")
     same(imported(world, image, home), ["m@1"], "the import has brought")
+
+
+def test_the_late_put_of_an_orphans_first_record_does_not_hide_its_replay(world):
+    old, new, home = parted_with(world)
+    home.liar.hook = lambda each: "denied" if each.method == "PUT" and "versions/" in each.name else None
+    old.publish("m@1")
+    fail_over(old, new)
+    await_standby(new, old)
+    arrive = abandon_put(old, home, None, ".orphaned")
+    replay(old)
+    await_standby(new, old)
+    stored(old)
+    old.kill_all()
+    arrive()
+    records_say(home, "listed", "orphaned")
+    same(imported(world, old, home), ["m@1"], "the import has brought")

@@ -44,9 +44,9 @@ extension BucketKeeper {
         let content = try await read(record) { [found] in
             try found ?? RecordedVersion(version, signed: Endorsement(), of: $0, in: $1)
         }
-        // Its name must outrank the late put of any change in the lost history.
+        // Its name must outrank the late put of any change in the lost history, and stay below that of a replay.
         let entry = RecordedVersion.Entry(
-            key: key, era: record.era, revision: content.revision + Leaps.least, state: .orphaned, after: last,
+            key: key, era: record.era, revision: version.modRevision + Leaps.least, state: .orphaned, after: last,
             recorded: content.revision)
         try await confirm(record, bucket)
         do throws(Refusal) {

@@ -29,7 +29,7 @@ extension BucketKeeper {
             // A put that this leader or the one before it has given up may still arrive, with an outdated state.
             let mayArrive = done.at < changedAt + Limits.bucketPutMillisecondsMax
             let pause = min(settings.sweepMilliseconds, mayArrive ? settings.lookMilliseconds : .max)
-            guard versions != done.versions || milliseconds >= done.at + pause else {
+            guard versions != done.versions || writers.hasOutdatedRecords || milliseconds >= done.at + pause else {
                 return writers.noteBehind(since: nil, in: term)
             }
             writers.noteBehind(since: writers.behindSince(in: term) ?? begun, in: term)
@@ -45,7 +45,7 @@ extension BucketKeeper {
                 if failures > 0, error.isAboutBucket { host.noteRecording(error) }
                 throw error
             }
-            try await noteRecordsOfUpgrade(record)
+            try await noteRecorded(record)
             // What has changed during this pass waits for the next one.
             writers.noteBehind(since: node.state.applied.revision == revision ? nil : begun, in: term)
             host.noteRecording(nil)
@@ -53,13 +53,17 @@ extension BucketKeeper {
         }
     }
 
-    /// After a pass, the versions that feature version 4 has stored no longer wait. The next pass repeats a
-    /// command that comes too late.
-    private func noteRecordsOfUpgrade(_ record: BucketRecord) async throws(Refusal) {
-        for version in try await read(record, { try $0.storedBeforeRecords(in: $1) }) {
+    /// After a pass, no version awaits its record.
+    private func noteRecorded(_ record: BucketRecord) async throws(Refusal) {
+        for version in try await read(record, { try $0.awaitingRecords(in: $1) }) {
             let (id, number) = (version.upload, version.uploadNumber)
-            let losses = try await read(record) { try $0.hasWhole(id, number: number, in: $1) ? $0.losses : nil }
-            if let losses { try await propose(.whole(id, number: number, losses: losses), record) }
+            // A row may go between the read and the command. The next pass tries again too.
+            for _ in 0..<3 {
+                let losses = try await read(record) {
+                    try $0.era == record.era && $0.hasWhole(id, number: number, in: $1) ? $0.losses : nil
+                }
+                guard let losses, try await !propose(.whole(id, number: number, losses: losses), record) else { break }
+            }
         }
     }
 
@@ -121,6 +125,7 @@ extension BucketKeeper {
                 // A copy of a stored version must not wait until `keepStoring` gets to it.
                 guard isKept, try await read(record, { try $0.hasRows(of: version.record, in: $1) }) else { continue }
             }
+            writers.hasOutdatedRecords = true
             let fault = try await unlessUnreadable { () throws(Refusal) in
                 let agrees = try await writeRecord(of: version, record, bucket, damaged: isDamaged ? entries.last : nil)
                 if !agrees, version.record.state == .deleted, entries.last?.state == .listed {
@@ -136,11 +141,13 @@ extension BucketKeeper {
             try await recordOrphan(orphan, record, bucket)
         }
         for version in rejoined {
+            writers.hasOutdatedRecords = true
             let fault = try await unlessUnreadable { () throws(Refusal) in
                 try await writeRecord(of: version, record, bucket)
             }
             unreadable = unreadable ?? fault
         }
+        writers.hasOutdatedRecords = false
         if let unreadable { throw unreadable }
         return repaired
     }
@@ -177,6 +184,9 @@ extension BucketKeeper {
         if let failure { throw failure }
         return found.sorted { $0.name < $1.name }
     }
+
+    /// Whether the leader has found a record that it has not brought up to date yet.
+    package var hasOutdatedRecords: Bool { writers.hasOutdatedRecords }
 
     /// The versions that wait for an undelete, and that the bucket still lists because their deletion may be outdated.
     package var unrecordedDeletions: [String] { writers.unrecordedDeletions }

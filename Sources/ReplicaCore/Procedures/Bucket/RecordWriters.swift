@@ -6,6 +6,7 @@ package final class RecordWriters: Sendable {
     private let state = Mutex<(count: UInt64, running: [UInt64: UInt64])>((0, [:]))
     private let backlog = Mutex<(term: UInt64?, since: UInt64)?>(nil)
     private let deletions = Mutex<[String]>([])
+    private let outdated = Mutex(false)
     /// The records whose names do not show their revision, by their keys.
     private let compared = Mutex<[UInt64: (entry: RecordedVersion.Entry, revision: UInt64)]>([:])
 
@@ -13,6 +14,12 @@ package final class RecordWriters: Sendable {
 
     var running: Set<UInt64> { state.withLock { Set($0.running.keys) } }
     var earliestMilliseconds: UInt64? { state.withLock { $0.running.values.min() } }
+
+    /// True from a pass's first write until a pass has reached its end.
+    var hasOutdatedRecords: Bool {
+        get { outdated.withLock { $0 } }
+        set { outdated.withLock { $0 = newValue } }
+    }
 
     /// The deleted versions that the last pass over all records has left listed.
     var unrecordedDeletions: [String] {
