@@ -144,8 +144,12 @@ package struct BackupDraft: Sendable {
 
     private var lacking: [Int] {
         let lost = losses.chunks.withLock { $0 }
-        return lost.isEmpty
-            ? [] : versions.indices.filter { versions[$0].chunks?.contains(where: lost.contains) == true }
+        return versions.indices.filter { place in
+            guard let chunks = versions[place].chunks else { return false }
+            // A restore may have brought a version without its list of chunks.
+            if chunks.isEmpty { return versions[place].version.chunks > 0 }
+            return !lost.isEmpty && chunks.contains(where: lost.contains)
+        }
     }
 
     /// Throws if a version lacks a chunk. A backup has the whole version, or leaves it out.

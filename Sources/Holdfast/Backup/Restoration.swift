@@ -50,7 +50,12 @@ struct Restoration: Sendable {
         let found = try await withRows(of: contents, in: directory) { (rows) throws(HoldfastError) in
             try await threads.run {
                 let head = try SnapshotHead(loading: rows)
-                let versions = try BackupDraft.versions(at: head.state, rows: rows).map(\.0)
+                let all = try BackupDraft.versions(at: head.state, rows: rows)
+                var withoutLists: Set<UInt64> = []
+                for (version, record) in all where !version.isOrphan {
+                    if try !ModelReader.hasPublished(record, rows: rows) { withoutLists.insert(version.upload) }
+                }
+                let versions = all.map(\.0)
                 let time = try FeedReader.time(of: head.state.revision, rows: rows) ?? 0
                 var batch = WriteBatch()
                 try NewLineage.begin(lineage, member: options.node, leaps: true, rows: rows, into: &batch)
@@ -62,7 +67,7 @@ struct Restoration: Sendable {
                 try rows.flush()
                 return (
                     head: head, versions: versions, published: published, time: time, path: rows.path,
-                    bucket: try BucketRecord.read(from: rows)?.url
+                    bucket: try BucketRecord.read(from: rows)?.url, withoutLists: withoutLists
                 )
             }
         }
@@ -73,7 +78,7 @@ struct Restoration: Sendable {
         (result.warning, result.bucket) = (plan.warning(at: result.revision), found.bucket)
         // An older build can open a directory from before feature version 4, but never meets that of a drill.
         let packs = options.chunkForm == .packed && (isDrill || found.head.featureVersion >= FeatureVersion.fourth)
-        let wanted = try await chunks(of: found.versions, contents, &result)
+        let wanted = try await chunks(of: found.versions, withoutLists: found.withoutLists, contents, &result)
         if home != nil, !options.allowsMissing { try Self.requireNoOtherBucket(result) }
         try await fetch(wanted, into: directory, or: home, isDrill: isDrill, packs: packs, &result)
         let lacking = result.damagedVersions + result.unsavedVersions
@@ -262,7 +267,8 @@ struct Restoration: Sendable {
 
     /// The versions that the repository has, with their chunks. The result gets the others.
     private func chunks(
-        of versions: [BackupContents.Version], _ contents: BackupContents, _ result: inout RestoreResult
+        of versions: [BackupContents.Version], withoutLists: Set<UInt64>, _ contents: BackupContents,
+        _ result: inout RestoreResult
     ) async throws(HoldfastError) -> Wanted {
         let sources = try await sources(of: versions, contents)
         var wanted: Wanted = []
@@ -274,6 +280,11 @@ struct Restoration: Sendable {
             }
             guard let list = sources[version.upload]?.list else {
                 lacks(sources[version.upload] == nil ? \.unsavedVersions : \.excludedVersions)
+                continue
+            }
+            // No row would name its chunks, so the node would delete them.
+            guard !withoutLists.contains(version.upload) else {
+                lacks(\.unsavedVersions)
                 continue
             }
             do throws(HoldfastError) {

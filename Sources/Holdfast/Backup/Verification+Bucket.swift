@@ -36,7 +36,9 @@ extension Verification {
         }
         await bucket.vault.store.close()
         let gone = try outcome.get()
-        let lost = stored.filter { $0.chunks.contains(where: gone.contains) }.map(\.label)
+        // Nobody can read a version that a restore has brought without its list of chunks.
+        let lost = stored.filter { $0.chunks.isEmpty && !$0.waits || $0.chunks.contains(where: gone.contains) }.map(
+            \.label)
         guard lost.isEmpty else {
             // Otherwise the status would go on calling the bucket verified.
             for id in gone.prefix(ChunkLimits.trialsMax) {

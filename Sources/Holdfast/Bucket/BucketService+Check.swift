@@ -111,6 +111,7 @@ extension BucketService {
         let hasKey = try await link.opened(record) != nil
         let findings = try await node.answering { () throws(ReplicaCore.Refusal) in
             do throws(ReplicaCore.Refusal) {
+                if hasKey { try await keeper.restoreChunkLists(record) }
                 var findings = try await keeper.list(record)
                 guard readsAll else { return findings }
                 // `readAll` reads only objects that have rows, so the missing rows come first.

@@ -131,6 +131,7 @@ extension BucketService {
         do throws(ReplicaCore.Refusal) {
             // Restored rows may name objects that were stored anew since.
             if hasMoved || record.listedAt == 0 { bad = try await keeper.list(record).bad }
+            try await keeper.restoreChunkLists(record)
         } catch {
             findings.append("WARNING: The leader has not compared the bucket with its rows yet. \(error.message)")
         }

@@ -79,7 +79,7 @@ struct CopiesQuestion: Codable, Sendable {
 }
 
 extension NodeParts {
-    /// Where one version is, or all that are listed. It reads one row for each version, and none for a chunk.
+    /// Where one version is, or all that are listed. It reads two rows for each version, and none for a chunk.
     ///
     /// - Parameter isForOtherSite: does not ask that site, and adds the versions that it may have undeleted.
     func whereabouts(of one: CopiesQuestion? = nil, isForOtherSite: Bool = false) async throws(HoldfastError)
@@ -107,6 +107,9 @@ extension NodeParts {
                 where try found.bucket?.hasWhole(record.upload, number: record.uploadNumber, in: rows) == true {
                     found.stored.insert(record.uploadNumber)
                 }
+                for record in found.versions.map(\.record) where try !ModelReader.hasPublished(record, rows: rows) {
+                    found.withoutLists.insert(record.uploadNumber)
+                }
                 return found
             }
         }
@@ -115,6 +118,8 @@ extension NodeParts {
         let own = try await ownCopies()
         found.nodes = await others
         found.nodes[identity.node] = own
+        let withoutLists = found.withoutLists
+        for node in Array(found.nodes.keys) { found.nodes[node]?.lacking.formUnion(withoutLists) }
         found.otherSite = await otherSite
         found.repositories = backups.repositories
         return found

@@ -51,6 +51,8 @@ struct Whereabouts: Sendable {
     var bucket: BucketRecord?
     /// The uploads that the bucket's rows have whole.
     var stored: Set<UInt64> = []
+    /// The uploads whose lists of chunks a restore has not brought. No node knows that it lacks their chunks.
+    var withoutLists: Set<UInt64> = []
     /// Nil without a second site.
     var otherSite: CopiesReport?
     var repositories: [BackupRepository] = []

@@ -85,9 +85,9 @@ extension Applier {
                 else { throw broken }
                 guard wanted(next.revision, next.time) else { return }
                 group.time = next.time
+                // The new cluster numbers its own uploads from here.
+                applier.state.commands = publishes.map(\.record.uploadNumber).reduce(applier.state.commands, max)
                 for stage in publishes.flatMap({ stages[$0.record.uploadNumber] ?? [] }) {
-                    // The new cluster numbers its own uploads from here.
-                    applier.state.commands = max(applier.state.commands, stage.number)
                     guard SiteCommand.stage(stage).refusal == nil, case .upload = try applier.stage(stage, &group)
                     else { throw broken }
                 }

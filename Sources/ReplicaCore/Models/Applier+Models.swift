@@ -43,6 +43,15 @@ extension Applier {
             guard !existing.record.isDeleted else {
                 return .refused(.wasDeleted(wanted.name, version))
             }
+            if featureVersion >= FeatureVersion.fifth,
+                try !ModelReader.hasPublished(existing.record, rows: group.overlay)
+            {
+                // Only an import has a time. Its chunks have rows, so no member must fetch anything.
+                guard time != nil, upload.count == existing.record.chunks else {
+                    return .refused(.lacksChunkList(existing))
+                }
+                return try restoreChunkList(of: existing, from: place, &group)
+            }
             if !wanted.signed.signers.isEmpty {
                 _ = try perform(.endorse(name: wanted.name, version: version, root: wanted.root, wanted.signed), &group)
             }

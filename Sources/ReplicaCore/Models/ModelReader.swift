@@ -124,8 +124,9 @@ package enum ModelReader {
         return record.info
     }
 
-    /// Whether the chunks of a version were complete here once, so that its upload is closed.
-    static func hasPublished<Rows: RowReader & ~Copyable>(
+    /// Whether the chunks of a version were complete here once, so that its upload is closed. A restore can bring a
+    /// version without its list of chunks, if the version was freed before the archive had that list.
+    package static func hasPublished<Rows: RowReader & ~Copyable>(
         _ record: ModelRecord, rows: borrowing Rows
     ) throws(RowError) -> Bool {
         let upload = try rows.value(UploadRecord.self, at: RowKey.upload(record.upload))

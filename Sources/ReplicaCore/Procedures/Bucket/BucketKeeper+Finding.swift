@@ -32,7 +32,7 @@ extension BucketKeeper {
 
     /// The versions with a chunk that neither a member nor a row has.
     package func lostVersions(_ record: BucketRecord) async throws(Refusal) -> [String] {
-        var names: [String] = []
+        var names = try await versionsWithoutLists(record).map(\.fullName)
         for upload in try await read(record, { try $0.waitingUploads(open: [], in: $1) }) {
             guard try await !lostChunks(of: upload, record).isEmpty,
                 let version = try await version(of: upload.id, number: upload.number, record),

@@ -62,7 +62,7 @@ extension BucketKeeper {
         if others.contains(where: { $0.id == holder.id }) { holder.id = host.random() }
 
         let isImporting = host.isImporting
-        var hold = try await needs(record, bucket, recorded: holder.recorded)
+        var hold = try await needs(record, bucket, recorded: holder.listedAt == nil ? nil : holder.recorded)
         if isImporting { hold.needsEverything = true }
         // An import adds needs, and a late put of an earlier hold must not take them back.
         if !exchange(&holder.holdsEverything, with: hold.needsEverything), hold.needsEverything,
@@ -194,7 +194,8 @@ extension BucketKeeper {
         }
     }
 
-    private func needs(_ record: BucketRecord, _ bucket: any OpenBucket, recorded: Set<UInt64>) async throws(Refusal)
+    /// - Parameter recorded: nil until this leader has listed the records.
+    private func needs(_ record: BucketRecord, _ bucket: any OpenBucket, recorded: Set<UInt64>?) async throws(Refusal)
         -> BucketHold
     {
         try await read(record) { [settings, open = node.state.uploads.all] now, rows in
@@ -207,7 +208,15 @@ extension BucketKeeper {
             var covered: Set<UploadID> = []
             for version in try ModelReader.list(at: ReadPoint(state), rows: rows)
             where version.isKept(at: ReadPoint(state)) {
-                guard case let key = bucket.key(of: version), recorded.contains(key) else { continue }
+                guard case let key = bucket.key(of: version), recorded?.contains(key) == true else {
+                    // After a restore, only its record may name its chunks.
+                    if recorded == nil, version.record.state != .freed,
+                        try !ModelReader.hasPublished(version.record, rows: rows)
+                    {
+                        hold.needsEverything = true
+                    }
+                    continue
+                }
                 hold.versions.append(key)
                 covered.insert(version.record.upload)
             }

@@ -105,6 +105,34 @@ extension BucketKeeper {
         return outcome
     }
 
+    /// Imports the listed versions that a restore has brought without their lists of chunks.
+    package func restoreChunkLists(_ record: BucketRecord) async throws(Refusal) {
+        guard hasMarks else { return }
+        for version in try await versionsWithoutLists(record) where !version.record.isDeleted {
+            let bucket = try await host.open(record)
+            guard let entry = try await bucket.records(of: bucket.key(of: version)).values.first?.last else { continue }
+            do throws(Refusal) {
+                _ = try await revive(entry, changing: [:], record, bucket)
+            } catch {
+                guard error.code != .notLeader, error.code != .unavailable else { throw error }
+                // The status and the check name it.
+                node.log(
+                    .warning, "The leader cannot bring a version back from the bucket.",
+                    ["version": version.fullName, "reason": error.message])
+            }
+        }
+    }
+
+    /// The kept versions whose chunks only their records name.
+    func versionsWithoutLists(_ record: BucketRecord) async throws(Refusal) -> [StoredVersion] {
+        try await read(record) { _, rows in
+            let point = ReadPoint(try AppliedState(loading: rows))
+            return try ModelReader.list(at: point, rows: rows).filter {
+                try $0.record.state != .freed && !ModelReader.hasPublished($0.record, rows: rows)
+            }
+        }
+    }
+
     /// What was fetched of a model and stays in the bucket, and the cluster's listings of it in their order.
     private func listings(of name: String, among all: [Found], without wanted: Set<String>, _ record: BucketRecord)
         async throws(Refusal) -> (left: [FetchedVersion], present: [StoredVersion])
@@ -160,9 +188,11 @@ extension BucketKeeper {
             guard own.record.root == old.root else {
                 throw Refusal(.alreadyExists, "This cluster has it with other content. Import it into another cluster.")
             }
-            guard own.record.isDeleted else { return false }
-            let advice = own.record.state == .freed ? "Import it into another cluster." : "Undelete it."
-            throw Refusal(.alreadyExists, "This cluster has deleted it. \(advice)")
+            guard !own.record.isDeleted else {
+                let advice = own.record.state == .freed ? "Import it into another cluster." : "Undelete it."
+                throw Refusal(.alreadyExists, "This cluster has deleted it. \(advice)")
+            }
+            if try await read(record, { try ModelReader.hasPublished(own.record, rows: $1) }) { return false }
         }
         func run(_ command: Command) async throws(Refusal) {
             if case .refused(let refusal) = try await node.propose(command, patience: .seconds(10)) { throw refusal }

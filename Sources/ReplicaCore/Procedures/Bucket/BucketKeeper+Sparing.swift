@@ -8,6 +8,13 @@ extension BucketKeeper {
         while true {
             do throws(Refusal) {
                 let records = try await bucket.records()
+                for version in try await versionsWithoutLists(record) {
+                    guard let entry = records[bucket.key(of: version)]?.last else { continue }
+                    guard let recorded = try await bucket.read(RecordedVersion.self, at: entry.name) else {
+                        throw Refusal.bucketChanged
+                    }
+                    sweep.spared.formUnion(recorded.rows.map { bucket.tag(of: $0.object.chunk) })
+                }
                 try await weigh(records, &sweep, record, bucket)
                 try await respectHolds(&sweep, record, bucket)
                 try await confirm(record, bucket)
