@@ -84,7 +84,7 @@ struct Committer {
         }
         do {
             guard try await moving.value else {
-                // Below feature version 5 it has been `latest`, so somebody may have pinned it.
+                // Before feature version 5, the commit was briefly `latest`. A reader may have pinned it.
                 if isLeftover, isApart { leftovers.append(result.model) }
                 return nil
             }

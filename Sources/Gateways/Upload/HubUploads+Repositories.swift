@@ -176,7 +176,7 @@ extension HubUploads {
                 "A tag with such a long name could not be created again. To delete it anyway, use: holdfast model delete "
                     + "\(version.reference)")
         }
-        // Another version with the same files is not enough for `latest`, because somebody may delete that meanwhile.
+        // `latest` cannot rely on another version with the same files. Somebody may delete that version.
         let isLatest = versions.latest == version
         if let branch = isLatest ? "latest" : version.aliases.first {
             // A branch that began at the tag can stand at the commit that was tagged.

@@ -8,7 +8,7 @@ package struct BucketLedger: Sendable, Hashable {
     package var markedBytes: UInt64 = 0
     /// Counts the calls for a listing. A listing answers only those that came before it began.
     var listingCalls: UInt64 = 0
-    /// One chunk of each of the first commands that have doubted rows since the last listing.
+    /// Some chunks whose objects were found bad since the last listing. The next listing samples their versions.
     var doubtedChunks: [ChunkID] = []
     package var renewal = HoldRenewal()
 

@@ -68,7 +68,7 @@ extension RecordedVersion.Entry {
     /// Room for the records that one change of a version may need, such as repairs.
     private static let sequencesPerRevision: UInt64 = 100
 
-    /// Whether it is the first name for a change at this revision. Any other name may hide another change.
+    /// Whether the name alone shows that the record has this revision. If not, the caller must read the record.
     func isFirst(at revision: UInt64) -> Bool {
         sequence.quotientAndRemainder(dividingBy: Self.sequencesPerRevision) == (revision, 0)
     }
@@ -76,7 +76,7 @@ extension RecordedVersion.Entry {
     /// The name for a version's change at a revision. A later change gets a higher name, even if the put of this one
     /// has not arrived yet.
     ///
-    /// - Parameter recorded: the revision in the record `last`, if it can be read.
+    /// - Parameter recorded: the revision that the previous record states. Nil if that record is unreadable.
     init(key: UInt64, era: UInt64, revision: UInt64, state: State, after last: Self?, recorded: UInt64?) {
         self.init(key: key, era: era, sequence: min(revision, 1 << 55) * Self.sequencesPerRevision, state: state)
         guard let last, last.era >= era else { return }

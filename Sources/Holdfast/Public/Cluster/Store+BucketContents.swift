@@ -69,7 +69,7 @@ public struct BucketImport: Codable, Sendable, Hashable {
     public var passedOver: [String]
     /// Everything else.
     public var failed: [Failure]
-    /// Why the import began without a hold, so that the owner could delete its versions. Nil if it had one.
+    /// Why the hold failed when the import began, or nil. Without a hold, the owner may delete imported versions.
     public var holdTrouble: String?
 }
 

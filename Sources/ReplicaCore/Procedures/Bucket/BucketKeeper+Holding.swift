@@ -7,7 +7,7 @@ extension BucketKeeper {
     private struct Holder {
         var place: [UInt64]
         var id: UInt64
-        /// The ID that it had before it began to hold everything, and whether it still holds everything.
+        /// The hold's previous ID. A hold gets a new ID when it begins to cover all objects.
         var formerID: UInt64?
         var holdsEverything = true
         /// Where it has last put its hold.
@@ -64,7 +64,7 @@ extension BucketKeeper {
         let isImporting = host.isImporting
         var hold = try await needs(record, bucket, recorded: holder.listedAt == nil ? nil : holder.recorded)
         if isImporting { hold.needsEverything = true }
-        // An import adds needs, and a late put of an earlier hold must not take them back.
+        // An import needs more objects. Its hold gets a new name, so that a late put cannot overwrite it.
         if !exchange(&holder.holdsEverything, with: hold.needsEverything), hold.needsEverything,
             holder.url ?? record.url == record.url
         {
@@ -209,7 +209,7 @@ extension BucketKeeper {
             for version in try ModelReader.list(at: ReadPoint(state), rows: rows)
             where version.isKept(at: ReadPoint(state)) {
                 guard case let key = bucket.key(of: version), recorded?.contains(key) == true else {
-                    // After a restore, only its record may name its chunks.
+                    // A restored version may lack its list of chunks. The hold then covers all objects.
                     if recorded == nil, version.record.state != .freed,
                         try !ModelReader.hasPublished(version.record, rows: rows)
                     {

@@ -99,7 +99,7 @@ extension BucketKeeper {
         let unsound = try await unsound(among: tried, in: bucket)
         // These have the right state, so they can wait for all others.
         var rejoined: [StoredVersion] = []
-        // Deletions come last. Otherwise the bucket could list a renamed version under neither name.
+        // Deletions come last, so that a renamed version gets its new record before it loses the old one.
         for version in versions.filter({ !$0.record.isDeleted }) + versions.filter(\.record.isDeleted) {
             let (entries, isKept) = (records[bucket.key(of: version)] ?? [], version.isKept(at: point))
             var isDamaged = false
@@ -122,7 +122,7 @@ extension BucketKeeper {
                     }
                 }
             } else {
-                // A copy of a stored version must not wait until `keepStoring` gets to it.
+                // A copy of a stored version gets its record here, because `keepStoring` may be busy for hours.
                 guard isKept, try await read(record, { try $0.hasRows(of: version.record, in: $1) }) else { continue }
             }
             writers.hasOutdatedRecords = true
