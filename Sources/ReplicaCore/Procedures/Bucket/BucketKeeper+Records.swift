@@ -90,6 +90,7 @@ extension BucketKeeper {
         -> [String]
     {
         var (repaired, unrecorded, unreadable) = ([String](), [String](), Refusal?.none)
+        let pass = writers.beginPass()
         let records = try await bucket.records()
         let (versions, point) = try await versions(record)
         let leap = try await read(record) { try RecordedVersion.rejoinLeap(in: $1) }
@@ -125,7 +126,7 @@ extension BucketKeeper {
                 // A copy of a stored version gets its record here, because `keepStoring` may be busy for hours.
                 guard isKept, try await read(record, { try $0.hasRows(of: version.record, in: $1) }) else { continue }
             }
-            writers.hasOutdatedRecords = true
+            writers.noteOutdated(in: pass)
             let fault = try await unlessUnreadable { () throws(Refusal) in
                 let agrees = try await writeRecord(of: version, record, bucket, damaged: isDamaged ? entries.last : nil)
                 if !agrees, version.record.state == .deleted, entries.last?.state == .listed {
@@ -141,13 +142,13 @@ extension BucketKeeper {
             try await recordOrphan(orphan, record, bucket)
         }
         for version in rejoined {
-            writers.hasOutdatedRecords = true
+            writers.noteOutdated(in: pass)
             let fault = try await unlessUnreadable { () throws(Refusal) in
                 try await writeRecord(of: version, record, bucket)
             }
             unreadable = unreadable ?? fault
         }
-        writers.hasOutdatedRecords = false
+        writers.endPass(pass)
         if let unreadable { throw unreadable }
         return repaired
     }

@@ -6,7 +6,8 @@ package final class RecordWriters: Sendable {
     private let state = Mutex<(count: UInt64, running: [UInt64: UInt64])>((0, [:]))
     private let backlog = Mutex<(term: UInt64?, since: UInt64)?>(nil)
     private let deletions = Mutex<[String]>([])
-    private let outdated = Mutex(false)
+    /// `writing` is the latest pass that has found an outdated record, and `ended` the latest that has reached its end.
+    private let passes = Mutex<(begun: UInt64, writing: UInt64, ended: UInt64)>((0, 0, 0))
     /// The records whose names do not show their revision, by their keys.
     private let compared = Mutex<[UInt64: (entry: RecordedVersion.Entry, revision: UInt64)]>([:])
 
@@ -15,11 +16,20 @@ package final class RecordWriters: Sendable {
     var running: Set<UInt64> { state.withLock { Set($0.running.keys) } }
     var earliestMilliseconds: UInt64? { state.withLock { $0.running.values.min() } }
 
-    /// True from a pass's first write until a pass has reached its end.
-    var hasOutdatedRecords: Bool {
-        get { outdated.withLock { $0 } }
-        set { outdated.withLock { $0 = newValue } }
+    /// True from a pass's first write until that pass or a later one has reached its end.
+    var hasOutdatedRecords: Bool { passes.withLock { $0.writing > $0.ended } }
+
+    /// Numbers a pass over all records. Several can run at once.
+    func beginPass() -> UInt64 {
+        passes.withLock {
+            $0.begun += 1
+            return $0.begun
+        }
     }
+
+    func noteOutdated(in pass: UInt64) { passes.withLock { $0.writing = max($0.writing, pass) } }
+
+    func endPass(_ pass: UInt64) { passes.withLock { $0.ended = max($0.ended, pass) } }
 
     /// The deleted versions that the last pass over all records has left listed.
     var unrecordedDeletions: [String] {
