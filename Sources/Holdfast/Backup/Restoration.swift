@@ -47,15 +47,27 @@ struct Restoration: Sendable {
         let home = try await threads.run { try options.bucket.map { try RestoreBucket($0, in: directory) } }
         defer { if let home { Task { await home.close() } } }
         try await home?.begin(in: directory, options)
+        var result = RestoreResult(
+            backup: BackupSummary(plan.base), cluster: request.cluster, clusterID: lineage.hex,
+            revision: plan.base.revision, hash: plan.base.hash.hex, lastWriteMilliseconds: plan.base.lastWrite,
+            shortfall: plan.shortfall, isProtected: plan.claim != nil && plan.isClaimPartial != true)
         let found = try await withRows(of: contents, in: directory) { (rows) throws(HoldfastError) in
-            try await threads.run {
-                let head = try SnapshotHead(loading: rows)
-                let all = try BackupDraft.versions(at: head.state, rows: rows)
-                var withoutLists: Set<UInt64> = []
-                for (version, record) in all where !version.isOrphan {
-                    if try !ModelReader.hasPublished(record, rows: rows) { withoutLists.insert(version.upload) }
+            let (versions, withoutLists) = try await threads.run {
+                let all = try BackupDraft.versions(at: AppliedState(loading: rows), rows: rows)
+                let lacking = try all.filter { try !$0.0.isOrphan && !ModelReader.hasPublished($0.1, rows: rows) }
+                return (all.map(\.0), Set(lacking.map(\.0.upload)))
+            }
+            let wanted = try await chunks(of: versions, contents, &result)
+            return try await threads.run {
+                // The archive lacks the list of a version that was freed at once. Without it, the node would delete the chunks.
+                let lists = wanted.filter { withoutLists.contains($0.version.upload) }.map {
+                    ($0.version.upload, $0.chunks.map(\.hash))
                 }
-                let versions = all.map(\.0)
+                if !lists.isEmpty {
+                    var applier = try Applier(loading: rows)
+                    try rows.write(try applier.restoreChunkLists(Dictionary(lists) { $1 }, rows: rows, SHA256.digest))
+                }
+                let head = try SnapshotHead(loading: rows)
                 let time = try FeedReader.time(of: head.state.revision, rows: rows) ?? 0
                 var batch = WriteBatch()
                 try NewLineage.begin(lineage, member: options.node, leaps: true, rows: rows, into: &batch)
@@ -66,21 +78,18 @@ struct Restoration: Sendable {
                 try rows.write(batch)
                 try rows.flush()
                 return (
-                    head: head, versions: versions, published: published, time: time, path: rows.path,
-                    bucket: try BucketRecord.read(from: rows)?.url, withoutLists: withoutLists
+                    head: head, wanted: wanted, published: published, time: time, path: rows.path,
+                    bucket: try BucketRecord.read(from: rows)?.url
                 )
             }
         }
-        var result = RestoreResult(
-            backup: BackupSummary(plan.base), cluster: request.cluster, clusterID: lineage.hex,
-            revision: found.head.state.revision, hash: found.head.state.feedHash.hex, lastWriteMilliseconds: found.time,
-            shortfall: plan.shortfall, isProtected: plan.claim != nil && plan.isClaimPartial != true)
+        (result.revision, result.hash) = (found.head.state.revision, found.head.state.feedHash.hex)
+        result.lastWriteMilliseconds = found.time
         (result.warning, result.bucket) = (plan.warning(at: result.revision), found.bucket)
         // An older build can open a directory from before feature version 4, but never meets that of a drill.
         let packs = options.chunkForm == .packed && (isDrill || found.head.featureVersion >= FeatureVersion.fourth)
-        let wanted = try await chunks(of: found.versions, withoutLists: found.withoutLists, contents, &result)
         if home != nil, !options.allowsMissing { try Self.requireNoOtherBucket(result) }
-        try await fetch(wanted, into: directory, or: home, isDrill: isDrill, packs: packs, &result)
+        try await fetch(found.wanted, into: directory, or: home, isDrill: isDrill, packs: packs, &result)
         let lacking = result.damagedVersions + result.unsavedVersions
         guard lacking.isEmpty || options.allowsMissing else {
             let first = found.published.filter { lacking.contains($0.label) }.map(\.revision).min() ?? 0
@@ -267,7 +276,7 @@ struct Restoration: Sendable {
 
     /// The versions that the repository has, with their chunks. The result gets the others.
     private func chunks(
-        of versions: [BackupContents.Version], withoutLists: Set<UInt64>, _ contents: BackupContents,
+        of versions: [BackupContents.Version], _ contents: BackupContents,
         _ result: inout RestoreResult
     ) async throws(HoldfastError) -> Wanted {
         let sources = try await sources(of: versions, contents)
@@ -280,11 +289,6 @@ struct Restoration: Sendable {
             }
             guard let list = sources[version.upload]?.list else {
                 lacks(sources[version.upload] == nil ? \.unsavedVersions : \.excludedVersions)
-                continue
-            }
-            // No row would name its chunks, so the node would delete them.
-            guard !withoutLists.contains(version.upload) else {
-                lacks(\.unsavedVersions)
                 continue
             }
             do throws(HoldfastError) {

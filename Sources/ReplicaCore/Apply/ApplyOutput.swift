@@ -64,7 +64,7 @@ package struct ApplyOutput: Sendable {
     package var hasFreed = false
     /// Some rows of the bucket are gone.
     package var hasForgotten = false
-    /// Chunks that versions need may no longer count as being in the bucket.
+    /// Chunks that versions need may no longer count as being in the bucket, or were unknown until now.
     package var hasDoubted = false
     /// What tokens have deleted, for `AbuseTally`.
     package var deletions: [(index: UInt64, token: TokenID, versions: UInt64, keys: UInt64)] = []

@@ -99,7 +99,7 @@ extension Applier {
     }
 
     /// Changes the rows outside the log, as a standby would: no quota applies, and uploads keep their numbers.
-    private mutating func change<Rows: RowReader & ~Copyable>(
+    mutating func change<Rows: RowReader & ~Copyable>(
         _ rows: borrowing Rows, _ digest: @escaping (UnsafeRawBufferPointer) -> Digest,
         _ body: (inout Applier, inout ApplyGroup) throws(RowError) -> Void
     ) throws(RowError) -> WriteBatch {

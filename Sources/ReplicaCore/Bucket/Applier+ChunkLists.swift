@@ -1,4 +1,5 @@
-// A restore can bring a version without its list of chunks. The version's record in the bucket has that list.
+// A restore can bring a version without its list of chunks. A later backup, the version's record in the bucket or a
+// push of the same files has that list.
 extension Applier {
     /// Closes an open upload, and gives its list to the version. This makes no revision.
     mutating func restoreChunkList(of model: StoredVersion, from place: Int, _ group: inout ApplyGroup) throws(RowError)
@@ -9,13 +10,38 @@ extension Applier {
             of: uploads[place].id, number: uploads[place].number, from: 0, limit: .max, rows: group.overlay
         ).map(\.id)
         close(place, as: model.version, &group)
+        // The members have not known so far that they need these chunks.
+        group.output.hasDoubted = true
+        return try give(ids, to: model, &group)
+    }
+
+    /// Gives lists to versions during a restore. The caller writes the batch.
+    ///
+    /// - Parameter lists: the chunks of versions that lack their lists, by the numbers of their uploads.
+    package mutating func restoreChunkLists<Rows: RowReader & ~Copyable>(
+        _ lists: [UInt64: [ChunkID]], rows: borrowing Rows, _ digest: @escaping (UnsafeRawBufferPointer) -> Digest
+    ) throws(RowError) -> WriteBatch {
+        let models = try ModelReader.list(at: readPoint, rows: rows)
+        return try change(rows, digest) { applier, group throws(RowError) in
+            for model in models {
+                guard let ids = lists[model.record.uploadNumber] else { continue }
+                guard ids.count == model.record.chunks, case .model = try applier.give(ids, to: model, &group) else {
+                    throw .corrupted("the list of chunks of \(model.fullName)")
+                }
+            }
+        }
+    }
+
+    private mutating func give(_ ids: [ChunkID], to model: StoredVersion, _ group: inout ApplyGroup) throws(RowError)
+        -> Outcome
+    {
         // As at a standby, the upload keeps its number, and no quota refuses it.
         let role = exchange(&site.role, with: .standby)
         defer { site.role = role }
-        // What a quota counts depends on the list.
+        // What a quota counts depends on the list. It does not count a deleted version.
         var uncounted = model
         uncounted.record.state = .deleted
-        try countInQuotas(uncounted, &group)
+        if !model.record.isDeleted { try countInQuotas(uncounted, &group) }
         var outcome = Outcome.model(model)
         for (number, piece) in ids.pieces(of: Limits.uploadAddMax).enumerated() {
             let part = SiteStage(
@@ -27,7 +53,7 @@ extension Applier {
         if let staged = openPlace(of: model.record.upload) {
             if case .model = outcome { close(staged, as: model.version, &group) } else { abort(staged, &group) }
         }
-        try countInQuotas(model, &group)
+        if !model.record.isDeleted { try countInQuotas(model, &group) }
         return outcome
     }
 }
@@ -36,7 +62,7 @@ extension Refusal {
     static func lacksChunkList(_ model: StoredVersion) -> Refusal {
         Refusal(
             .alreadyExists,
-            "A restore has brought only the name of \(model.fullName), and a push cannot repair that. Push the files as "
+            "A restore has brought only the name of \(model.fullName), and this push has other chunks. Push the files as "
                 + "another version, and delete this one.")
     }
 }

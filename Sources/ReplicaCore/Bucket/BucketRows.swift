@@ -90,10 +90,9 @@ extension BucketRecord {
     func hasRows(of version: ModelRecord, in rows: borrowing some RowReader & ~Copyable) throws -> Bool {
         if try hasWhole(version.upload, number: version.uploadNumber, in: rows) { return true }
         guard try row(of: version.root, in: rows) != nil else { return false }
-        for chunk in try ModelReader.chunks(of: version, rows: rows) where try row(of: chunk, in: rows) == nil {
-            return false
-        }
-        return true
+        let chunks = try ModelReader.chunks(of: version, rows: rows)
+        for chunk in chunks where try row(of: chunk, in: rows) == nil { return false }
+        return chunks.count == version.chunks
     }
 
     /// The uploads that the bucket may not have whole: the versions in their order, and then those that are open.

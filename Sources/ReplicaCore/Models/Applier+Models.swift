@@ -33,28 +33,29 @@ extension Applier {
             }
             version = String(next)
         }
-        if let breach = access.policies.breach(wanted.name, as: version, wanted.marks, wanted.signed) {
+        let existing = try model(wanted.name, version, &group)
+        var lacksList = false
+        if featureVersion >= FeatureVersion.fifth, let existing, existing.record.state != .freed {
+            lacksList = try !ModelReader.hasPublished(existing.record, rows: group.overlay)
+        }
+        // Only what comes from the bucket has a time. Its repair publishes nothing new, so no policy refuses it.
+        let isLeadersRepair = lacksList && time != nil
+        if !isLeadersRepair, let breach = access.policies.breach(wanted.name, as: version, wanted.marks, wanted.signed)
+        {
             return .refused(breach.refusal(wanted.name, nil))
         }
-        if let existing = try model(wanted.name, version, &group) {
+        if let existing {
             guard existing.record.root == wanted.root else {
                 return .refused(.hasOtherContent(wanted.name, version))
             }
-            guard !existing.record.isDeleted else {
+            guard !existing.record.isDeleted || isLeadersRepair else {
                 return .refused(.wasDeleted(wanted.name, version))
             }
-            if featureVersion >= FeatureVersion.fifth,
-                try !ModelReader.hasPublished(existing.record, rows: group.overlay)
-            {
-                // Only an import has a time. Its chunks have rows, so no member must fetch anything.
-                guard time != nil, upload.count == existing.record.chunks else {
-                    return .refused(.lacksChunkList(existing))
-                }
-                return try restoreChunkList(of: existing, from: place, &group)
-            }
-            if !wanted.signed.signers.isEmpty {
+            if lacksList, upload.count != existing.record.chunks { return .refused(.lacksChunkList(existing)) }
+            if !isLeadersRepair, !wanted.signed.signers.isEmpty {
                 _ = try perform(.endorse(name: wanted.name, version: version, root: wanted.root, wanted.signed), &group)
             }
+            if lacksList { return try restoreChunkList(of: existing, from: place, &group) }
             close(place, as: version, &group)
             return .model(existing)
         }

@@ -171,11 +171,10 @@ package enum ModelReader {
         var lacking: [String] = []
         for model in try list(at: point, rows: rows) where !model.record.isDeleted {
             var next: UInt64 = 0
-            while true {
+            while next < model.record.chunks {
                 let page = try chunks(
                     of: model.record.upload, number: model.record.uploadNumber, from: next, limit: 4_096, rows: rows)
-                guard let last = page.last else { break }
-                guard try page.allSatisfy({ try holds($0.id) }) else {
+                guard let last = page.last, try page.allSatisfy({ try holds($0.id) }) else {
                     lacking.append("\(model.name)@\(model.version)")
                     break
                 }

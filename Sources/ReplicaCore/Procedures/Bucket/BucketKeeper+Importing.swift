@@ -105,14 +105,14 @@ extension BucketKeeper {
         return outcome
     }
 
-    /// Imports the listed versions that a restore has brought without their lists of chunks.
+    /// Imports the versions that a restore has brought without their lists of chunks.
     package func restoreChunkLists(_ record: BucketRecord) async throws(Refusal) {
         guard hasMarks else { return }
-        for version in try await versionsWithoutLists(record) where !version.record.isDeleted {
+        for version in try await versionsWithoutLists(record) {
             let bucket = try await host.open(record)
             guard let entry = try await bucket.records(of: bucket.key(of: version)).values.first?.last else { continue }
             do throws(Refusal) {
-                _ = try await revive(entry, changing: [:], record, bucket)
+                _ = try await revive(entry, changing: [:], isRepair: true, record, bucket)
             } catch {
                 guard error.code != .notLeader, error.code != .unavailable else { throw error }
                 // The status and the check name it.
@@ -171,7 +171,8 @@ extension BucketKeeper {
 
     /// Returns false if the cluster has the version already.
     private func revive(
-        _ entry: RecordedVersion.Entry, changing labels: [String: String], _ record: BucketRecord,
+        _ entry: RecordedVersion.Entry, changing labels: [String: String], isRepair: Bool = false,
+        _ record: BucketRecord,
         _ bucket: any OpenBucket
     )
         async throws(Refusal) -> Bool
@@ -188,7 +189,7 @@ extension BucketKeeper {
             guard own.record.root == old.root else {
                 throw Refusal(.alreadyExists, "This cluster has it with other content. Import it into another cluster.")
             }
-            guard !own.record.isDeleted else {
+            guard !own.record.isDeleted || isRepair && own.record.state != .freed else {
                 let advice = own.record.state == .freed ? "Import it into another cluster." : "Undelete it."
                 throw Refusal(.alreadyExists, "This cluster has deleted it. \(advice)")
             }
@@ -198,7 +199,8 @@ extension BucketKeeper {
             if case .refused(let refusal) = try await node.propose(command, patience: .seconds(10)) { throw refusal }
         }
         let (id, chunks) = (UploadID(host.random(), host.random()), recorded.rows.map(\.object.chunk))
-        try await run(.uploadBegin(id, name: name, version: label))
+        // No upload can begin under the name of a deleted version.
+        try await run(.uploadBegin(id, name: name, version: isRepair ? nil : label))
         do throws(Refusal) {
             for (place, piece) in chunks.pieces(of: Limits.uploadAddMax).enumerated() {
                 try await run(.uploadAdd(id, first: UInt64(place * Limits.uploadAddMax), ids: piece))

@@ -381,7 +381,10 @@ package final class SiteLeader<Node: SiteServices>: Sendable {
         while first < record.chunks {
             let ids = try await node.chunks(of: record.upload, number: record.uploadNumber, from: first, at: peer)
             guard !ids.isEmpty else {
-                throw Refusal(.unavailable, "The primary does not list all parts of \(publish.name).")
+                throw Refusal(
+                    .unavailable,
+                    "The primary does not list all parts of \(model). If 'holdfast status' at the primary names that "
+                        + "version, repair it or delete it with --now.")
             }
             try await node.propose(
                 .stage(
