@@ -414,21 +414,21 @@ final class BackupKeeper: Sendable {
 extension BackupRepository.Standing {
     /// Takes what a reading of the repository shows.
     ///
-    /// - Parameter foreign: revisions of another history. Its backups hold none of this site's later versions.
+    /// - Parameter foreign: the backups that may be of another history. They do not protect this site's data.
     mutating func take(_ catalog: Catalog, of owner: Lineage, _ schedule: BackupSchedule, foreign: Set<String>) {
         let (own, verdicts) = (catalog.backups(of: owner), catalog.verdicts)
         if let newest, !own.contains(where: { $0.id == newest }), !catalog.unreadable.contains(newest) {
             vanished = newest
         }
         if own.contains(where: { $0.id == vanished }) { vanished = nil }
-        let last = own.last { schedule.isMet(by: $0) && verdicts[$0.id]?.damage == nil }
+        var shared = catalog
+        shared.backups.removeAll { foreign.contains($0.id) }
+        let last = shared.backups(of: owner).last { schedule.isMet(by: $0) && verdicts[$0.id]?.damage == nil }
         (newest, newestMilliseconds, durationMilliseconds, bytes) = (
             last?.id, last?.time, last?.milliseconds, last?.bytes
         )
-        provenMilliseconds = catalog.provenMilliseconds(of: owner, exclude: schedule.exclude)
+        provenMilliseconds = shared.provenMilliseconds(of: owner, exclude: schedule.exclude)
         lackingVersions = own.last(where: schedule.isTried).flatMap { $0.lacking.isEmpty ? nil : $0.lacking.count }
-        var shared = catalog
-        shared.backups.removeAll { foreign.contains($0.id) }
         holdings = own.isEmpty ? nil : shared.holdings(of: owner)
         let proof = catalog.proofs.last {
             $0.level > .metadata && $0.passed.contains { id in own.contains { $0.id == id } }

@@ -135,7 +135,9 @@ struct StatusVerb: AsyncParsableCommand {
         do {
             let overview = try await options.withStore { store in try await store.overview() }
             if let lost = overview.conditions.first(where: { $0.id == "version-unavailable" }) { return lost.text }
-            if overview.holdings == nil, try await options.withStore({ store in try await store.bucketStatus() }) != nil
+            // Nodes before feature version 4 may not know that question.
+            if overview.holdings == nil,
+                try await options.withStore({ store in try await store.status() }).featureVersion >= 4
             {
                 return "The nodes have not said in time where the versions are. See: holdfast status"
             }

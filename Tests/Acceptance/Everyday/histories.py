@@ -159,6 +159,7 @@ def test_such_a_clone_in_a_later_epoch_keeps_the_last_backup_of_the_original(wor
     clone("site", "enroll")
     clone("backup", "verify")
     same(saved_copies(clone, "cloned@1"), ["lacking"], "the copies in backups are")
+    clone("status", status=None, says="none yet")
     clone("backup", "schedule", "resume")
     replaced = clone.back_up()["id"]
     clone.write("later")
