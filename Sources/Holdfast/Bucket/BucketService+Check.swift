@@ -45,6 +45,14 @@ extension BucketService {
             )
         }
         if readsAll { try await readVersionsWithoutRows(record, into: &check) }
+        let foreign = try await node.answering { () throws(ReplicaCore.Refusal) in
+            try await keeper.foreignVersions(record)
+        }
+        if !foreign.isEmpty {
+            check.findings?.append(
+                "WARNING: An import would also bring what a former owner or a clone has stored: \(SiteService.list(foreign)). "
+                    + "Import these versions, or purge them by name.")
+        }
         if let trouble = node.state.bucket?.trouble, !trouble.isEmpty {
             check.findings?.append("WARNING: The leader's last attempt to store chunks has failed. \(trouble)")
         }
@@ -75,10 +83,17 @@ extension BucketService {
         let found = try await node.answering { () throws(ReplicaCore.Refusal) in
             try await keeper.unrecordedVersions(record)
         }
-        check.badObjects += UInt64(found.count(where: \.isDamaged))
-        check.findings? += found.map {
-            "WARNING: The record of \($0.name) is \($0.isDamaged ? "damaged" : "missing"), so an import cannot bring it back."
-                + (record.isOwn ? "" : " Only the bucket's owner writes records.")
+        check.badObjects += UInt64(found.count { $0.fault == .damaged })
+        for (name, fault) in found {
+            let text =
+                switch fault {
+                case .missing: "is missing, so an import cannot bring it back."
+                case .damaged: "is damaged, so an import cannot bring it back."
+                case .deleted: "says that it was deleted or undone, so an import skips it."
+                }
+            check.findings?.append(
+                "WARNING: The record of \(name) \(text)"
+                    + (record.isOwn ? "" : " Only the bucket's owner writes records."))
         }
     }
 

@@ -55,6 +55,16 @@ extension BucketService {
                 .alreadyExists,
                 "\(url) also has the claim \(name) of a cluster with another key. Choose another prefix.")
         }
+        let lost = try await node.answering { () throws(Refusal) in try await keeper.lostVersions(old) }
+        if old.doubted > 0 || !lost.isEmpty {
+            let text = "The cluster lacks some objects, which may be only at \(old.url)."
+            guard wish.needsRecords != true else {
+                throw HoldfastError(
+                    .preconditionFailed,
+                    "\(text) Import into another cluster, or change the bucket first with 'holdfast bucket set'.")
+            }
+            place.findings.append("WARNING: \(text) Keep that place until 'bucket check' finds nothing wrong.")
+        }
         var count = try await node.answering { () throws(Refusal) in try await keeper.lacking(in: opened, old) }
         if count == 0, !place.isForeign, let others = await objectsLeftBehind(by: opened, old) {
             count = others

@@ -73,8 +73,8 @@ extension BucketService {
             if let old, old.url != location.url, wish.isForced != true, try record().batches != old.batches {
                 throw HoldfastError(
                     .preconditionFailed,
-                    "The bucket stays where it is, because new chunks were stored there meanwhile. Stop the pushes, copy "
-                        + "the new objects, and try again.")
+                    "The bucket stays where it is, because new objects were stored there meanwhile. Stop the pushes and "
+                        + "deletions, copy the new objects, and try again.")
             }
             if case .set(_, _, .some) = command {
                 if old != nil { _ = try await settleOrigin() }

@@ -121,6 +121,12 @@ extension BucketService {
         guard let record = node.state.bucket else { return [] }
         switch renewal {
         case .success(let ledger) where ledger.renewal.others.contains { !$0.isSilent(at: ledger.clock) }:
+            if let hold = ledger.renewal.others.first(where: { !$0.isReadable }) {
+                return [
+                    Condition(
+                        .bucketShared, node: nil, BucketHold.warning(unreadable: hold.id), "holdfast bucket status")
+                ]
+            }
             let text =
                 "Another cluster uses this bucket too, such as a clone or a restored copy. Nothing is deleted there that "
                 + "either may need."

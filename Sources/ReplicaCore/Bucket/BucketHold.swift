@@ -16,12 +16,20 @@ package struct BucketHold: Sendable, Hashable {
     /// The keys of its versions that have a record, and the tags of its other chunks.
     var versions: [UInt64] = []
     var chunks: [UInt64] = []
+    /// False for a hold that the bucket lists but does not return. Its cluster may run, so it never expires.
+    var isReadable = true
 
     /// A running holder has rewritten it within this time.
     var silenceMilliseconds: UInt64 { 3 * min(intervalMilliseconds, 60_000) + 2_000 }
 
     package static func label(_ id: UInt64) -> String { Hex.encode(word: id) }
     static func name(_ id: UInt64) -> String { folder + label(id) }
+
+    /// What the operator must know about a hold that cannot be read.
+    package static func warning(unreadable id: UInt64) -> String {
+        "The leader cannot read \(name(id)) in the bucket, so it deletes nothing there. If no other cluster uses the "
+            + "bucket, delete that object."
+    }
 }
 
 extension BucketHold: Coded {

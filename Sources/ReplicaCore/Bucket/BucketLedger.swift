@@ -25,6 +25,8 @@ package struct HoldRenewal: Sendable, Hashable {
         var since: UInt64
         var silentAt: UInt64
 
+        package var isReadable: Bool { silentAt != .max }
+
         package func isSilent(at clock: UInt64) -> Bool { clock >= silentAt }
     }
 

@@ -19,7 +19,7 @@ package struct BucketRecord: Sendable, Hashable {
     /// Only the commands of feature version 4 read this.
     var isAdopting = false
 
-    /// Counts the batches of puts, the commands that took rows or doubted them, and the calls to store at once.
+    /// Counts the batches of objects or records, the commands that took or doubted rows, and the calls to store at once.
     package var batches: UInt64 = 0
     package var losses: UInt64 = 0
     package var hurries: UInt64 = 0

@@ -64,6 +64,17 @@ def cloned(site, settings=BRIEF):
     return clone
 
 
+def cloned_with_claims(site, home):
+    """Returns a function that starts an image of the disk as the owner, because the bucket has lost all later claims."""
+    def claims(): return {name: data for name, data in dict(home.liar.objects).items() if "owners/" in name}
+
+    def start():
+        home.liar.change(dict.fromkeys(claims()) | earlier)
+        return wake(image)
+    earlier, image = claims(), cloned(site)
+    return start
+
+
 def recovered(site):
     """Makes a new cluster of one that does not run."""
     node = site.nodes[0]

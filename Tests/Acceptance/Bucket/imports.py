@@ -8,7 +8,7 @@ from harness.checks import expect, same
 from harness.homes import QUICK, status, stored
 from harness.waits import eventually, seldom
 
-from .doubles import attached, cloned, fresh, holding, names_only, owner_of, restored, source, wake
+from .doubles import attached, cloned_with_claims, fresh, holding, names_only, owner_of, restored, source
 from .heirs import records_say
 from .late_records import imported
 
@@ -30,11 +30,12 @@ def test_an_old_disk_does_not_undo_an_undelete_and_says_so(world, is_retired):
         site("model", "retire", "m@1")
     site("model", "delete", "m@1")
     records_say(home, "deleted")
-    image = cloned(site)
+    start_image = cloned_with_claims(site, home)
     site("model", "undelete", "m@1")
     records_say(home, "listed")
     site.kill_all()
-    wake(image)("bucket", "check", says="An import would bring m@1 back")
+    image = start_image()
+    image("bucket", "check", says="An import would bring m@1 back")
     seldom("the status warned", lambda: "m@1" in (image.condition("bucket-growing") or ""))
     same(fresh(world).json("bucket", "import", home.url, "--key", home.key)["imported"], ["m@1"], "it has imported")
     image("model", "undelete", "m@1")
@@ -43,13 +44,14 @@ def test_an_old_disk_does_not_undo_an_undelete_and_says_so(world, is_retired):
 
 def test_a_new_deletion_at_an_old_disk_is_recorded_after_the_advised_undelete(world):
     site, home, _ = owner_of(world, "m@1")
-    image = cloned(site)
+    start_image = cloned_with_claims(site, home)
     site("model", "delete", "m@1")
     records_say(home, "deleted")
     site("model", "undelete", "m@1")
     records_say(home, "listed")
     site.kill_all()
-    wake(image)("bucket", "check")
+    image = start_image()
+    image("bucket", "check")
     image("model", "delete", "m@1")
     image("bucket", "check", says="An import would bring m@1 back")
     image("model", "undelete", "m@1")

@@ -4,7 +4,7 @@ from harness.checks import same
 from harness.homes import stored
 from harness.pairs import await_standby
 
-from .doubles import cloned, fresh, owner_of, wake
+from .doubles import cloned_with_claims, fresh, owner_of
 from .heirs import records_say
 from .late_records import abandon_put, imported
 from .orphans import fail_over, part
@@ -49,9 +49,10 @@ def test_an_old_disk_does_not_record_an_undone_deletion_again(world):
     old, new, home = parted_with(world, "m@1")
     old("model", "delete", "m@1")
     records_say(home, "deleted")
-    image = cloned(old)
+    start_image = cloned_with_claims(old, home)
     rejoin_and_end(old, new)
-    wake(image)("bucket", "check", says="An import would bring m@1 back")
+    image = start_image()
+    image("bucket", "check", says="An import would bring m@1 back")
     same(imported(world, image, home), ["m@1"], "the import has brought")
 
 

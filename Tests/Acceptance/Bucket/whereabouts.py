@@ -136,7 +136,7 @@ def test_the_plan_shows_the_traffic_of_the_scrub(world):
 
     same(round(traffic(world, "--bucket", "--size", "10TB") / 1e11), 87, "the tenths of a terabyte are")
     site = world.site(settings={"bucketScrubPercent": 0})
-    Home(site)
+    site("bucket", "set", Home(site).url, says="downloads 0 B a month")
     same(traffic(site, "--size", "10TB"), 0, "without a scrub, the traffic is")
     site("plan", says="scrub downloads 0 B a month")
 

@@ -76,10 +76,10 @@ extension BucketKeeper {
             place < Limits.holdTokensRecent || own.contains { $0.hold.token == token }
         }
         let sightings = others.prefix(Limits.holdsMax).map { id, hold in
-            old.renewal.others.first { ($0.id, $0.token) == (id, hold.token) }
+            old.renewal.others.first { ($0.id, $0.token, $0.isReadable) == (id, hold.token, hold.isReadable) }
                 ?? .init(
                     id: id, token: hold.token, since: ledger.clock,
-                    silentAt: ledger.clock.plus(hold.silenceMilliseconds))
+                    silentAt: hold.isReadable ? ledger.clock.plus(hold.silenceMilliseconds) : .max)
         }
         ledger.renewal = HoldRenewal(
             term: term, id: holder.id,
@@ -90,6 +90,12 @@ extension BucketKeeper {
         holder.url = record.url
         // The owner could go on deleting until now.
         if mayHaveLost, wasUnheld { try await propose(.doubt([]), record) }
+        // The server may confirm every put and keep none. Usually the next renewal is soon enough to notice that.
+        if presence != .newest || isImporting,
+            try await bucket.read(BucketHold.self, at: BucketHold.name(holder.id)) != hold
+        {
+            throw .writeLost
+        }
         host.noteRenewal(.success(ledger), of: record, forImport: isImporting)
 
         // The last leader's hold may be that of the original, which would rewrite it soon. Until that is clear, it
@@ -136,10 +142,10 @@ extension BucketKeeper {
                 let hold = try await bucket.read(BucketHold.self, at: name)
                 // Its successor may be missing from the listing.
                 if hold == nil, tries > 1 { return try await self.holds(in: bucket, record, tries: tries - 1) }
-                holds.append((id, hold ?? BucketHold()))
+                holds.append((id, hold ?? BucketHold(isReadable: false)))
             } catch {
                 guard error.code == .corrupted else { throw error }
-                holds.append((id, BucketHold()))
+                holds.append((id, BucketHold(isReadable: false)))
             }
         }
         try await node.barrier(patience: .seconds(10))
@@ -188,6 +194,7 @@ extension BucketKeeper {
 
     /// Whether another cluster's hold has not changed for its grace period, and for ours.
     func hasExpired(_ other: (id: UInt64, hold: BucketHold), _ ledger: BucketLedger) -> Bool {
+        guard other.hold.isReadable else { return false }
         let grace = max(settings.graceMilliseconds, other.hold.graceMilliseconds, other.hold.silenceMilliseconds)
         return ledger.renewal.others.contains {
             ($0.id, $0.token) == (other.id, other.hold.token) && ledger.clock >= $0.since.plus(grace)

@@ -164,28 +164,6 @@ extension BucketKeeper {
         return Set(failed)
     }
 
-    /// The listed versions whose chunks the bucket has, but no sound record. Only the owner can write one.
-    package func unrecordedVersions(_ record: BucketRecord) async throws(Refusal) -> [(name: String, isDamaged: Bool)] {
-        let listed = try await versions(record).all.filter { !$0.record.isDeleted }
-        let stored = try await read(record) { now, rows in
-            try listed.filter { try now.hasRows(of: $0.record, in: rows) }
-        }
-        guard !stored.isEmpty else { return [] }
-        let bucket = try await host.open(record)
-        let records = try await bucket.records()
-        let (found, failure) = await stored.gather(window: settings.window) {
-            version throws(Refusal) -> (name: String, isDamaged: Bool)? in
-            guard let entry = records[bucket.key(of: version)]?.last else { return (version.fullName, false) }
-            // A record is not damaged if the owner has replaced it since the listing.
-            guard try await bucket.soundRecord(entry) == nil,
-                try await bucket.records(of: entry.key)[entry.key]?.last == entry
-            else { return nil }
-            return (version.fullName, true)
-        }
-        if let failure { throw failure }
-        return found.sorted { $0.name < $1.name }
-    }
-
     /// Whether the leader has found a record that it has not brought up to date yet.
     package var hasOutdatedRecords: Bool { writers.hasOutdatedRecords }
 
@@ -264,6 +242,7 @@ extension BucketKeeper {
                 key: key, era: record.era, revision: new.revision,
                 state: state.isFreed && entries.last?.state == .removing ? .removing : state, after: entries.last,
                 recorded: old?.revision)
+            try await raiseClaim(for: new.revision, record, bucket)
             guard try await bucket.putRecord(new.encoded(), as: entry) else { return true }
             entries.append(entry)
         }

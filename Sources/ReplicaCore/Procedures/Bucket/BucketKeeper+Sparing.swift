@@ -120,6 +120,7 @@ extension BucketKeeper {
         let (others, ledger) = try await settledHolds(in: bucket, record)
         for (id, hold) in others where !hasExpired((id, hold), ledger) {
             guard !sweep.endedHolds.contains(id) else {
+                guard hold.isReadable else { throw Refusal(.preconditionFailed, BucketHold.warning(unreadable: id)) }
                 let seen = ledger.renewal.others.first { ($0.id, $0.token) == (id, hold.token) }
                 if seen?.isSilent(at: ledger.clock) == true { continue }
                 throw Refusal(

@@ -95,7 +95,8 @@ extension BucketKeeper {
         var next: UInt64? = 0
         while let first = next {
             let page = try await lacking(in: upload, from: first, since: revision, record)
-            guard page.chunks.isEmpty else { return }
+            // A restored version without its list only seems to lack nothing.
+            guard page.chunks.isEmpty, first > 0 || page.next != nil else { return }
             next = page.next
         }
         if hasMarks, let bucket, let version = try await version(of: upload.id, number: upload.number, record) {
@@ -122,6 +123,20 @@ extension BucketKeeper {
             }
             return (chunks, page.last.map { $0.ordinal + 1 })
         }
+    }
+
+    /// Raises the claim before a record shows a change, so that a clone and its original do not both go on writing.
+    /// One raise serves all changes so far.
+    func raiseClaim(for revision: UInt64, _ record: BucketRecord, _ bucket: any OpenBucket) async throws(Refusal) {
+        let (owner, applied) = ([record.number, record.era], node.state.applied.revision)
+        guard revision > writers.claimedRevision(of: owner) else { return }
+        try await confirm(record, bucket)
+        guard try await propose(.keep([]), record) else { throw .bucketChanged }
+        let now = try await read(record) { now, _ in now }
+        guard now.takesChunks, now.era == record.era else { throw .bucketChanged }
+        try await bucket.put(now.ownClaim)
+        guard try await confirm(record, bucket).claims.contains(where: { $0 >= now.ownClaim }) else { throw .writeLost }
+        writers.noteClaimed(at: applied, by: owner)
     }
 
     /// Confirms the cluster's claim, and makes it show the newest progress.

@@ -8,6 +8,7 @@ package final class RecordWriters: Sendable {
     private let deletions = Mutex<[String]>([])
     /// `writing` is the latest pass that has found an outdated record, and `ended` the latest that has reached its end.
     private let passes = Mutex<(begun: UInt64, writing: UInt64, ended: UInt64)>((0, 0, 0))
+    private let claimed = Mutex<(owner: [UInt64], revision: UInt64)>(([], 0))
     /// The records whose names do not show their revision, by their keys.
     private let compared = Mutex<[UInt64: (entry: RecordedVersion.Entry, revision: UInt64)]>([:])
 
@@ -52,6 +53,11 @@ package final class RecordWriters: Sendable {
     func behindSince(in term: UInt64?) -> UInt64? { backlog.withLock { $0?.term == term ? $0?.since : nil } }
 
     func noteBehind(since time: UInt64?, in term: UInt64?) { backlog.withLock { $0 = time.map { (term, $0) } } }
+
+    /// The revision at which this owner has last raised its claim for a record.
+    func claimedRevision(of owner: [UInt64]) -> UInt64 { claimed.withLock { $0.owner == owner ? $0.revision : 0 } }
+
+    func noteClaimed(at revision: UInt64, by owner: [UInt64]) { claimed.withLock { $0 = (owner, revision) } }
 
     /// Returns the number that `end` needs.
     func begin(at milliseconds: UInt64) -> UInt64 {
