@@ -147,8 +147,9 @@ ALL = {stage.name: stage for stage in [QUICKSTART, *SHORT, *LONG]}
 
 
 def left_out(chosen):
-    """A line for each stage that this run does not have."""
-    return [f"{stage.name}: {stage.what}" for stage in [*SHORT, *LONG] if stage not in chosen]
+    """A line for each stage that this run does not have, and one for the checks that no stage has."""
+    stages = [f"{stage.name}: {stage.what}" for stage in [*SHORT, *LONG] if stage not in chosen]
+    return [*stages, "in no stage: Tests/upgrade, Tests/embed, Tests/fuzz, Tests/sanitize and Tests/mutations"]
 
 
 def with_needs(chosen):
