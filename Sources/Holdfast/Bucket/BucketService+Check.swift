@@ -50,7 +50,7 @@ extension BucketService {
         }
         if !foreign.isEmpty {
             check.findings?.append(
-                "WARNING: An import would also bring what a former owner or a clone has stored: \(SiteService.list(foreign)). "
+                "An import would also bring what a former owner or a clone has stored: \(SiteService.list(foreign)). "
                     + "Import these versions, or purge them by name.")
         }
         if let trouble = node.state.bucket?.trouble, !trouble.isEmpty {

@@ -64,7 +64,8 @@ def test_it_is_repaired_while_it_is_deleted(world):
 
 
 def test_a_later_backup_gives_it_its_list_and_its_bytes(world):
-    *_, copy = restored_after_deletion(world, after=[("put", "later", "1"), ("backup", "run", "--exclude", "other")])
+    full_backup = [("backup", "schedule", "set", "--exclude", ""), ("backup", "run")]
+    *_, copy = restored_after_deletion(world, after=full_backup)
     wake(copy)("cluster", "status", "--wait", "complete")
     same(copy.pull("m@1"), copy.state.models["m@1"], "the version has")
     new_repository(copy, "next")
