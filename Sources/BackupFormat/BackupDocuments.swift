@@ -123,6 +123,8 @@ package struct BackupContents: Codable, Sendable {
         package var aliases: [String]
         package var notes: VersionNotes
         package var deleted: Bool
+        /// True if it can never be `latest`. Earlier releases leave this out.
+        package var retired: Bool?
         package var root: Digest
         /// The number of its upload.
         package var upload: UInt64

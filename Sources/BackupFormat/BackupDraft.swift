@@ -49,9 +49,7 @@ package struct BackupDraft: Sendable {
             cluster: state.cluster, timeline: timeline, time: time,
             lastWrite: try FeedReader.time(of: applied.revision, rows: rows) ?? 0, revision: applied.revision,
             hash: applied.feedHash, exclude: Set(options.exclude).sorted())
-        manifest.leaps = try Leaps.newest(at: ReadPoint(applied), rows: rows).map {
-            Leap(after: $0.after, first: $0.first)
-        }
+        manifest.leaps = try HistoryTip(of: timeline, rows: rows).leaps
         manifest.localTokens = try AccessTable(at: ReadPoint(applied), rows: rows).localTokenStates
         lives = try ModelReader.list(at: ReadPoint(applied), rows: rows).map(VersionLife.init)
         manifest.freed = lives.filter { $0.freed != nil }
@@ -104,10 +102,11 @@ package struct BackupDraft: Sendable {
         }
         let kept = all.filter { $0.record.state != .freed }.map { ($0.name, $0.version, $0.record) }
         return (kept + orphans.map { ("", "", $0) }).map { name, version, record in
-            let described = BackupContents.Version(
+            var described = BackupContents.Version(
                 name: name, version: version, aliases: aliases[name]?.naming(version) ?? [], notes: record.notes,
                 deleted: record.isDeleted || name.isEmpty, root: record.root, upload: record.uploadNumber,
                 bytes: record.bytes, files: record.files, chunks: record.chunks)
+            if record.isRetired { described.retired = true }
             return (described, record)
         }
     }

@@ -66,11 +66,13 @@ extension Catalog {
 
     /// If a forced promotion has undone this revision, the revision above which that holds for its timeline; else nil.
     func givenUp(_ revision: UInt64, in timeline: Timeline) -> UInt64? {
-        guard let newest = backups.last(where: { $0.timeline.owner == timeline.owner }),
-            newest.timeline.epoch > timeline.epoch
-        else { return nil }
+        var tip = backups.last { $0.timeline.owner == timeline.owner }.map { HistoryTip($0) }
+        if let reader, reader.timeline.owner == timeline.owner, reader.timeline.epoch > tip?.timeline.epoch ?? 0 {
+            tip = reader
+        }
+        guard let newest = tip, newest.timeline.epoch > timeline.epoch else { return nil }
         if Leaps.isFar(revision, above: newest.revision) { return newest.revision }
-        return newest.leaps?.first { $0.after < revision && revision < $0.first }?.after
+        return newest.leaps.first { $0.after < revision && revision < $0.first }?.after
     }
 
     // MARK: Choosing
@@ -106,6 +108,50 @@ extension Catalog {
                 [last] + backups.filter { $0.timeline == rival }.suffix(1))
         }
         return own
+    }
+
+    /// Throws if an unrelated cluster has backups here too. The caller may mean that one, even if it lacks the moment.
+    func requireNoStranger(beside chosen: BackupManifest) throws(HoldfastError) {
+        var family = Set(
+            [chosen.timeline.owner] + backups(of: chosen.timeline.owner).flatMap { $0.succeeds?.owners ?? [] })
+        family.formUnion(separated.filter { family.contains($0.key.owner) }.values)
+        family.formUnion(
+            backups.filter { $0.succeeds?.owners.contains(where: family.contains) == true }.map(\.timeline.owner))
+        guard let stranger = backups.first(where: { !family.contains($0.timeline.owner) }) else { return }
+        throw Self.severalHistories(
+            "Several clusters have backups here, and only one has that moment.", [chosen, stranger])
+    }
+
+    /// The catalog without the backups that a forced promotion has given up. Their proofs say nothing about the rest.
+    var withoutGivenUp: Catalog {
+        var rest = self
+        rest.backups.removeAll { givenUp($0.revision, in: $0.timeline) != nil }
+        return rest
+    }
+
+    /// Warns if the reader may mean another cluster than that of this backup.
+    func warning(choosing backup: BackupManifest) -> String? {
+        let name = backup.timeline.owner.hex.prefix(8)
+        if let reader {
+            return reader.timeline.owner == backup.timeline.owner
+                ? nil : "This is from a backup of another cluster or a predecessor, \(name)."
+        }
+        // Only the moment has decided between a cluster and one that was restored from it.
+        guard backups.contains(where: { $0.timeline.owner != backup.timeline.owner }),
+            (try? oneHistory(among: backups, owner: nil)) == nil
+        else { return nil }
+        return
+            "Several clusters have backups here. This is from \(name)."
+    }
+
+    /// Warns if none of the backups that a check has read is of the reader's history.
+    package func warning(checking checked: [BackupManifest]) -> String? {
+        guard let owner = reader?.timeline.owner, let last = checked.last else { return nil }
+        let own = checked.filter { $0.timeline.owner == owner }
+        guard own.allSatisfy({ givenUp($0.revision, in: $0.timeline) != nil }) else { return nil }
+        let source =
+            own.isEmpty ? "another cluster, \(last.timeline.owner.hex.prefix(8))" : "a history that was given up"
+        return "The check has read only backups of \(source). It proves nothing about this cluster's data."
     }
 
     /// Says that two copies of one cluster have written under the same name.

@@ -19,6 +19,12 @@ package struct RestorePlan: Codable, Sendable {
     package var isClaimPartial: Bool?
     /// A forced promotion has given up the revisions above this one; nil if it has given up none that are read.
     var givenUpAbove: UInt64?
+    /// The last revision before a forced promotion, if the wanted moment may lie after that promotion.
+    var promotedAfter: UInt64?
+    /// Says that the caller, who has named no backup, may mean another cluster.
+    var choiceWarning: String?
+    /// True if the caller has named no backup, and the base is not its cluster's newest.
+    var hasSkippedNewer: Bool?
 
     /// Exactly one backup.
     package init(_ base: BackupManifest) { self.base = base }
@@ -55,6 +61,9 @@ package struct RestorePlan: Codable, Sendable {
         let own = catalog.backups(of: base.timeline.owner)
         let end = catalog.pieces.first { $0.copy.name == pieces.last }?.through ?? base.revision
         givenUpAbove = givenUpAbove ?? catalog.givenUp(end, in: base.timeline)
+        if untilMilliseconds != nil, case let last = catalog.range(from: base).throughRevision, last < .max {
+            promotedAfter = catalog.givenUp(last + 1, in: base.timeline)
+        }
         // Backups that leave models out must not push aside those that have them.
         let patterns = Set(own.map(\.exclude)).sorted { ($0.count, $0.joined()) < ($1.count, $1.joined()) }
         for exclude in patterns.prefix(4) {
@@ -62,7 +71,9 @@ package struct RestorePlan: Codable, Sendable {
             let later = alike.filter { $0.timeline == base.timeline && $0.revision > base.revision }
             // A joined piece may end long after the moment, whose versions only the next backup has.
             let within = later.filter { $0.revision < end }
-            donors += within.dropLast(2).prefix(1)
+            let earlier = within.dropLast(2)
+            donors += earlier.filter(isEarlyEnough).suffix(1)
+            donors += earlier.filter { !isEarlyEnough($0) }.prefix(1)
             donors += within.suffix(2) + later.filter { $0.revision >= end }.prefix(2)
             if !base.exclude.allSatisfy(exclude.contains) { donors += alike.filter { !later.contains($0) }.suffix(1) }
         }
@@ -72,10 +83,28 @@ package struct RestorePlan: Codable, Sendable {
 
     /// What the caller must know about the state that this plan has led to; nil for nothing.
     package func warning(at revision: UInt64) -> String? {
-        guard let givenUpAbove, revision > givenUpAbove else { return nil }
-        return
-            "This is from a history that was given up: the other site was promoted by force, and went on without its "
-            + "last writes."
+        var texts = choiceWarning.map { [$0] } ?? []
+        if let givenUpAbove, revision > givenUpAbove {
+            texts.append(
+                "This is from a history that was given up: the other site was promoted by force, and went on without its "
+                    + "last writes.")
+        } else if revision == promotedAfter {
+            texts.append(
+                "The other site was promoted by force. If it took writes before that moment, they are missing here.")
+        }
+        return texts.isEmpty ? nil : texts.joined(separator: " ")
+    }
+
+    /// What the caller must know about the version that the base has under a name; nil for nothing.
+    package func warning(extracting version: BackupContents.Version, as name: ModelReference) -> String? {
+        var texts = warning(at: base.revision).map { [$0] } ?? []
+        if hasSkippedNewer == true, name.version != version.version {
+            texts.append("This is not from the newest backup, so \(name) may have meant another version later.")
+        }
+        if version.retired == true {
+            texts.append("\(version.label) was retired. A version that an extract publishes can become the latest.")
+        }
+        return texts.isEmpty ? nil : texts.joined(separator: " ")
     }
 
     private mutating func followArchive(in catalog: Catalog) throws(HoldfastError) {
@@ -135,19 +164,26 @@ extension Catalog {
                     : "All backups are newer than that moment, and times are in UTC. See them with: holdfast backup list"
             )
         }
-        return try oneHistory(among: fitting, owner: owner)
+        let chosen = try oneHistory(among: fitting, owner: owner)
+        if let last = chosen.last, last.timeline.owner != owner { try requireNoStranger(beside: last) }
+        return chosen
     }
 }
 
 extension Repository {
     /// Chooses what a restore reads, and claims it. The caller releases the claim. Keeps (3).
-    package func plan(_ point: RestorePoint, owner: Lineage?) async throws(HoldfastError) -> RestorePlan {
+    package func plan(_ point: RestorePoint, for reader: HistoryTip? = nil) async throws(HoldfastError) -> RestorePlan {
+        let owner = reader?.timeline.owner
         for _ in 0..<BackupLimits.startsMax {
             let doomedBefore = try await doomed()
-            var catalog = try await catalog()
+            var catalog = try await catalog().seen(by: reader)
             catalog.pieces.removeAll { doomedBefore.contains($0.copy.name) }
             var plan = try RestorePlan(try await withModel(point, in: catalog, owner: owner), in: catalog, owner: owner)
             if point.backup == nil { try await requireAgreement(with: plan.base, in: catalog) }
+            if point.backup == nil {
+                plan.choiceWarning = catalog.warning(choosing: plan.base)
+                plan.hasSkippedNewer = catalog.backups(of: plan.base.timeline.owner).last?.id != plan.base.id
+            }
             let ids = ([plan.base] + plan.donors).map(\.id)
             var own = BackupClaim(time: WallClock.milliseconds, objects: plan.pieces)
             var unclaimed = ids.count
@@ -183,119 +219,5 @@ extension Repository {
             if let claim = plan.claim { try await release([claim]) }
         }
         throw HoldfastError(.unavailable, "Somebody keeps removing what this restore needs. Try again.")
-    }
-
-    /// If the caller wants a model and names no backup, this names the newest backup that has the model.
-    private func withModel(
-        _ point: RestorePoint, in catalog: Catalog, owner: Lineage?
-    ) async throws(HoldfastError) -> RestorePoint {
-        guard point.backup == nil, point.isBackupAlone else { return point }
-        let own = try catalog.candidates(owner: owner)
-        guard let name = point.model else { return RestorePoint(backup: own[own.count - 1].id) }
-        let reference = try ModelReference(parsing: name)
-        let ancestors = own.compactMap(\.succeeds).first?.owners ?? []
-        var (isPartlyFetched, isOnlyListed) = (false, false)
-        var sibling: String?
-        let all = ancestors.flatMap(catalog.backups(of:)) + own
-        // Other clusters may have been restored from this one, or from the same ones. Only an ID chooses their backups.
-        let family = Set(all.map(\.timeline.owner) + ancestors)
-        let siblings = catalog.backups.filter {
-            !family.contains($0.timeline.owner) && $0.succeeds?.owners.contains(where: family.contains) == true
-        }
-        for backup in (siblings + all).reversed() {
-            do throws(HoldfastError) {
-                let contents = try await contents(of: backup)
-                if let version = contents.version(reference) {
-                    guard !siblings.contains(backup) else {
-                        sibling = sibling ?? backup.id
-                        continue
-                    }
-                    try await requireOneMeaning(of: version, in: backup, among: siblings + all, catalog)
-                    return RestorePoint(backup: backup.id)
-                }
-                let saved = contents.versions.filter { $0.name == reference.name && $0.list != nil }
-                if !saved.isEmpty, saved.allSatisfy({ $0.fetched?.isPartial == true }) { isPartlyFetched = true }
-                if contents.versions.contains(where: { $0.name == reference.name && $0.list == nil }) {
-                    isOnlyListed = true
-                }
-            } catch {
-                guard error.isDamage else { throw error }
-            }
-        }
-        if let sibling {
-            throw HoldfastError(
-                .notFound,
-                "Only another cluster has saved \(reference). To extract it, give the ID of its backup: \(sibling)")
-        }
-        if isPartlyFetched {
-            throw HoldfastError(
-                .notFound,
-                "The backups have only single files that were fetched for \(reference), and these are no version. "
-                    + "Fetch the model again: holdfast model import hf://\(reference.name)")
-        }
-        let advice = "If a bucket has the model, run 'holdfast bucket import' at an empty cluster. Then pull the model."
-        let hint = isOnlyListed ? " Some leave that model out. \(advice)" : ""
-        throw HoldfastError(
-            .notFound,
-            "No backup has \(reference).\(hint) See what a backup has with: holdfast backup show \(own[own.count - 1].id)"
-        )
-    }
-
-    /// Throws if a history that was given up in a failover, a recovery or a restore has other files under this name.
-    private func requireOneMeaning(
-        of version: BackupContents.Version, in chosen: BackupManifest, among backups: [BackupManifest],
-        _ catalog: Catalog
-    ) async throws(HoldfastError) {
-        for backup in backups.reversed() where backup.timeline != chosen.timeline {
-            let isGivenUp = catalog.givenUp(backup.revision, in: backup.timeline) != nil
-            guard isGivenUp || backup.timeline.owner != chosen.timeline.owner else { continue }
-            do throws(HoldfastError) {
-                let versions = try await contents(of: backup).versions
-                guard versions.contains(where: { $0.label == version.label && $0.root != version.root }) else {
-                    continue
-                }
-            } catch {
-                guard error.isDamage else { throw error }
-                continue
-            }
-            throw HoldfastError(
-                .preconditionFailed,
-                "Two histories have different files under the name \(version.label), because of a failover, a recovery "
-                    + "or a restore. Give the ID of a backup: \(backup.id) or \(chosen.id). See both with: "
-                    + "holdfast backup list"
-            )
-        }
-    }
-}
-
-extension BackupContents {
-    /// The version that a reference means, if its bytes are in the backup. Deleted versions count last.
-    package func version(_ reference: ModelReference) -> Version? {
-        let own = versions.filter { $0.name == reference.name && $0.list != nil && $0.fetched?.isPartial != true }
-        if own.isEmpty,
-            let home = versions.last(where: { $0.name == reference.name && $0.fetched?.sameAs != nil })?.fetched?.sameAs
-        {
-            var fetched = self
-            fetched.versions.removeAll { $0.name != home || $0.fetched == nil || $0.fetched?.sameAs != nil }
-            return fetched.version(ModelReference(name: home, version: reference.version))
-        }
-        guard let word = reference.version, word != AliasTable.latest else {
-            let main = own.filter { $0.notes.labels[Resolver.refLabel] == nil || $0.fetched != nil }
-            let visible = main.allSatisfy(\.deleted) ? main : main.filter { !$0.deleted }
-            let all = visible + versions.filter { $0.name == reference.name && $0.fetched?.isPartial == true }
-            let known = all.map {
-                Resolver.Version(
-                    name: $0.name, word: $0.version, labels: $0.notes.labels, order: $0.upload, isDeleted: false,
-                    isRetired: false)
-            }
-            // A backup lists the versions in their order.
-            return Resolver.latest(among: known) { _, _ in true }.map { all[$0] }
-        }
-        // Moving a Hub tag creates a new version. A backup does not record which of these was deleted last.
-        let named = own.filter {
-            $0.version == word || $0.aliases.contains(word)
-                || $0.fetched == nil && $0.notes.labels[Resolver.refLabel] == Resolver.tagPrefix + word
-        }
-        return named.first { !$0.deleted } ?? (named.allSatisfy { $0.root == named[0].root } ? named.first : nil)
     }
 }

@@ -117,7 +117,7 @@ import Testing
             // The test may run across the end of an hour.
             for place in chain.indices { chain[place].time = chain[1].time }
             #expect(try await archive.join(chain, now: chain[1].time).isEmpty, "the hour is not over")
-            let plan = try await repository.plan(RestorePoint(), owner: nil)
+            let plan = try await repository.plan(RestorePoint())
             let joined = try await archive.join(chain, now: chain[1].time + hour)
             func sweep() async throws -> [ArchivePiece] {
                 let retention = Retention(

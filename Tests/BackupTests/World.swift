@@ -104,7 +104,7 @@ final class World {
         case .forget: try await repository.forget([start.old])
         case .lateUpload: try await repository.vault.put(start.leftover + ".1.1", ByteBuffer(string: "B"))
         case .restore:
-            let plan = try await repository.plan(RestorePoint(backup: start.old), owner: nil)
+            let plan = try await repository.plan(RestorePoint(backup: start.old))
             notes.reading.withLock { $0 = plan.claim }
             let contents = try await repository.contents(of: plan.base)
             var chunks = contents.program

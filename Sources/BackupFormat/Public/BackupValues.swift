@@ -294,6 +294,8 @@ public struct BackupVerdict: Codable, Sendable {
     public var lackingVersions: [String]?
     /// The backups that have passed, but lack versions that the cluster had lost. Nil for none.
     public var incomplete: [String]?
+    /// Says that a cluster has checked no backup of its own history. Nil otherwise.
+    public var warning: String?
     /// How much it has read.
     public var readBytes: UInt64 = 0
     /// How long it took.
@@ -375,7 +377,7 @@ public struct RestoreResult: Codable, Sendable {
     public var lastWriteMilliseconds: UInt64
     /// Why the state is older than the one that was asked for; nil if it is not.
     public var shortfall: String?
-    /// Says that the state has writes which a forced promotion has given up; nil if it has none.
+    /// Says that the state may be of another history, such as one that a forced promotion has given up. Nil otherwise.
     public var warning: String?
     /// Whether a claim kept others from deleting what the restore was reading.
     public var isProtected: Bool

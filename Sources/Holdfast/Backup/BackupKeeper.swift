@@ -400,7 +400,8 @@ final class BackupKeeper: Sendable {
         node.log(
             verdict.hasPassed ? .notice : .error, verdict.hasPassed ? "The backups have passed a check." : fault,
             ["repository": name, "level": verdict.level.rawValue, "damaged": verdict.failed.keys.sorted().inWords])
-        if level == .drill {
+        if let warning = verdict.warning { node.log(.warning, warning, ["repository": name]) }
+        if level == .drill, verdict.warning == nil || !verdict.hasPassed {
             state.withLock {
                 if verdict.hasPassed { $0.standing.drillsPassed += 1 } else { $0.standing.drillsFailed += 1 }
                 if verdict.hasPassed { $0.standing.drillMilliseconds = verdict.milliseconds }

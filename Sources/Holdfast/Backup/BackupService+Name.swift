@@ -100,6 +100,14 @@ extension BackupService {
         }
     }
 
+    /// Where this cluster's history stands; nil while it starts.
+    func tip() async throws(HoldfastError) -> HistoryTip? {
+        guard let timeline else { return nil }
+        return try await node.answering { () throws(Refusal) in
+            try await node.read { try HistoryTip(of: timeline, rows: $0) }
+        }
+    }
+
     /// See `Catalog.unshared`.
     func unsharedBackups(in catalog: Catalog) async throws(HoldfastError) -> Set<String> {
         guard let timeline else { return [] }

@@ -31,7 +31,7 @@ struct Verification: Sendable {
         let (begun, time) = (NIODeadline.now(), WallClock.milliseconds)
         // What was read before may have been damaged since.
         repository.forgetManifests()
-        let catalog = try await repository.catalog()
+        let catalog = try await repository.catalog().seen(by: try await cluster?.tip())
         var backups = owner.map(catalog.backups(of:)) ?? []
         if backups.isEmpty { backups = catalog.backups }
         if let id { backups = [try catalog.backup(id)] }
@@ -54,6 +54,7 @@ struct Verification: Sendable {
         } else {
             cursor = try await check(backups, in: catalog, &verdict)
         }
+        verdict.warning = catalog.warning(checking: backups)
         // Each owner numbers its own backups.
         for own in Dictionary(grouping: backups, by: \.timeline.owner).values where verdict.level > .metadata {
             if let newest = own.max(by: { $0.precedes($1) }),
@@ -270,7 +271,7 @@ struct Verification: Sendable {
         let whole = Mutex<Set<Digest>>([])
         let threads = repository.vault.threads
         try await threads.run { try RestoreDirectory.remove(scratch) }
-        let plan = try await repository.plan(RestorePoint(backup: backup.id, isLatest: true), owner: nil)
+        let plan = try await repository.plan(RestorePoint(backup: backup.id, isLatest: true))
         var failure: HoldfastError?
         do throws(HoldfastError) {
             var options = RestoreOptions(endpoint: NodeIdentity.noAddress)

@@ -134,6 +134,7 @@ struct BackupVerify: AsyncParsableCommand {
             "\(subject)\(own.map { " in '\($0.name)'" } ?? "") \(outcome). "
                 + "The check \(verdict.readBytes > 0 ? "read \(Units.bytes(verdict.readBytes)) in" : "took") \(Units.seconds(Double(verdict.milliseconds) / 1e3))."
         ]
+        if let warning = verdict.warning { lines.append("WARNING: \(warning)") }
         if verdict.level == .drill, verdict.hasPassed {
             lines.append(
                 "The copy had the recorded hash\(verdict.loadedModel.map { ", loaded \($0)," } ?? "") and took a write."

@@ -147,7 +147,7 @@ public struct Backups: Sendable {
             switch place {
             case .direct(let repository):
                 Restoration(
-                    plan: try await repository.plan(point, owner: nil), reader: repository,
+                    plan: try await repository.plan(point), reader: repository,
                     progress: BackupMeter(progress))
             case .cluster(let cluster):
                 Restoration(

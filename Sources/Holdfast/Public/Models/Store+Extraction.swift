@@ -37,7 +37,7 @@ public struct ExtractResult: Codable, Sendable {
     public var unchanged = 0
     /// Up to 20 of the keys that were added or replaced, for people to read.
     public var keys: [String] = []
-    /// Says that this is from a history which a forced promotion has given up; nil if it is not.
+    /// Says that this may not be what the caller meant, such as a history that was given up. Nil otherwise.
     public var warning: String?
 }
 
@@ -72,7 +72,7 @@ extension Store {
             let ref = version.notes.labels[Resolver.refLabel]
             var target = renamed ?? ModelReference(name: version.name, version: version.version)
             var result = ExtractResult(backup: id, source: version.label, aliases: version.aliases)
-            result.warning = restoration.plan.warning(at: restoration.plan.base.revision)
+            result.warning = restoration.plan.warning(extracting: version, as: model)
             let present = try await versions(of: target.name)
             // A tag does not stand in for the commit with its content, nor the other way round.
             let same = present.last {

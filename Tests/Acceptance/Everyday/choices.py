@@ -1,0 +1,85 @@
+"""Which backup and which version a command takes if the caller names none."""
+
+from harness.checks import expect, same
+from harness.copies import copy_of, start
+from harness.pairs import await_standby, follow
+from harness.times import moment, now
+from harness.waits import eventually
+
+
+def test_the_backup_of_an_unrelated_cluster_never_passes_for_ones_own(world):
+    staging, production, place = world.site(), world.site(), world.folder()
+    staging.adopt(place)
+    staging.write("db", "staging")
+    first, time = staging.back_up(), now()
+    staging.back_up()
+    production.adopt(place)
+    production.write("db", "production")
+    for level in ("all", "drill"):
+        production("backup", "verify", "--level", level, says="of another cluster")
+    production("backup", "extract", "--keys", "db", "--dry-run", says="of another cluster")
+    production.back_up()
+    extract = ("backup", "extract", "--keys", "db", "--at", moment(time))
+    for options in ((), place.options):
+        production(*extract, *options, status="failure", says="Several clusters")
+    same(production.keys(), production.state.keys, "the keys are")
+    world.restores(place, staging.state, first["id"], "--at", moment(time))
+
+
+def test_an_extract_takes_no_retired_version_for_the_latest(world):
+    site = world.site()
+    site.adopt(world.folder())
+    files = site.publish("m@1")
+    site.publish("m@2")
+    site("model", "retire", "m@2")
+    site.back_up()
+    site("backup", "extract", "--model", "m", "--as", "copy")
+    same(site.pull("copy"), files, "the copy has")
+    site("backup", "extract", "--model", "m@2", "--as", "other", says="m@2 was retired")
+
+
+def test_an_extract_takes_no_older_meaning_of_a_name(world):
+    site = world.site()
+    site.adopt(world.folder())
+    for version, options in (("1", ()), ("2", ("--exclude", "*"))):
+        site.publish(f"m@{version}")
+        site("model", "alias", "set", "m", "prod", version)
+        site.back_up(*options)
+    for name in ("m", "m@prod"):
+        site("backup", "extract", "--model", name, "--as", "copy", status=3, says="last meant m@2")
+    site("backup", "extract", "--model", "m@1", "--as", "copy")
+    same(site.pull("copy"), site.state.models["m@1"], "the copy has")
+
+
+def test_a_restore_says_if_only_the_moment_has_chosen_between_a_cluster_and_its_copy(world):
+    site, place = world.site(), world.folder()
+    site.adopt(place)
+    site.back_up()
+    copy, time = start(world, copy_of(site), site), now()
+    copy("backup", "schedule", "resume")
+    copy.back_up()
+    site.back_up()
+    warning = world.restores(place, site.state, "--at", moment(time))["warning"]
+    expect("Several clusters" in warning, warning)
+
+
+def test_a_promoted_site_warns_of_the_old_history_before_its_first_backup(world):
+    """The repository cannot tell when the other site began to take writes."""
+    old, new, place = world.site(), world.site(), world.folder()
+    old.adopt(place)
+    follow(new, old)
+    old.write("key")
+    await_standby(old, new)
+    eventually("the standby had the key", (new.nodes[0].directory / "backup-secrets").exists)
+    old.back_up()
+    time = now()
+    old.back_up()
+    new.kill_all()
+    old.write("key", "lost")
+    old.back_up()
+    old.kill_all()
+    new.start(new.nodes[0])
+    new("site", "promote", "--force", "--accept-loss", "unknown")
+    new("backup", "verify", "--level", "drill", says="given up")
+    new("backup", "extract", "--keys", "key", "--dry-run", says="given up")
+    new("backup", "extract", "--keys", "key", "--dry-run", "--at", moment(time), says="they are missing here")
