@@ -67,7 +67,9 @@ extension Catalog {
     /// If a forced promotion has undone this revision, the revision above which that holds for its timeline; else nil.
     func givenUp(_ revision: UInt64, in timeline: Timeline) -> UInt64? {
         var tip = backups.last { $0.timeline.owner == timeline.owner }.map { HistoryTip($0) }
-        if let reader, reader.timeline.owner == timeline.owner, reader.timeline.epoch > tip?.timeline.epoch ?? 0 {
+        if let reader = reader?.tip, reader.timeline.owner == timeline.owner,
+            reader.timeline.epoch > tip?.timeline.epoch ?? 0
+        {
             tip = reader
         }
         guard let newest = tip, newest.timeline.epoch > timeline.epoch else { return nil }
@@ -122,38 +124,6 @@ extension Catalog {
             "Several clusters have backups here, and only one has that moment.", [chosen, stranger])
     }
 
-    /// The catalog without the backups that a forced promotion has given up. Their proofs say nothing about the rest.
-    var withoutGivenUp: Catalog {
-        var rest = self
-        rest.backups.removeAll { givenUp($0.revision, in: $0.timeline) != nil }
-        return rest
-    }
-
-    /// Warns if the reader may mean another cluster than that of this backup.
-    func warning(choosing backup: BackupManifest) -> String? {
-        let name = backup.timeline.owner.hex.prefix(8)
-        if let reader {
-            return reader.timeline.owner == backup.timeline.owner
-                ? nil : "This is from a backup of another cluster or a predecessor, \(name)."
-        }
-        // Only the moment has decided between a cluster and one that was restored from it.
-        guard backups.contains(where: { $0.timeline.owner != backup.timeline.owner }),
-            (try? oneHistory(among: backups, owner: nil)) == nil
-        else { return nil }
-        return
-            "Several clusters have backups here. This is from \(name)."
-    }
-
-    /// Warns if none of the backups that a check has read is of the reader's history.
-    package func warning(checking checked: [BackupManifest]) -> String? {
-        guard let owner = reader?.timeline.owner, let last = checked.last else { return nil }
-        let own = checked.filter { $0.timeline.owner == owner }
-        guard own.allSatisfy({ givenUp($0.revision, in: $0.timeline) != nil }) else { return nil }
-        let source =
-            own.isEmpty ? "another cluster, \(last.timeline.owner.hex.prefix(8))" : "a history that was given up"
-        return "The check has read only backups of \(source). It proves nothing about this cluster's data."
-    }
-
     /// Says that two copies of one cluster have written under the same name.
     static let copies = "Several clusters have backups here under one name, because one is a copy of the other."
 
@@ -183,7 +153,7 @@ extension Catalog {
     }
 
     /// Two backups that one history cannot have, of which at least one is in this timeline; nil if there are none.
-    private func contradiction(in timeline: Timeline) -> [BackupManifest]? {
+    func contradiction(in timeline: Timeline) -> [BackupManifest]? {
         for newer in backups {
             guard let id = newer.contradicts, let older = backups.first(where: { $0.id == id }) else { continue }
             if [older.timeline, newer.timeline].contains(timeline) { return [older, newer] }

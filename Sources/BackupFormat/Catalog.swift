@@ -23,15 +23,8 @@ package struct Catalog: Sendable {
     package var separated: [Timeline: Lineage] = [:]
     /// A time from this one on is in the reader's future, so it comes from a wrong clock.
     var horizon = UInt64.max
-    /// Where the history of the reader's cluster stands; nil if the reader has not said so.
-    var reader: HistoryTip?
-
-    /// The same catalog, with what a running cluster knows about its own history.
-    package func seen(by reader: HistoryTip?) -> Catalog {
-        var catalog = self
-        catalog.reader = reader
-        return catalog
-    }
+    /// Nil unless a running cluster has compared the catalog with its own history.
+    var reader: Reader?
 
     package func backups(of owner: Lineage) -> [BackupManifest] { backups.filter { $0.timeline.owner == owner } }
 
@@ -308,7 +301,7 @@ package struct Catalog: Sendable {
                 return summary
             },
             unreadable: unreadable, ranges: ranges,
-            provenMilliseconds: withoutGivenUp.provenMilliseconds(
+            provenMilliseconds: withoutOtherHistories.provenMilliseconds(
                 of: owner ?? newest?.timeline.owner ?? .zero, exclude: exclude),
             bucketGraceMillisecondsMax: newest?.bucket?.graceMillisecondsMax)
     }

@@ -21,10 +21,10 @@ package struct RestorePlan: Codable, Sendable {
     var givenUpAbove: UInt64?
     /// The last revision before a forced promotion, if the wanted moment may lie after that promotion.
     var promotedAfter: UInt64?
-    /// Says that the caller, who has named no backup, may mean another cluster.
+    /// Says that the caller may mean another cluster or history.
     var choiceWarning: String?
-    /// True if the caller has named no backup, and the base is not its cluster's newest.
-    var hasSkippedNewer: Bool?
+    /// True if the caller has named no backup, and the cluster has taken writes after the base.
+    var hasLaterWrites: Bool?
 
     /// Exactly one backup.
     package init(_ base: BackupManifest) { self.base = base }
@@ -98,8 +98,8 @@ package struct RestorePlan: Codable, Sendable {
     /// What the caller must know about the version that the base has under a name; nil for nothing.
     package func warning(extracting version: BackupContents.Version, as name: ModelReference) -> String? {
         var texts = warning(at: base.revision).map { [$0] } ?? []
-        if hasSkippedNewer == true, name.version != version.version {
-            texts.append("This is not from the newest backup, so \(name) may have meant another version later.")
+        if hasLaterWrites == true, name.version != version.version {
+            texts.append("In that backup, \(name) means \(version.label). It may have meant another version later.")
         }
         if version.retired == true {
             texts.append("\(version.label) was retired. A version that an extract publishes can become the latest.")
@@ -172,17 +172,26 @@ extension Catalog {
 
 extension Repository {
     /// Chooses what a restore reads, and claims it. The caller releases the claim. Keeps (3).
-    package func plan(_ point: RestorePoint, for reader: HistoryTip? = nil) async throws(HoldfastError) -> RestorePlan {
-        let owner = reader?.timeline.owner
+    ///
+    /// - Parameter compare: compares the catalog with the history of the caller's cluster, if the caller has one.
+    package func plan(
+        _ point: RestorePoint, compare: @Sendable (Catalog) async throws(HoldfastError) -> Catalog = { $0 }
+    ) async throws(HoldfastError) -> RestorePlan {
         for _ in 0..<BackupLimits.startsMax {
             let doomedBefore = try await doomed()
-            var catalog = try await catalog().seen(by: reader)
+            var catalog = try await compare(try await catalog())
+            let owner = catalog.reader?.tip.timeline.owner
             catalog.pieces.removeAll { doomedBefore.contains($0.copy.name) }
             var plan = try RestorePlan(try await withModel(point, in: catalog, owner: owner), in: catalog, owner: owner)
-            if point.backup == nil { try await requireAgreement(with: plan.base, in: catalog) }
+            plan.choiceWarning = catalog.warning(reading: plan, isNamed: point.backup != nil)
             if point.backup == nil {
-                plan.choiceWarning = catalog.warning(choosing: plan.base)
-                plan.hasSkippedNewer = catalog.backups(of: plan.base.timeline.owner).last?.id != plan.base.id
+                try await requireAgreement(with: plan.base, in: catalog)
+                let known = [
+                    catalog.backups(of: plan.base.timeline.owner).last?.revision, catalog.reader?.tip.revision,
+                ]
+                plan.hasLaterWrites =
+                    known.compactMap(\.self).reduce(catalog.range(from: plan.base).throughRevision, max)
+                    > plan.base.revision
             }
             let ids = ([plan.base] + plan.donors).map(\.id)
             var own = BackupClaim(time: WallClock.milliseconds, objects: plan.pieces)

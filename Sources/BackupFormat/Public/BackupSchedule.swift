@@ -80,7 +80,7 @@ public struct BackupSchedule: Codable, Sendable, Hashable {
     /// The verification that is due; nil if none is.
     package func dueProof(in catalog: Catalog, of owner: Lineage, now: UInt64) -> BackupLevel? {
         guard let newest = catalog.backups(of: owner).last else { return nil }
-        let own = Set(catalog.withoutGivenUp.backups(of: owner).map(\.id))
+        let own = Set(catalog.withoutOtherHistories.backups(of: owner).map(\.id))
         let proofs = catalog.proofs.filter { ($0.passed + $0.failed.keys).contains(where: own.contains) }
         func isDue(_ seconds: UInt64, _ levels: [BackupLevel]) -> Bool {
             Self.isOver(seconds, since: proofs.last { levels.contains($0.level) }?.time ?? 0, at: now)

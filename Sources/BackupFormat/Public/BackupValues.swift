@@ -294,7 +294,7 @@ public struct BackupVerdict: Codable, Sendable {
     public var lackingVersions: [String]?
     /// The backups that have passed, but lack versions that the cluster had lost. Nil for none.
     public var incomplete: [String]?
-    /// Says that a cluster has checked no backup of its own history. Nil otherwise.
+    /// Says that the check has read another history than that of its cluster. Nil otherwise.
     public var warning: String?
     /// How much it has read.
     public var readBytes: UInt64 = 0

@@ -100,11 +100,11 @@ extension BackupService {
         }
     }
 
-    /// Where this cluster's history stands; nil while it starts.
-    func tip() async throws(HoldfastError) -> HistoryTip? {
-        guard let timeline else { return nil }
+    /// The catalog, compared with this cluster's history.
+    func compared(_ catalog: Catalog) async throws(HoldfastError) -> Catalog {
+        guard let timeline else { return catalog }
         return try await node.answering { () throws(Refusal) in
-            try await node.read { try HistoryTip(of: timeline, rows: $0) }
+            try await node.read { try catalog.seen(from: timeline, rows: $0) }
         }
     }
 

@@ -75,7 +75,7 @@ extension BackupService {
 
     /// Answers `backup.list`.
     func summary(of keeper: BackupKeeper) async throws(HoldfastError) -> BackupCatalog {
-        let catalog = try await keeper.catalog().seen(by: try await tip())
+        let catalog = try await compared(try await keeper.catalog())
         let freed = try await node.answering { () throws(Refusal) in
             try await node.read { rows in
                 try ModelReader.list(at: ReadPoint(AppliedState(loading: rows)), rows: rows)

@@ -31,7 +31,8 @@ struct Verification: Sendable {
         let (begun, time) = (NIODeadline.now(), WallClock.milliseconds)
         // What was read before may have been damaged since.
         repository.forgetManifests()
-        let catalog = try await repository.catalog().seen(by: try await cluster?.tip())
+        var catalog = try await repository.catalog()
+        if let cluster { catalog = try await cluster.compared(catalog) }
         var backups = owner.map(catalog.backups(of:)) ?? []
         if backups.isEmpty { backups = catalog.backups }
         if let id { backups = [try catalog.backup(id)] }
@@ -54,7 +55,7 @@ struct Verification: Sendable {
         } else {
             cursor = try await check(backups, in: catalog, &verdict)
         }
-        verdict.warning = catalog.warning(checking: backups)
+        verdict.warning = catalog.warning(checking: backups) ?? verdict.warning
         // Each owner numbers its own backups.
         for own in Dictionary(grouping: backups, by: \.timeline.owner).values where verdict.level > .metadata {
             if let newest = own.max(by: { $0.precedes($1) }),
@@ -271,7 +272,11 @@ struct Verification: Sendable {
         let whole = Mutex<Set<Digest>>([])
         let threads = repository.vault.threads
         try await threads.run { try RestoreDirectory.remove(scratch) }
-        let plan = try await repository.plan(RestorePoint(backup: backup.id, isLatest: true))
+        let plan = try await repository.plan(RestorePoint(backup: backup.id, isLatest: true)) {
+            [cluster] (catalog) throws(HoldfastError) in
+            guard let cluster else { return catalog }
+            return try await cluster.compared(catalog)
+        }
         var failure: HoldfastError?
         do throws(HoldfastError) {
             var options = RestoreOptions(endpoint: NodeIdentity.noAddress)
@@ -283,6 +288,7 @@ struct Verification: Sendable {
                 checked: { hash in whole.withLock { _ = $0.insert(hash) } }
             )
             .restore(into: scratch, options, isDrill: true)
+            verdict.warning = result.warning
             guard result.damagedVersions.isEmpty else {
                 throw HoldfastError(.corrupted, "It lacks parts of \(result.damagedVersions.inWords).")
             }

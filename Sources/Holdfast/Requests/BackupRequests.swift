@@ -67,7 +67,9 @@ enum BackupRequests {
             work(plan) { (point, keeper, _) throws(HoldfastError) in
                 try await keeper.requireRepository()
                 await keeper.writeHeldMark()
-                return try await keeper.repository.plan(point, for: try await keeper.service.tip())
+                return try await keeper.repository.plan(point) { (catalog) throws(HoldfastError) in
+                    try await keeper.service.compared(catalog)
+                }
             },
             work(release, isLogged: false) { (asked, keeper, _) throws(HoldfastError) in
                 // Without its claim, a backup would be gone.

@@ -56,9 +56,10 @@ def test_a_restore_says_if_only_the_moment_has_chosen_between_a_cluster_and_its_
     site.adopt(place)
     site.back_up()
     copy, time = start(world, copy_of(site), site), now()
+    site.back_up()
+    site.kill_all()
     copy("backup", "schedule", "resume")
     copy.back_up()
-    site.back_up()
     warning = world.restores(place, site.state, "--at", moment(time))["warning"]
     expect("Several clusters" in warning, warning)
 
@@ -83,3 +84,32 @@ def test_a_promoted_site_warns_of_the_old_history_before_its_first_backup(world)
     new("backup", "verify", "--level", "drill", says="given up")
     new("backup", "extract", "--keys", "key", "--dry-run", says="given up")
     new("backup", "extract", "--keys", "key", "--dry-run", "--at", moment(time), says="they are missing here")
+
+
+def test_a_clones_backup_does_not_pass_for_that_of_its_original(world):
+    site = world.site()
+    site.adopt(world.folder())
+    site.back_up()
+    node = copy_of(site)
+    (node.directory / "backup-origin").unlink()
+    site("backup", "list")
+    clone = start(world, node, site)
+    clone.write("db", "clone")
+    clone.back_up()
+    site.write("db", "original")
+    site("backup", "extract", "--keys", "db", "--dry-run", says="another history")
+    site("backup", "verify", "--level", "drill", says="proves nothing about this cluster")
+
+
+def test_an_extract_warns_that_an_alias_may_have_moved_since_the_backup(world):
+    site = world.site()
+    site.adopt(world.folder())
+    for version in ("m@1", "m@2"):
+        site.publish(version)
+    site("model", "alias", "set", "m", "prod", "1")
+    site.back_up()
+    extract = ("backup", "extract", "--dry-run", "--model")
+    same(site.json(*extract, "m@prod").get("warning"), None, "the warning is")
+    site("model", "alias", "set", "m", "prod", "2")
+    site(*extract, "m@prod", says="may have meant another version later")
+    same(site.json(*extract, "m@1").get("warning"), None, "the warning is")
