@@ -6,7 +6,7 @@ internal import Storage
 // revisions are near each other are one history.
 extension Catalog {
     /// The highest revision that the repository shows of each timeline.
-    private var tips: [Timeline: UInt64] {
+    var tips: [Timeline: UInt64] {
         let archived = Dictionary(pieces.map { ($0.timeline, $0.through) }, uniquingKeysWith: max)
         var tips: [Timeline: UInt64] = [:]
         for backup in backups { tips[backup.timeline] = max(tips[backup.timeline] ?? 0, backup.revision) }

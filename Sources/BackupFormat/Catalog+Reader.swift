@@ -47,24 +47,30 @@ extension Catalog {
     /// - Parameter isNamed: the caller has given the ID of the plan's base.
     func warning(reading plan: RestorePlan, isNamed: Bool) -> String? {
         let (timeline, name) = (plan.base.timeline, plan.base.timeline.owner.hex.prefix(8))
+        // An ID chooses a backup, but a clone may have written the archive after it.
+        let readsArchive = !plan.pieces.isEmpty || plan.untilMilliseconds != nil
         if let reader {
-            if reader.foreignBackups.contains(plan.base.id)
-                || (!plan.pieces.isEmpty || plan.untilMilliseconds != nil) && reader.foreignArchives.contains(timeline)
+            if reader.foreignBackups.contains(plan.base.id) || readsArchive && reader.foreignArchives.contains(timeline)
             {
                 return
                     "This may be from another history, because a clone or the other site has written to the repository."
             }
-            return isNamed || reader.tip.timeline.owner == timeline.owner
-                ? nil : "This is from a backup of another cluster or a predecessor, \(name)."
+            if reader.tip.timeline.owner != timeline.owner, !isNamed || readsArchive {
+                return "This is from the history of another cluster, a clone or a predecessor, \(name)."
+            }
         }
-        if !plan.pieces.isEmpty, contradiction(in: timeline) != nil {
+        if readsArchive, contradiction(in: timeline) != nil {
             return "\(Self.copies) The archive may be that of either."
         }
-        // A restore of the newest moment would refuse, or take another cluster. That cluster may have run at this moment too.
-        guard !isNamed, (try? oneHistory(among: backups, owner: nil))?.last?.timeline.owner != timeline.owner else {
-            return nil
+        guard reader == nil, !isNamed else { return nil }
+        // A restore of the newest moment may take another cluster, and that one may have run at this moment too.
+        let isUsual = (try? oneHistory(among: backups, owner: nil))?.last?.timeline.owner == timeline.owner
+        // A practice copy looks like the successor of a cluster that is only quiet.
+        let lacksWrites = tips.contains { other, tip in
+            other.owner != timeline.owner && plan.base.leaps?.contains { $0.after < tip && tip < $0.first } == true
         }
-        return "Several clusters have backups here. This is from \(name)."
+        return isUsual && !lacksWrites
+            ? nil : "Several clusters have backups here. This is from \(name), and may lack writes of the others."
     }
 
     /// Warns if a check has read a clone's backup, or none of the reader's history.

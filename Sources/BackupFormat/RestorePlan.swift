@@ -25,6 +25,8 @@ package struct RestorePlan: Codable, Sendable {
     var choiceWarning: String?
     /// True if the caller has named no backup, and the cluster has taken writes after the base.
     var hasLaterWrites: Bool?
+    /// A backup that the base's archive does not reach, if the caller wants the newest moment.
+    package var newerBackup: String?
 
     /// Exactly one backup.
     package init(_ base: BackupManifest) { self.base = base }
@@ -84,6 +86,7 @@ package struct RestorePlan: Codable, Sendable {
     /// What the caller must know about the state that this plan has led to; nil for nothing.
     package func warning(at revision: UInt64) -> String? {
         var texts = choiceWarning.map { [$0] } ?? []
+        if let newerBackup { texts.append("This is not the newest moment: backup \(newerBackup) has later writes.") }
         if let givenUpAbove, revision > givenUpAbove {
             texts.append(
                 "This is from a history that was given up: the other site was promoted by force, and went on without its "
@@ -98,7 +101,10 @@ package struct RestorePlan: Codable, Sendable {
     /// What the caller must know about the version that the base has under a name; nil for nothing.
     package func warning(extracting version: BackupContents.Version, as name: ModelReference) -> String? {
         var texts = warning(at: base.revision).map { [$0] } ?? []
-        if hasLaterWrites == true, name.version != version.version {
+        if hasLaterWrites == true,
+            name.version != version.version
+                || version.notes.labels[Resolver.refLabel]?.hasPrefix(Resolver.tagPrefix) == true
+        {
             texts.append("In that backup, \(name) means \(version.label). It may have meant another version later.")
         }
         if version.retired == true {
@@ -133,6 +139,10 @@ package struct RestorePlan: Codable, Sendable {
             revision = piece.through
         }
         guard untilMilliseconds == nil, untilRevision == nil else { return }
+        newerBackup =
+            catalog.withoutOtherHistories.backups(of: base.timeline.owner).last { [base] in
+                base.precedes($0) && $0.revision > range.throughRevision
+            }?.id
         let successors = catalog.marks.values.map(\.timeline).filter {
             $0.owner == base.timeline.owner && $0.epoch > base.timeline.epoch
         }

@@ -272,11 +272,13 @@ struct Verification: Sendable {
         let whole = Mutex<Set<Digest>>([])
         let threads = repository.vault.threads
         try await threads.run { try RestoreDirectory.remove(scratch) }
-        let plan = try await repository.plan(RestorePoint(backup: backup.id, isLatest: true)) {
+        var plan = try await repository.plan(RestorePoint(backup: backup.id, isLatest: true)) {
             [cluster] (catalog) throws(HoldfastError) in
             guard let cluster else { return catalog }
             return try await cluster.compared(catalog)
         }
+        // A drill is about its own backup.
+        plan.newerBackup = nil
         var failure: HoldfastError?
         do throws(HoldfastError) {
             var options = RestoreOptions(endpoint: NodeIdentity.noAddress)

@@ -3,6 +3,7 @@
 from harness.checks import expect, same
 from harness.copies import copy_of, start
 from harness.pairs import await_standby, follow
+from harness.sites import Site
 from harness.times import moment, now
 from harness.waits import eventually
 
@@ -113,3 +114,27 @@ def test_an_extract_warns_that_an_alias_may_have_moved_since_the_backup(world):
     site("model", "alias", "set", "m", "prod", "2")
     site(*extract, "m@prod", says="may have meant another version later")
     same(site.json(*extract, "m@1").get("warning"), None, "the warning is")
+
+
+def test_the_latest_moment_of_an_older_backup_names_the_newer_one(world):
+    site, place = world.site(), world.folder()
+    site.adopt(place)
+    older, state = site.back_up()["id"], site.state
+    site.write("later")
+    newer = site.back_up()["id"]
+    expect(newer in world.restores(place, state, older, "--at", "latest")["warning"], "the newer backup is not named")
+    same(site.json("backup", "verify", older, "--level", "drill").get("warning"), None, "the drill's warning is")
+
+
+def test_a_practice_copy_does_not_silently_replace_a_quiet_original(world):
+    site, place = world.site(), world.folder()
+    site.adopt(place)
+    site.back_up()
+    copy, state = Site.restore(world, place), site.state
+    site.write("db")
+    time = now()
+    last = site.back_up()["id"]
+    copy.adopt(place)
+    copy.back_up()
+    expect("may lack writes" in world.restores(place, state)["warning"], "the restore has another warning")
+    copy("backup", "extract", last, "--keys", "db", "--at", moment(time), "--dry-run", says="or a predecessor")
