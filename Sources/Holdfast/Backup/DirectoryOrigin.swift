@@ -13,19 +13,24 @@ struct DirectoryOrigin: Sendable {
     ///
     /// - Parameter adopting: makes this directory the original.
     func isCopy(adopting: Bool) async throws(HoldfastError) -> Bool {
-        try await BackupThreads.normal.run {
-            let file = try OpenFile(path, O_RDWR | O_CREAT)
-            var inode: UInt64 = 0
-            guard chf_lasting_inode(file.descriptor, &inode) == 0 else {
-                throw HoldfastError(.unavailable, "This node cannot look at \(path). Check its disk.")
-            }
-            let own = Array("\(owner.hex) \(Identifier(0, inode).hex)\n".utf8)
-            var found = [UInt8](repeating: 0, count: own.count)
-            let count = try found.withUnsafeMutableBytes { try file.read(into: $0, at: 0) }
-            if count == own.count, !adopting { return found != own }
-            try file.write(own, at: 0)
-            try file.sync()
-            return false
+        try await BackupThreads.normal.run { try compare(adopting: adopting) }
+    }
+
+    /// Makes this directory the original. Blocks.
+    func adopt() throws { _ = try compare(adopting: true) }
+
+    private func compare(adopting: Bool) throws -> Bool {
+        let file = try OpenFile(path, O_RDWR | O_CREAT)
+        var inode: UInt64 = 0
+        guard chf_lasting_inode(file.descriptor, &inode) == 0 else {
+            throw HoldfastError(.unavailable, "This node cannot look at \(path). Check its disk.")
         }
+        let own = Array("\(owner.hex) \(Identifier(0, inode).hex)\n".utf8)
+        var found = [UInt8](repeating: 0, count: own.count)
+        let count = try found.withUnsafeMutableBytes { try file.read(into: $0, at: 0) }
+        if count == own.count, !adopting { return found != own }
+        try file.write(own, at: 0)
+        try file.sync()
+        return false
     }
 }

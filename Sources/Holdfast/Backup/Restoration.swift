@@ -117,6 +117,8 @@ struct Restoration: Sendable {
             try directory.format(request, rows: found.path) { layout, identity in
                 try NodeKeys.found(layout, as: identity.node)
                 try home?.saveSecrets(in: layout)
+                // Somebody may copy the directory before its first start, and that copy must not own the bucket.
+                if home != nil { try DirectoryOrigin(path: layout.bucketOrigin, owner: .zero).adopt() }
                 // The rows hold entries of that term, so the log must not know an older one.
                 try LogStore.format(
                     directory: layout.log, identity: identity.incarnation.low,

@@ -88,8 +88,20 @@ final class RestoreBucket: Sendable {
             }
             try rows.flush()
         }
-        _ = try await ownClaims()
+        try await requireObjects()
+        guard try await !ownClaims().isEmpty else { throw lost }
         try await bucket.put(claim)
+        guard try await bucket.claims().contains(claim) else { throw lost }
+    }
+
+    /// Throws unless the bucket still lists every object. The first ones were read back hours ago.
+    private func requireObjects() async throws(HoldfastError) {
+        let all = stored.withLock { $0 }
+        let isSplit = BucketSettings().parts(for: UInt64(all.count)).count > 1
+        for (part, rows) in Dictionary(grouping: all, by: { isSplit ? BucketPart(of: $0.object.chunk) : nil }) {
+            let sizes = Dictionary(try await bucket.list(part).map { ($0.name, $0.readableBytes ?? 0) }) { $1 }
+            guard rows.allSatisfy({ sizes[bucket.name(of: $0.object)] == $0.storedBytes }) else { throw lost }
+        }
     }
 
     /// Blocks.
@@ -112,6 +124,13 @@ final class RestoreBucket: Sendable {
                 "\(error.message) To go on with an interrupted restore, name its key: --bucket-key FILE. A new restore "
                     + "needs an empty prefix.")
         }
+    }
+
+    private var lost: HoldfastError {
+        HoldfastError(
+            .unavailable,
+            "\(location.url) has lost or archived objects during the restore. Check its server and its lifecycle rules, "
+                + "and run this command again.")
     }
 
     private var taken: HoldfastError {
