@@ -140,12 +140,13 @@ package final class Fetcher: Sendable {
         throw last
     }
 
-    /// Returns false if the chunk has no row.
+    /// Returns false if the chunk has no row. A cluster that leaves its bucket takes no new rows, so it then searches.
     private func fetchFromBucket(_ id: ChunkID) async throws(HoldfastError) -> Bool {
-        guard try await keeper.object(of: id) != nil else { return false }
+        let hasRow = try await keeper.object(of: id) != nil
+        guard hasRow || commands.bucket?.isLeaving == true else { return false }
         try await budget.take(ChunkLimits.chunkBytesMax)
         defer { budget.give(ChunkLimits.chunkBytesMax) }
-        guard let bytes = try await bucket.read(id) else { return false }
+        guard let bytes = hasRow ? try await bucket.read(id) : try await bucket.search(id) else { return false }
         try await sweeper.withRoom(for: bytes.readableBytes) { () throws(HoldfastError) in
             try await keeper.keep(fetched: id, bytes, direct: keeper.direct.withLock { $0 })
         }

@@ -239,7 +239,7 @@ extension BucketService {
     func leave() async throws(HoldfastError) {
         try await changing.take(1)
         defer { changing.give(1) }
-        // Only chunks with rows come back.
+        // Only chunks with rows count for the room that the nodes need.
         try await node.replica.barrier(deadline: .now() + .seconds(10))
         let known = try record()
         _ = try await node.answering { () throws(ReplicaCore.Refusal) in try await keeper.findLost(known) }

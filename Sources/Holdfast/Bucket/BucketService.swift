@@ -184,7 +184,7 @@ final class BucketService: Sendable {
         }
     }
 
-    /// Fetches every chunk that has a row and that something names. It goes on after a chunk that nobody has.
+    /// Verifies or fetches every needed chunk that the bucket may have. It goes on after a chunk that nobody has.
     private func bringBack(_ record: BucketRecord) async throws(HoldfastError) {
         let (keeper, fetcher) = (node.chunks.keeper, node.chunks.fetcher)
         var (next, lost) = (ChunkID?.some(.zero), HoldfastError?.none)
@@ -193,11 +193,21 @@ final class BucketService: Sendable {
                 throw HoldfastError(ReplicaCore.Refusal.bucketChanged)
             }
             let verified = state.withLock { $0.verified.leaving == record.leaving ? $0.verified.through : nil }
+            let open = Set(node.state.uploads.all.map(\.number))
             let (named, last) = try await keeper.readers.run { () throws(HoldfastError) in
-                let page = try keeper.rows { try record.page(from: first, limit: ChunkLimits.ensureWindow, in: $0) }
+                let page = try keeper.rows { rows in
+                    try Pins.pinned(
+                        from: first, limit: ChunkLimits.ensureWindow, at: ReadPoint(AppliedState(loading: rows)),
+                        rows: rows)
+                }
                 var named: [ChunkID] = []
-                for row in page where try keeper.isNamed(row.object.chunk) { named.append(row.object.chunk) }
-                return (named, page.last?.object.chunk)
+                for id in page {
+                    // An open upload may name chunks that nobody has sent yet.
+                    let hasRow = try keeper.rows { try record.row(of: id, in: $0) != nil }
+                    let isPublished = try keeper.isNamed(id, besides: open)
+                    if hasRow || isPublished { named.append(id) }
+                }
+                return (named, page.last)
             }
             next = last?.successor
             // The check removes a damaged file, so the node fetches that chunk again below.
