@@ -65,7 +65,7 @@ def cloned(site, settings=BRIEF):
 
 
 def cloned_with_claims(site, home):
-    """Returns a function that starts an image of the disk as the owner, because the bucket has lost all later claims."""
+    """Returns a function that starts an image of the disk as the owner: the bucket loses all later claims."""
     def claims(): return {name: data for name, data in dict(home.liar.objects).items() if "owners/" in name}
 
     def start():
