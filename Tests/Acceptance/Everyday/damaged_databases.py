@@ -7,6 +7,15 @@ from harness.node import stop
 from harness.waits import eventually
 
 
+def settled_table(node):
+    """The largest table file, or None during a compaction. Its output is empty at first, and then a second copy."""
+    try:
+        sizes = {path: path.stat().st_size for path in node.directory.glob("rows/*.sst")}
+    except FileNotFoundError:
+        return None
+    return max(sizes, key=sizes.get) if all(sizes.values()) and sum(sizes.values()) < 480_000 else None
+
+
 def corrupt_database(site, node):
     """The restart moves the keys into a table file. Only their values lie in its middle."""
     for number in range(8):
@@ -15,7 +24,8 @@ def corrupt_database(site, node):
     stop([node], 60)
     site.start(node)
     eventually("the node led", lambda: site("cluster", "transfer-leader", node.number, status=None).status == 0)
-    table = max(node.directory.glob("rows/*.sst"), key=lambda path: path.stat().st_size)
+    # RocksDB rewrites the 320 kB of values after the start, and damage to the old file would go with that file.
+    table = eventually("the compaction had ended", lambda: settled_table(node))
     with table.open("r+b") as file:
         file.seek(table.stat().st_size // 2)
         file.write(os.urandom(16))
