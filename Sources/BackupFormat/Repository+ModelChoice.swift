@@ -4,7 +4,7 @@ internal import ReplicaCore
 
 // Which backup and which version an extract of a model takes.
 extension Repository {
-    /// If the caller wants a model and names no backup, this names the newest backup that has the model.
+    /// Chooses the newest backup that has the wanted model, unless the caller has named a backup.
     func withModel(
         _ point: RestorePoint, in catalog: Catalog, owner: Lineage?
     ) async throws(HoldfastError) -> RestorePoint {

@@ -98,7 +98,7 @@ package struct RestorePlan: Codable, Sendable {
         return texts.isEmpty ? nil : texts.joined(separator: " ")
     }
 
-    /// What the caller must know about the version that the base has under a name; nil for nothing.
+    /// The warnings for an extract of this version, or nil. `name` is what the caller has typed.
     package func warning(extracting version: BackupContents.Version, as name: ModelReference) -> String? {
         var texts = warning(at: base.revision).map { [$0] } ?? []
         if hasLaterWrites == true,

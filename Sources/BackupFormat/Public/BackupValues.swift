@@ -377,7 +377,7 @@ public struct RestoreResult: Codable, Sendable {
     public var lastWriteMilliseconds: UInt64
     /// Why the state is older than the one that was asked for; nil if it is not.
     public var shortfall: String?
-    /// Says that the state may be of another history, such as one that a forced promotion has given up. Nil otherwise.
+    /// Warns that the restored data may lack writes, or may come from another cluster or history. Nil otherwise.
     public var warning: String?
     /// Whether a claim kept others from deleting what the restore was reading.
     public var isProtected: Bool

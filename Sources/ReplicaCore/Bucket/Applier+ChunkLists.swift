@@ -1,5 +1,5 @@
-// A restore can bring a version without its list of chunks. A later backup, the version's record in the bucket or a
-// push of the same files has that list.
+// A restored version may lack its list of chunks. The list can come back from a later backup, from the bucket, or from
+// a new push of the same files.
 extension Applier {
     /// Closes an open upload, and gives its list to the version. This makes no revision.
     mutating func restoreChunkList(of model: StoredVersion, from place: Int, _ group: inout ApplyGroup) throws(RowError)

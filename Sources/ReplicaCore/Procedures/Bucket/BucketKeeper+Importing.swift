@@ -199,7 +199,7 @@ extension BucketKeeper {
             if case .refused(let refusal) = try await node.propose(command, patience: .seconds(10)) { throw refusal }
         }
         let (id, chunks) = (UploadID(host.random(), host.random()), recorded.rows.map(\.object.chunk))
-        // No upload can begin under the name of a deleted version.
+        // A repair names its version only in the publish, because that version may be deleted.
         try await run(.uploadBegin(id, name: name, version: isRepair ? nil : label))
         do throws(Refusal) {
             for (place, piece) in chunks.pieces(of: Limits.uploadAddMax).enumerated() {
