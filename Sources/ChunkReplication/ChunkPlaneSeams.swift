@@ -46,8 +46,6 @@ package protocol BucketPlane: Sendable {
     ///
     /// - Throws: `notFound` if the object is missing, damaged or archived, and otherwise `ChunkFault.bucketFailed`.
     func read(_ row: BucketRow, of record: BucketRecord) async throws(HoldfastError) -> ByteBuffer
-    /// Reads one byte of a row's object, and checks its size. Throws as `read`.
-    func touch(_ row: BucketRow, of record: BucketRecord) async throws(HoldfastError)
     /// Reads and checks a chunk from any object except `known`. Nil if the bucket has no other.
     func search(_ id: ChunkID, besides known: BucketObject?, of record: BucketRecord) async throws(HoldfastError)
         -> ByteBuffer?

@@ -97,7 +97,6 @@ extension NodeChunks: ChunkSource {
         if bytes == nil, !read.searches {
             if caches { keeper.counters.count { $0.bucketReads += 1 } }
             bytes = try await fetcher.bucket.read(id)
-            if caches, bytes != nil { cache.cameFromBucket(id) }
         }
         if caches, let bytes { await keep(id, bytes) }
         return bytes

@@ -53,7 +53,7 @@ package enum ChunkLimits {
     package static let trialWait = TimeAmount.seconds(2)
     /// After this time, a reader hears that the bucket is slow.
     package static let coldWait = TimeAmount.seconds(10)
-    /// A chunk that was read from the bucket so recently leaves the cache after a short read of its object.
+    /// How long a leaving node trusts its check of the other copies.
     package static let soundTime = TimeAmount.minutes(10)
     /// How long a drill waits for a listing of the bucket.
     package static let listingTime = TimeAmount.minutes(2)

@@ -53,20 +53,19 @@ package final class BucketReader: Sendable {
 
     // MARK: Trying rows
 
-    /// Whether the bucket gives the object of a row that counts. Only a whole read finds a wrong bit, so only that counts
-    /// for an upload.
-    func confirms(_ row: BucketRow, isWhole: Bool = true) async -> Bool {
+    /// Whether the bucket gives the object of a row that counts. It reads every byte, to find corruption.
+    func confirms(_ row: BucketRow) async -> Bool {
         guard let plane = keeper.bucket, let record = keeper.commands.bucket else { return false }
         do throws(HoldfastError) {
             let uploads = try await keeper.readers.run { () throws(HoldfastError) in
                 try self.keeper.openUploads(naming: row.object.chunk)
             }
-            let bytes = isWhole ? min(Int(row.rawBytes), ChunkLimits.chunkBytesMax) : 0
+            let bytes = min(Int(row.rawBytes), ChunkLimits.chunkBytesMax)
             try await budget.take(bytes)
             defer { budget.give(bytes) }
-            if isWhole { _ = try await plane.read(row, of: record) } else { try await plane.touch(row, of: record) }
+            _ = try await plane.read(row, of: record)
             keeper.tried.withLock { tried in
-                for upload in uploads where isWhole { tried[upload, default: []].insert(row.object.random) }
+                for upload in uploads { tried[upload, default: []].insert(row.object.random) }
             }
             return true
         } catch {

@@ -33,8 +33,6 @@ package final class ChunkCache: Sendable {
         var restUntil = NIODeadline.distantPast
         /// Since when writes have found no room.
         var fullSince: NIODeadline?
-        /// Chunks that readers have fetched from the bucket since a time.
-        var fetched = (ids: Set<ChunkID>(), since: NIODeadline.now())
     }
 
     private let keeper: ChunkKeeper
@@ -67,11 +65,6 @@ package final class ChunkCache: Sendable {
     private var isPaused: Bool {
         bucket.hasSeenBad || keeper.commands.bucket?.listedAt == 0
             || state.withLock { NIODeadline.now() < $0.restUntil }
-    }
-
-    /// A reader has fetched the chunk's object whole. To read it again at once would double the traffic of a cold pull.
-    func cameFromBucket(_ id: ChunkID) {
-        state.withLock { if $0.fetched.ids.count < ChunkLimits.victimsMax { $0.fetched.ids.insert(id) } }
     }
 
     /// Whether the last look has found files that nothing names. Each look says so once.
@@ -201,8 +194,7 @@ package final class ChunkCache: Sendable {
         }
         let sound = Mutex<Set<BucketRow>>([])
         await forEach(asked.map(\.row), window: ChunkLimits.trialsMax) { row in
-            let isWhole = self.state.withLock { $0.fetched.ids.remove(row.object.chunk) == nil }
-            if await self.bucket.confirms(row, isWhole: isWhole) { sound.withLock { _ = $0.insert(row) } }
+            if await self.bucket.confirms(row) { sound.withLock { _ = $0.insert(row) } }
         }
         let confirmed = asked.filter { victim in sound.withLock { $0.contains(victim.row) } }
         let count = try await keeper.readers.run { () throws(HoldfastError) in
@@ -289,7 +281,6 @@ package final class ChunkCache: Sendable {
     }
 
     private func trim() async throws(HoldfastError) {
-        state.withLock { if NIODeadline.now() > $0.fetched.since + ChunkLimits.soundTime { $0.fetched = ([], .now()) } }
         try await bucket.settleBad()
         let (isExact, isShort, looked) = state.withLock {
             ($0.base?.isExact == true, $0.look.plain.count < ChunkLimits.victimsMax / 16, $0.looked)

@@ -102,6 +102,7 @@ final class BucketLink: BucketPlane {
         }
     }
 
+    /// Reads one byte of a row's object, and checks its size. Throws as `read`.
     func touch(_ row: BucketRow, of record: BucketRecord) async throws(HoldfastError) {
         try await ask(record) { (bucket) throws(HoldfastError) in
             if try await bucket.isReadable(row) { return }

@@ -13,6 +13,8 @@ from harness.folders import files_in
 from harness.homes import MEGABYTE, QUICK, Home, cached, drop_cache, stored, within
 from harness.waits import eventually
 
+from .last_copies import flip
+
 BROKEN = b"HTTP/1.1 200 OK\r\nContent-Length: 99\r\n\r\ncut"
 
 
@@ -47,6 +49,15 @@ def test_no_chunk_leaves_for_a_bad_object(world):
     within(site, 3 * MEGABYTE)
     stored(site)
     drop_cache(site, site.nodes[0])
+    site.holds(site.state)
+
+
+def test_an_eviction_verifies_an_object_that_was_just_fetched(world):
+    site, home, _ = cold(world, cacheBytes=4 * MEGABYTE)
+    eventually("the cache had the version", lambda: site.pull("m@1") and cached(site.nodes[0]) >= 3 * MEGABYTE)
+    flip(home, *home.largest(1))
+    site.publish("filler@1", files=6, size=MEGABYTE)
+    within(site, 4 * MEGABYTE)
     site.holds(site.state)
 
 
