@@ -1,3 +1,4 @@
+internal import Glibc
 internal import NIOCore
 internal import ObjectStores
 internal import ReplicaCore
@@ -10,15 +11,15 @@ internal import Synchronization
 /// 1. The restore saves the key before it writes to the bucket. It also gives a new key to the caller first.
 /// 2. Until all chunks are stored, the only claim has the era 0, which no cluster uses. So a later attempt tells an
 ///    unfinished restore from a cluster's bucket.
+/// 3. A copy of the directory has another claim, so only one of the two can finish the restore.
 final class RestoreBucket: Sendable {
     let location: BackupLocation
     private let bucket: ChunkBucket
     private let secrets: Identifier
+    private let claim: BucketClaim
     /// Whether an earlier attempt may have stored chunks.
     private let isResumed = Atomic(false)
     private let stored = Mutex<[BucketRow]>([])
-
-    private var claim: BucketClaim { BucketClaim(era: 1, random: secrets.low, progress: 1) }
 
     /// Without a key, it takes that of an earlier attempt in the directory, or a new one. Blocks.
     init(_ wish: BackupLocation, in directory: RestoreDirectory) throws {
@@ -30,6 +31,8 @@ final class RestoreBucket: Sendable {
         secrets =
             earlier.flatMap { Identifier(hex: $0.key) }.flatMap { SecretsFile.fits(key, $0) ? $0 : nil }
             ?? SecretsFile.newID(for: key)
+        let inode = try DirectoryOrigin.inode(of: OpenFile(directory.work.root, O_RDONLY), at: directory.work.root)
+        claim = BucketClaim(era: 1, random: secrets.low ^ inode, progress: 1)  // Keeps (3).
         bucket = ChunkBucket(try location.vault(threads: .normal).0)
     }
 
@@ -73,10 +76,26 @@ final class RestoreBucket: Sendable {
         stored.withLock { $0.append(row) }
     }
 
-    /// Makes the cluster with these rows the owner.
+    /// Makes the cluster with these rows the owner. The rows are closed when this returns.
     func finish(rowsAt path: String) async throws(HoldfastError) {
+        try await requireObjects()
+        guard try await !ownClaims().isEmpty else { throw claimLost }
+        let closing: Closing
+        do {
+            let rows = try await BackupThreads.normal.run { try RowStore(path: path) }
+            closing = rows.closing
+            try await putRecords(of: try await addObjects(to: rows), in: rows)
+        }
+        // A thread may hold its last reference a moment longer.
+        while !closing.hasEnded { await Task.yield() }
+        guard try await !ownClaims().isEmpty else { throw claimLost }
+        try await bucket.put(claim)
+        guard try await ownClaims().contains(claim) else { throw lost }
+    }
+
+    private func addObjects(to rows: RowStore) async throws(HoldfastError) -> BucketRecord {
         try await BackupThreads.normal.run { [self] in
-            let (rows, all) = (try RowStore(path: path), stored.withLock { $0 })
+            let all = stored.withLock { $0 }
             var batch = WriteBatch()
             var record = try BucketRecord.restored(
                 at: location.url, secrets: secrets, claim: claim, time: WallClock.milliseconds, in: rows, into: &batch)
@@ -87,11 +106,26 @@ final class RestoreBucket: Sendable {
                 try rows.write(page)
             }
             try rows.flush()
+            return record
         }
-        try await requireObjects()
-        guard try await !ownClaims().isEmpty else { throw lost }
-        try await bucket.put(claim)
-        guard try await bucket.claims().contains(claim) else { throw lost }
+    }
+
+    /// The node may never start as the owner. Without records, an import would find nothing and a purge would spare nothing.
+    private func putRecords(of record: BucketRecord, in rows: RowStore) async throws(HoldfastError) {
+        let names = try await bucket.vault.list(RecordedVersion.Entry.folder).map(\.name)
+        let earlier = RecordedVersion.Entry.grouped(names)
+        let versions = try await BackupThreads.normal.run {
+            try ModelReader.list(at: ReadPoint(AppliedState(loading: rows)), rows: rows)
+        }
+        try await forEach(versions, window: BucketSettings().window) { [self] version throws(HoldfastError) in
+            let key = bucket.keyedHash(version.recordKeyBytes)
+            let new = try await BackupThreads.normal.run {
+                try record.record(ofRestored: version, key: key, after: earlier[key]?.last, in: rows)
+            }
+            guard let new else { return }
+            try await bucket.put(new.document, at: new.name)
+            guard try await bucket.document(at: new.name) == new.document else { throw lost }
+        }
     }
 
     /// Throws unless the bucket still lists every object. The first ones were read back hours ago.
@@ -131,6 +165,13 @@ final class RestoreBucket: Sendable {
             .unavailable,
             "\(location.url) has lost or archived objects during the restore. Check its server and its lifecycle rules, "
                 + "and run this command again.")
+    }
+
+    private var claimLost: HoldfastError {
+        HoldfastError(
+            .unavailable,
+            "\(location.url) has lost its folder owners/ during the restore. Check its server and its lifecycle rules. "
+                + "Then restore into an empty prefix.")
     }
 
     private var taken: HoldfastError {

@@ -30,4 +30,21 @@ extension BucketRecord {
         }
         batch.put(RowKey.bucket, encoded())
     }
+
+    /// The record of a restored version; nil if the version is freed, or if the bucket lacks one of its chunks.
+    ///
+    /// - Parameter last: the record that an interrupted restore has left.
+    package func record(
+        ofRestored version: StoredVersion, key: UInt64, after last: RecordedVersion.Entry?,
+        in rows: borrowing some RowReader & ~Copyable
+    ) throws -> (name: String, document: [UInt8])? {
+        let state = try version.recordedState(in: rows)
+        guard !state.isFreed, try hasRows(of: version.record, in: rows) else { return nil }
+        let revision = try AppliedState(loading: rows).revision
+        let signed = try ModelReader.endorsement(version.name, version.version, at: revision, rows: rows)
+        let new = try RecordedVersion(version, signed: signed, of: self, in: rows)
+        let entry = RecordedVersion.Entry(
+            key: key, era: era, revision: new.revision, state: state, after: last, recorded: nil)
+        return (entry.name, new.encoded())
+    }
 }

@@ -17,7 +17,7 @@ package struct RecordedVersion: Sendable, Hashable {
             var isDeleted: Bool { isFreed || self == .deleted }
         }
 
-        static let folder = "versions/"
+        package static let folder = "versions/"
 
         /// A keyed hash of the model's name, the version's name and its content.
         var key: UInt64
@@ -25,7 +25,7 @@ package struct RecordedVersion: Sendable, Hashable {
         var sequence: UInt64
         package var state: State
 
-        var name: String { Self.folder + "\(BucketHold.label(key)).\(era).\(sequence).\(state.rawValue)" }
+        package var name: String { Self.folder + "\(BucketHold.label(key)).\(era).\(sequence).\(state.rawValue)" }
 
         /// In a tie, the state that keeps more wins.
         package static func < (left: Self, right: Self) -> Bool {
@@ -84,6 +84,11 @@ extension RecordedVersion.Entry {
         (self.era, sequence) = (last.era, max(sequence, last.sequence + 1 + min(distance, 1 << 32)))
     }
 
+    /// Groups the names of records by their keys, the newest last.
+    package static func grouped(_ names: [String]) -> [UInt64: [Self]] {
+        Dictionary(grouping: names.compactMap(Self.init(name:)).sorted(), by: \.key)
+    }
+
     /// Nil for a name of another form.
     init?(name: String) {
         let words = name.dropFirst(Self.folder.count).split(separator: ".")
@@ -101,6 +106,9 @@ extension StoredVersion {
 
     /// Tells it from another version with its name.
     package var contentID: UInt64 { record.root.word0 }
+
+    /// The key of its record is the keyed hash of these bytes.
+    package var recordKeyBytes: [UInt8] { Array(fullName.utf8) + record.root.bytes }
 
     /// Whether a list of `NAME` and `NAME@VERSION` has it.
     func isAmong(_ names: [String]) -> Bool { names.contains(name) || names.contains(fullName) }

@@ -1,5 +1,7 @@
 """A restore fills a new bucket."""
 
+import shutil
+
 from harness.checks import expect
 from harness.homes import QUICK, status, stored
 from harness.node import Node
@@ -47,4 +49,30 @@ def test_a_restore_fails_if_the_bucket_has_lost_an_object_meanwhile(world):
     liar.hook = None
     world(*words)
     site = wake(cluster())
+    site.holds(site.state)
+
+
+def test_the_bucket_and_its_key_are_enough_before_the_first_start(world):
+    """A new owner's purge spares the versions, and its import finds them."""
+    liar, words, cluster = ready_to_restore(world)
+    world(*words)
+    heir, access = fresh(world, QUICK), (liar.url("new"), "--key", words[words.index("--bucket-key") + 1])
+    heir("bucket", "set", *access)
+    heir("bucket", "take-over")
+    heir("bucket", "purge", "--yes")
+    heir("bucket", "import", *access)
+    expect(heir.pull("m@1") == wake(cluster()).pull("m@1"), "the version has other bytes")
+
+
+def test_only_one_copy_of_an_interrupted_restore_finishes(world):
+    liar, words, cluster = ready_to_restore(world)
+    liar.hook = lambda request: "denied" if request.method == "GET" and "versions/" in request.name else None
+    world(*words, status="failure")
+    liar.hook = None
+    copy = shutil.copytree(words[3], world.path("copy"))
+    world(*words)
+    world(*words[:3], copy, *words[4:], status="failure", says="empty prefix")
+    site = wake(cluster())
+    stored(site)
+    site("bucket", "check", "--all")
     site.holds(site.state)

@@ -2,7 +2,7 @@
 extension OpenBucket {
     /// The same in every cluster that has this version.
     func key(of version: StoredVersion) -> UInt64 {
-        keyedHash(Array(version.fullName.utf8) + version.record.root.bytes)
+        keyedHash(version.recordKeyBytes)
     }
 
     /// What the names of a chunk's objects show of the chunk.
@@ -11,7 +11,7 @@ extension OpenBucket {
     /// The names of the records of one key or of all, the newest last.
     package func records(of key: UInt64? = nil) async throws(Refusal) -> [UInt64: [RecordedVersion.Entry]] {
         let names = try await names(below: RecordedVersion.Entry.folder + (key.map(BucketHold.label) ?? ""))
-        return Dictionary(grouping: names.compactMap(RecordedVersion.Entry.init(name:)).sorted(), by: \.key)
+        return RecordedVersion.Entry.grouped(names)
     }
 
     /// Nil if it is missing. Throws `corrupted` if it is damaged.
