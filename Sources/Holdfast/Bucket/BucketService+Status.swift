@@ -24,7 +24,7 @@ extension BucketService {
                 cacheBytesMax: cacheBytes.map { UInt64($0) }, reads: chunks.figures.cacheReads,
                 bucketReads: chunks.figures.bucketReads, trouble: obstacle ?? readTrouble),
             roomBytes: space.roomBytes, packs: chunks.keeper.form() == .packed, isCopy: state.isCopy,
-            broughtBack: state.broughtBack)
+            broughtBack: broughtBack)
     }
 
     /// A restored cluster that has everything on its disks does not miss the key.

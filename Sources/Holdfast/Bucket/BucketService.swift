@@ -10,8 +10,8 @@ final class BucketService: Sendable {
     struct State {
         /// Whether this node's directory is a copy; nil until the cluster has a bucket.
         var isCopy: Bool?
-        /// The last `BucketRecord.leaving` for which everything was on this disk.
-        var broughtBack: [UInt64]?
+        /// The last `BucketRecord.leaving` for which everything was on this disk, and the members at that time.
+        var broughtBack: (leaving: [UInt64]?, members: [UInt64]) = (nil, [])
         /// The last chunk whose file was verified for this leaving, so that a new attempt need not read all again.
         var verified: (leaving: [UInt64]?, through: ChunkID?) = (nil, nil)
         /// Why some chunks have not come back.
@@ -169,14 +169,27 @@ final class BucketService: Sendable {
 
     // MARK: Leaving
 
+    /// The leaving for which this disk has everything. The cluster may have waited days for a member that is now removed,
+    /// so a change of members calls for a new verification.
+    var broughtBack: [UInt64]? {
+        let last = state.withLock { $0.broughtBack }
+        return last.members == node.state.members.everyone ? last.leaving : nil
+    }
+
     private func keepBringingBack() async {
         while await node.sleeps(.milliseconds(500)) {
             guard let record = node.state.bucket, record.isLeaving, !node.commands.isQuarantined,
-                state.withLock({ $0.broughtBack != record.leaving })
+                broughtBack != record.leaving
             else { continue }
             do throws(HoldfastError) {
+                let members = node.state.members.everyone
+                let isResumed = state.withLock { $0.verified.leaving == record.leaving }
                 try await bringBack(record)
-                state.withLock { ($0.broughtBack, $0.obstacle) = (record.leaving, nil) }
+                state.withLock { state in
+                    (state.verified, state.obstacle) = ((nil, nil), nil)
+                    // A resumed pass skips files that it may have verified days ago, so a full pass follows.
+                    if !isResumed { state.broughtBack = (record.leaving, members) }
+                }
             } catch {
                 state.withLock { $0.obstacle = error.message + (error.details["object"].map { " " + $0 } ?? "") }
                 _ = await node.sleeps(.seconds(2))

@@ -1,21 +1,26 @@
-"""A restored cluster leaves a bucket. No row says that the bucket has the chunks on its disk."""
+"""A cluster leaves its bucket while a chunk file is damaged."""
 
 from harness.checks import expect
-from harness.homes import QUICK, status
+from harness.homes import QUICK, drop_cache, status
 from harness.waits import seldom
 
 from .doubles import attached, new_repository, owner_of, restored
 
 
+def damage_largest_file(site):
+    file = max(site.nodes[0].directory.glob("chunks/??/*"), key=lambda each: each.stat().st_size)
+    file.chmod(0o600)
+    file.write_bytes(file.read_bytes()[:-8] + b"damaged!")
+
+
 def reader_with_a_damaged_file(world):
+    """No row says that the bucket has the chunks on this restored cluster's disk."""
     site, home, _ = owner_of(world, "m@1", settings=QUICK)
     place = new_repository(site, "main")
     site.back_up()
     site.kill_all()
     reader = attached(restored(world, place, site.state, settings=QUICK | {"cacheBytes": 1}), home)
-    file = max(reader.nodes[0].directory.glob("chunks/??/*"), key=lambda each: each.stat().st_size)
-    file.chmod(0o600)
-    file.write_bytes(file.read_bytes()[:-8] + b"damaged!")
+    damage_largest_file(reader)
     return reader, home
 
 
@@ -35,3 +40,16 @@ def test_the_leaving_waits_while_the_only_sound_copy_is_archived(world):
     home.liar.archived.clear()
     leaving.end()
     reader.holds(reader.state)
+
+
+def test_a_leaving_that_has_waited_verifies_the_disk_again(world):
+    site, home, objects = owner_of(world, "lost@1", settings=QUICK)
+    drop_cache(site, site.nodes[0])
+    home.store(site, "m@1", size=100_000)
+    home.liar.hook = lambda request: "denied" if request.method == "GET" and request.name in objects else None
+    leaving = site.begin("bucket", "leave")
+    seldom("the node named its trouble", lambda: (now := status(site))["isLeaving"] and now["nodes"][0].get("trouble"))
+    damage_largest_file(site)
+    home.liar.hook = None
+    leaving.end()
+    site.holds(site.state)
