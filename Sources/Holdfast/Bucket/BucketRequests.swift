@@ -74,6 +74,8 @@ struct BucketWish: Codable, Sendable {
     var isForced: Bool?
     /// The place must have records of versions.
     var needsRecords: Bool?
+    /// The bucket's address before the command. With it, a new leader recognises a move that is already committed.
+    var formerURL: String?
 }
 
 struct BucketImportWish: Codable, Sendable {

@@ -26,9 +26,8 @@ extension BucketService {
         if wish.needsRecords == true, eras.isEmpty {
             throw HoldfastError(
                 .notFound,
-                "\(url) has no records of versions. Check the address. After 'backup restore --bucket', the restored "
-                    + "node writes them when it starts. A bucket that only release 0.2.0 has used has none, and needs a "
-                    + "backup.")
+                "\(url) has no records of versions. Check the address. A bucket that only release 0.2.0 has used has "
+                    + "none, and needs a backup.")
         }
         var place = Place(highest: highest, era: max(highest?.era ?? 0, eras.max() ?? 0), findings: findings)
         guard let old else {
@@ -66,7 +65,7 @@ extension BucketService {
             place.findings.append("WARNING: \(text) Keep that place until 'bucket check' finds nothing wrong.")
         }
         var count = try await node.answering { () throws(Refusal) in try await keeper.lacking(in: opened, old) }
-        if count == 0, !place.isForeign, let others = await objectsLeftBehind(by: opened, old) {
+        if count == 0, old.isOwn, let others = await objectsLeftBehind(by: opened, old) {
             count = others
         } else {
             place.findings.append(
@@ -77,6 +76,9 @@ extension BucketService {
                 .preconditionFailed,
                 "\(url) lacks \(count) of the cluster's objects, or has them damaged. So the bucket stays where it is. "
                     + "Copy them, and try again. If they are lost, run 'holdfast bucket set' with --force.")
+        }
+        if count > 0 {
+            place.findings.append("WARNING: \(url) lacks \(Wording.count(count, "object")) of the old place.")
         }
         return place
     }

@@ -39,7 +39,7 @@ extension BucketService {
                     place.findings += try await carryHolds(of: old, to: bucket)
                 }
             }
-            if place.isForeign {
+            if place.isForeign, !wish.takesOver {
                 return (BucketCommand.attach(url: location.url, secrets: secrets, era: place.era), place.findings)
             }
             let standing = try await standing(of: old, at: location.url, highest: place.highest)
@@ -64,6 +64,11 @@ extension BucketService {
             }
             return (.set(url: location.url, secrets: secrets, claim: claim), probe.findings + place.findings)
         }
+        let former = [old?.url, wish.formerURL].compactMap(\.self).first { $0 != location.url }
+        if let former, old?.url == location.url {
+            findings += backups.warnings(leaving: former, for: location.url) + [Self.repeatedMove]
+        }
+        if old?.isLeaving == true { findings.append("The cluster has stopped leaving the bucket.") }
         var now: BucketStatus?
         try await mayLeaveKey(isKeyUnknown) { () throws(HoldfastError) in
             // The members have the secrets before the record names them.
@@ -80,9 +85,12 @@ extension BucketService {
                 if old != nil { _ = try await settleOrigin() }
                 _ = try await isCopied(adopting: true)
             }
+            // The caller may be gone before the answer.
+            for finding in findings where former != nil {
+                node.log(.notice, "The bucket moves.", ["finding": finding])
+            }
             try await propose(command, of: old)
-            findings += try await findingsOfFirstLook(
-                hasMoved: old != nil && old?.url != location.url, isForced: wish.isForced == true)
+            findings += try await findingsOfFirstLook(hasMoved: former != nil, isForced: wish.isForced == true)
             now = try await status()
         }
         var setup = BucketSetup(url: location.url, hasSentKey: isKeyUnknown, findings: findings, status: now)
@@ -97,6 +105,10 @@ extension BucketService {
             try await keeper.hasOtherHolds(in: opened, record)
         }
     }
+
+    private static let repeatedMove =
+        "WARNING: The leader changed during the move, so its warnings are only in the former leader's log. The old "
+        + "place may have more versions, and other clusters may still use it."
 
     private static let unreadHolds =
         "WARNING: The old place's holds cannot be read. If other clusters use it, give them the new address before you "
@@ -143,6 +155,8 @@ extension BucketService {
                 throw HoldfastError(.preconditionFailed, "The bucket has moved. \(advice)")
             }
             findings.append("WARNING: \(advice)")
+        } else if bad > found {
+            findings.append("WARNING: Objects in the bucket are missing or damaged. See: holdfast status")
         }
         if !record.isOwn {
             findings.append("This cluster only reads the bucket. If its owner is gone, type: holdfast bucket take-over")

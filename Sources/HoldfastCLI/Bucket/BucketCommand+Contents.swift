@@ -79,7 +79,12 @@ extension BucketCommand {
         func run() async throws {
             let (location, names) = (try BucketCommand.location(url, key: key), try BucketCommand.names(models))
             let (found, status, versions) = try await global.withStore(showing: "bucket import") { store, _ in
-                _ = try await store.attachBucket(location)
+                let former = try await store.bucketStatus()?.url
+                let setup = try await store.attachBucket(location)
+                if let former, former != setup.url {
+                    StandardError.text("WARNING: The cluster now reads \(setup.url) instead of \(former).")
+                    for finding in setup.findings { StandardError.text(finding) }
+                }
                 let found = try await store.importFromBucket(names, history: history)
                 return (found, try await store.bucketStatus(), await Self.visibleVersions(in: store))
             }
@@ -98,6 +103,9 @@ extension BucketCommand {
                     "The bucket has no aliases, policies, quotas, keys, tokens or audit trail, and no version that was "
                         + "still waiting for it.",
                 ]
+                if !found.imported.isEmpty {
+                    lines.append("The import has not verified the weights. To do that, type: holdfast bucket check --all")
+                }
                 if status?.isOwn == false {
                     lines.append(
                         "This cluster only reads the bucket. If its owner is gone, type: holdfast bucket take-over")

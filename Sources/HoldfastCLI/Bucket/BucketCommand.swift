@@ -230,6 +230,7 @@ struct BucketCommand: AsyncParsableCommand {
         private struct Document: Encodable {
             var url: String
             var wasOwner: Bool?
+            var findings: [String]
         }
 
         private static let change =
@@ -247,13 +248,17 @@ struct BucketCommand: AsyncParsableCommand {
                 guard Input.isConfirmed() else { throw HoldfastError(.preconditionFailed, "Nothing has changed.") }
             }
             let setup = try await global.withStore(showing: "bucket take-over") { store, _ in
-                try await store.takeOverBucket(location)
+                guard try await store.bucketStatus()?.url == status.url else {
+                    throw HoldfastError(
+                        .preconditionFailed, "The bucket's address has changed meanwhile. Run the command again.")
+                }
+                return try await store.takeOverBucket(location)
             }
             if global.json {
-                return StandardOutput.json(Document(url: setup.url, wasOwner: setup.wasOwner))
+                return StandardOutput.json(Document(url: setup.url, wasOwner: setup.wasOwner, findings: setup.findings))
             }
             let lines =
-                setup.wasOwner == true
+                setup.wasOwner == true && !status.isLeaving
                 ? [
                     "This cluster was the owner already, so nothing has changed. A silent clone can still become the owner."
                 ]

@@ -140,7 +140,8 @@ extension Store {
     }
 
     private func set(_ wish: BucketWish) async throws(HoldfastError) -> BucketSetup {
-        _ = try await bucketStatus()
+        var wish = wish
+        wish.formerURL = try await bucketStatus()?.url
         let result: Result<BucketSetup, HoldfastError>
         do throws(HoldfastError) {
             result = try await job(BucketRequests.set, wish)
