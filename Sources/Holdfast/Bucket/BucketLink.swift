@@ -16,6 +16,7 @@ final class BucketLink: BucketPlane {
         var isSuspected = true
         var failures = 0
         var failedChunks: [ChunkID] = []
+        var listingFailure: (reason: String, milliseconds: UInt64)?
         /// When a probe was last answered, and how long that took.
         var answered = (end: NIODeadline.distantPast, time: TimeAmount.zero)
     }
@@ -61,6 +62,13 @@ final class BucketLink: BucketPlane {
     var failedChunks: [ChunkID] { state.withLock { $0.failedChunks } }
 
     func forgetFailure(of chunk: ChunkID) { state.withLock { $0.failedChunks.removeAll { $0 == chunk } } }
+
+    /// Why and when the leader's last listing of chunks has failed; nil if it has succeeded.
+    var listingFailure: (reason: String, milliseconds: UInt64)? { state.withLock { $0.listingFailure } }
+
+    func noteListing(failure reason: String?) {
+        state.withLock { $0.listingFailure = reason.map { ($0, WallClock.milliseconds) } }
+    }
 
     /// The bucket of a record, for background work; nil while this node lacks its key.
     func opened(_ record: BucketRecord) async throws(HoldfastError) -> ChunkBucket? {

@@ -65,7 +65,10 @@ extension BucketService {
         let damaged = try await node.answering { () throws(ReplicaCore.Refusal) in
             try await keeper.damagedVersionsWithoutRows(record)
         }
-        state.withLock { $0.damagedChunks = Set(damaged.flatMap(\.chunks)) }
+        state.withLock { state in
+            state.damagedChunks = Set(damaged.flatMap(\.chunks))
+            state.damagedVersions = (record.url, damaged.filter { record.isOwn && !$0.isDeleted }.map(\.name))
+        }
         let count = UInt64(damaged.count)
         // A reader may have counted the same versions by their rows.
         check.badObjects = record.isOwn ? check.badObjects + count : max(check.badObjects, count)

@@ -180,6 +180,13 @@ extension BucketService {
         if let reason = state.withLock({ $0.recordingFailure }) ?? delay, found.isEmpty {
             add(.bucketUnavailable, "The leader cannot update the bucket's records, which an import needs. \(reason)")
         }
+        if let (reason, time) = link.listingFailure, found.isEmpty, !record.isLeaving,
+            time >= record.listedAt + settings.checkMilliseconds
+        {
+            add(
+                .bucketUnavailable, "The leader cannot list the bucket, so it cannot find lost objects. \(reason)",
+                "holdfast bucket check")
+        }
         if let name = keeper.unrecordedDeletions.first, found.isEmpty {
             add(.bucketGrowing, Self.warning(unrecorded: name), "holdfast model undelete \(name)")
         }
@@ -188,6 +195,10 @@ extension BucketService {
                 .bucketDamaged,
                 "Objects in the bucket are missing, damaged or archived: \(record.doubted). The leader stores again what "
                     + "a node, the other site or a backup has.")
+        } else if let (url, names) = state.withLock({ $0.damagedVersions }), url == record.url, !names.isEmpty {
+            add(
+                .bucketDamaged, "The last full check found damage in the bucket's copy of \(SiteService.list(names)).",
+                "holdfast bucket check --all")
         }
         if record.isLeaving {
             add(.bucketLeaving, "The cluster is leaving its bucket. Every node fetches all models.")

@@ -24,6 +24,8 @@ final class BucketService: Sendable {
         var importHoldFailure: String?
         /// The chunks without rows that the last full check has found damaged.
         var damagedChunks: Set<ChunkID> = []
+        /// The versions of those chunks that nobody has deleted, and the address that was checked.
+        var damagedVersions: (url: String, names: [String])?
         /// How many full checks run.
         var fullChecks = 0
         /// Why the leader cannot delete what is due.

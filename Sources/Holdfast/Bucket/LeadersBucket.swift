@@ -59,7 +59,14 @@ struct LeadersBucket: OpenBucket {
     }
 
     func list(_ part: BucketPart?) async throws(Refusal) -> [ListedObject] {
-        try await node.refusing { () throws(HoldfastError) in try await bucket.list(part) }
+        do throws(Refusal) {
+            let objects = try await node.refusing { () throws(HoldfastError) in try await bucket.list(part) }
+            link?.noteListing(failure: nil)
+            return objects
+        } catch {
+            link?.noteListing(failure: error.message)
+            throw error
+        }
     }
 
     func delete(_ names: [String]) async throws(Refusal) {

@@ -104,7 +104,8 @@ extension BucketCommand {
                         + "still waiting for it.",
                 ]
                 if !found.imported.isEmpty {
-                    lines.append("The import has not verified the weights. To do that, type: holdfast bucket check --all")
+                    lines.append(
+                        "The import has not verified the weights. To do that, type: holdfast bucket check --all")
                 }
                 if status?.isOwn == false {
                     lines.append(

@@ -18,7 +18,8 @@ extension BucketStatus {
         }
         let listed = listedMilliseconds.map { "at \(Units.time(milliseconds: $0))" } ?? "not yet"
         let round = "to read all takes \(Units.age(seconds: Double(readRoundSeconds)))"
-        lines.append("checked  \(listed); \(scrubPercent == 0 ? "the scrub is turned off" : round)")
+        let scrub = !isOwn ? "only the bucket's owner scrubs" : scrubPercent == 0 ? "the scrub is turned off" : round
+        lines.append("checked  \(listed); \(scrub)")
         var table = Table([
             ("NODE", .right), ("CACHE", .right), ("LIMIT", .right), ("READS", .right), ("FROM CACHE", .right),
         ])

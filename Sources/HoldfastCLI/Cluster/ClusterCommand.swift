@@ -141,7 +141,9 @@ struct StatusVerb: AsyncParsableCommand {
             {
                 return "The nodes have not said in time where the versions are. See: holdfast status"
             }
-            guard let bucket = overview.holdings?.copies?.bucket, bucket.independentNodes.isEmpty else { return nil }
+            guard let bucket = overview.holdings?.copies?.bucket,
+                bucket.independentNodes.count < overview.status?.nodes.count ?? 1
+            else { return nil }
             if let fault = overview.conditions.first(where: { $0.id == "bucket-unavailable" }) { return fault.text }
             return bucket.listedMilliseconds == nil
                 ? "The bucket is not verified yet. See: holdfast bucket status" : nil

@@ -220,3 +220,24 @@ def test_two_sites_with_small_caches_mend_each_other_and_fail_over(world):
     standby.publish("m@3", files=5, size=MEGABYTE)
     standby.holds(standby.state)
     within(standby, 3 * MEGABYTE)
+
+
+def test_a_regular_listing_that_fails_raises_a_condition(world):
+    site = world.site(settings=QUICK | {"scrubMilliseconds": 500, "bucketScrubPercent": 0})
+    home = Home(site)
+    home.store(site, "m@1")
+    home.liar.hook = lambda request: "denied" if "chunks/" in request.prefix else None
+    eventually("the status named the listing", lambda: "cannot list" in str(site.condition("bucket-unavailable")))
+    home.liar.hook = None
+    eventually("the condition had ended", lambda: not site.condition("bucket-unavailable"))
+
+
+def test_the_wait_for_complete_nodes_fails_if_one_needs_a_bucket_that_is_down(world):
+    site = world.site(3, settings=QUICK | {"cacheBytes": MEGABYTE})
+    home = Home(site)
+    home.store(site, "m@1")
+    site("cluster", "status", "--wait", "complete")
+    drop_cache(site, site.nodes[1])
+    home.liar.hook = lambda request: "denied"
+    eventually("the status named the outage", lambda: site.condition("bucket-unavailable"))
+    site("cluster", "status", "--wait", "complete", "--timeout", 3, status="failure")

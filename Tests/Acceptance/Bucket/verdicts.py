@@ -115,6 +115,7 @@ def test_a_full_check_reads_the_versions_without_rows(world):
     heir("bucket", "check", "--all", says="Nothing is wrong")
     flip(home, max(other, key=lambda name: len(home.liar.objects[name])))
     heir("bucket", "check", "--all", status="failure", says="other@1 is damaged")
+    eventually("the status named the version", lambda: "other@1" in str(heir.condition("bucket-damaged")))
 
 
 def test_an_extraction_at_a_lone_node_replaces_a_damaged_file(world):
