@@ -11,7 +11,7 @@ internal import Synchronization
 /// 1. The restore saves the key before it writes to the bucket. It also gives a new key to the caller first.
 /// 2. Until all chunks are stored, the only claim has the era 0, which no cluster uses. So a later attempt tells an
 ///    unfinished restore from a cluster's bucket.
-/// 3. A copy of the directory has another claim, so only one of the two can finish the restore.
+/// 3. The claim depends on the directory's inode, so a directory and its copy cannot both finish the restore.
 final class RestoreBucket: Sendable {
     let location: BackupLocation
     private let bucket: ChunkBucket
@@ -78,7 +78,6 @@ final class RestoreBucket: Sendable {
 
     /// Makes the cluster with these rows the owner. The rows are closed when this returns.
     func finish(rowsAt path: String) async throws(HoldfastError) {
-        try await requireObjects()
         guard try await !ownClaims().isEmpty else { throw claimLost }
         let closing: Closing
         do {
@@ -88,6 +87,7 @@ final class RestoreBucket: Sendable {
         }
         // A thread may hold its last reference a moment longer.
         while !closing.hasEnded { await Task.yield() }
+        try await requireObjects()
         guard try await !ownClaims().isEmpty else { throw claimLost }
         try await bucket.put(claim)
         guard try await ownClaims().contains(claim) else { throw lost }

@@ -36,7 +36,8 @@ extension BucketService {
         if !wish.isDryRun { try await propose(.purge((wish.names + wish.holds).joined(separator: " ")), of: record) }
         var purge = BucketPurge(try await sweep(asked, record))
         let gone = wish.isDryRun ? [] : purge.versions.filter { $0.staysBecause == nil }.map(\.name)
-        state.withLock { $0.damagedVersions?.names.removeAll { gone.contains($0) } }
+        let left = purge.versions.filter { $0.staysBecause != nil }.map(\.name)
+        state.withLock { $0.damagedVersions?.names.removeAll { gone.contains($0) && !left.contains($0) } }
         purge.keepsOldVersions = try await mayHaveOldVersions(record)
         return purge
     }

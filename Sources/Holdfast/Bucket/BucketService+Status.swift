@@ -195,7 +195,9 @@ extension BucketService {
                 .bucketDamaged,
                 "Objects in the bucket are missing, damaged or archived: \(record.doubted). The leader stores again what "
                     + "a node, the other site or a backup has.")
-        } else if let (url, names) = state.withLock({ $0.damagedVersions }), url == record.url, !names.isEmpty {
+        } else if let (url, names) = state.withLock({ $0.damagedVersions }), url == record.url, record.isOwn,
+            !names.isEmpty
+        {
             add(
                 .bucketDamaged, "The last full check found damage in the bucket's copy of \(SiteService.list(names)).",
                 "holdfast bucket check --all")

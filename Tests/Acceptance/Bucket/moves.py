@@ -16,10 +16,12 @@ def copy_of(home, without=()):
 
 def test_a_move_warns_if_the_leader_dies_after_the_commit(world):
     site, home, _ = owner_of(world, "m@1", settings=QUICK)
-    url, has_died = copy_of(home), threading.Event()
+    url, is_examined, has_died = copy_of(home), threading.Event(), threading.Event()
 
     def hold_up(request):
-        if request.method == "PUT" and request.name.startswith("new/holds/"):
+        if request.method == "PUT" and request.name.startswith("new/probes/"):
+            is_examined.set()
+        if is_examined.is_set() and request.prefix.startswith("new/chunks/"):
             has_died.wait(60)
     home.liar.hook = hold_up
     move = site.begin("bucket", "set", url, "--timeout", 120)
