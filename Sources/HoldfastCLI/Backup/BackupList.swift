@@ -42,7 +42,10 @@ struct BackupList: AsyncParsableCommand {
                 }
                 throw error
             }
-            if global.json { return StandardOutput.json(RepositoryDocument(repository: own?.name, body: catalog)) }
+            if global.json {
+                for warning in own?.warnings ?? [] { StandardError.line(warning) }
+                return StandardOutput.json(RepositoryDocument(repository: own?.name, body: catalog))
+            }
             print(catalog)
             Report.print(warnings(catalog, own))
         }

@@ -22,6 +22,7 @@ struct PushReport: Encodable {
     ///   - news: the line for people if there is a new version.
     ///   - notes: what the caller wanted to save with it.
     func print(_ news: String, json: Bool, notes: NoteOptions? = nil) {
+        defer { if result.isUnchanged { notes?.warnIfUnsaved(in: result.model) } }
         if json { return StandardOutput.json(self) }
         let reference = result.model.reference
         if !result.isUnchanged {
@@ -29,7 +30,6 @@ struct PushReport: Encodable {
         } else {
             let mended = "mended \(reference): sent \(Units.bytes(result.mendedBytes)) that the node lacked"
             StandardOutput.line(result.mendedBytes > 0 ? mended : "nothing changed since \(reference)")
-            notes?.warnIfUnsaved(in: result.model)
         }
         deletion?.print()
         for warning in result.warnings {

@@ -158,14 +158,16 @@ struct SiteCommand: ParsableCommand {
         func run() async throws {
             try await global.withStore { store in try await store.rejoinSite() }
             try await global.showSite("This site is now the standby. Writes that only it had are kept as orphans.")
-            guard !global.json else { return }
+            func show(_ lines: [String]) {
+                if global.json { StandardError.text(Report.fitted(lines)) } else { Report.print(lines) }
+            }
             var access = AccessReplay()
             do {
                 try await global.forEachOrphan { access.add($0) }
-                if !access.lines.isEmpty { Report.print(access.lines) }
-            } catch let error as HoldfastError where [.permissionDenied, .unauthenticated].contains(error.code) {
+                if !access.lines.isEmpty { show(access.lines) }
+            } catch is HoldfastError {
                 // The rejoin has succeeded, and may have undone the caller's own token.
-                Report.print([
+                show([
                     "Revocations may be among them. An administrator sees them with: holdfast site orphans list"
                 ])
             }
