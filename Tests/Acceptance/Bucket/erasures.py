@@ -449,3 +449,20 @@ def test_a_purge_or_a_check_that_breaks_no_backup_ends_no_extension(world):
     home.outlast_grace(site)
     home.outlast_grace(site)
     home.has_not_deleted(names)
+
+
+def test_a_seeded_standby_warns_of_an_erasure_that_it_may_have_missed(world):
+    primary, standby = world.site(), world.site(settings=QUICK)
+    Home(standby)
+    follow(standby, primary)
+    primary.publish("m@1")
+    await_standby(primary, standby)
+    stored(standby)
+    standby.kill_all()
+    primary("site", "limit", "--keep-bytes", 1)
+    primary("model", "delete", "m@1")
+    primary.delete("m@1")
+    seldom("the primary gave up its feed", lambda: primary.write("key") and primary.condition("site-needs-seed"))
+    primary("key", "compact", primary.write("key"))
+    await_standby(primary, wake(standby))
+    standby("bucket", "check", says="WARNING: This site cannot tell whether the other site has erased m@1")
