@@ -38,8 +38,8 @@ extension Limits {
     static let outageTime = Duration.seconds(30)
     /// With nothing kept, a request waits so long for the upstream. It is less than `answerTime`.
     static let lookTime = Duration.seconds(8)
-    /// Without the upstream, so many commits of a branch are compared.
-    static let comparedCommitsMax = 16
+    /// Without the upstream, the choice among the same commits and files is remembered for this time.
+    static let choiceTime = Duration.seconds(600)
     /// So many answers of the upstream are remembered, and so many files whose readers got wrong bytes.
     static let rememberedJobsMax = 10_000
     /// For so long, nobody may resume a download that has got wrong bytes.

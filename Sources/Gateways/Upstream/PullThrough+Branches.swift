@@ -12,6 +12,8 @@ extension PullThrough {
         fileprivate let refs = SharedWork<ModelReference, HubRefs>()
         fileprivate let probes = SharedWork<String, Void>()
         fileprivate let completions = SharedWork<ModelReference, Void>()
+        /// What `choose` has answered, by a hash of the commits and the kept files.
+        fileprivate let choices = SharedWork<String, Int>()
         /// The models of which a file could not be fetched lately.
         fileprivate let failures = Watched<[String: NIODeadline]>([:])
 
@@ -166,23 +168,44 @@ extension PullThrough {
         guard kept.count > 1, let newest = kept.first, !history.hasWhole(newest) else { return kept.first }
         let files = try await FetchedModel(name: newest.name, store: caller, catalog: catalog).keptFiles()
         let stems = Set(files.map { String($0.version.prefix { $0 != "." }) })
-        // A commit for which no file was fetched has nothing that the one before it lacks.
-        let used = Set(files.map(\.fetchedCommit) + [newest.fetchedCommit])
-        let partial = kept.prefix { !history.hasWhole($0) }.filter { used.contains($0.fetchedCommit) }
-        let candidates = partial.prefix(Limits.comparedCommitsMax) + kept.filter(history.hasWhole).prefix(1)
-        var holdings: [Resolver.Holding] = []
-        for version in candidates {
-            let isWhole = history.hasWhole(version)
-            let listed =
-                version.isPartial
-                ? try await read(version, in: history, for: caller).listing.files
-                : try await catalog.snapshot(of: version, as: caller).files
-            holdings.append(
-                try await offThePool {
-                    let held = listed.filter { isWhole || stems.contains(FetchedModel.stem(of: $0)) }
-                    return Resolver.Holding(kept: Dictionary(held.map { ($0.path, $0.bytes) }) { $1 }, isWhole: isWhole)
-                })
+        let whole = kept.firstIndex(where: history.hasWhole)
+        let candidates = Array(kept.prefix((whole ?? kept.count) + 1))
+        let inputs: [String] = candidates.map(\.root) + stems.sorted()
+        let key = ByteBuffer(string: "\(newest.name) \(whole ?? -1) \(inputs.joined(separator: " "))").sha256
+        let job = try branches.choices.job(key) { outcome in
+            if case .success = outcome { Limits.choiceTime } else { .zero }
+        } work: { [self] in
+            try await choose(among: candidates, stems: stems, in: history, for: caller)
         }
-        return Resolver.servable(among: holdings).map { Array(candidates)[$0] }
+        let index: Int? = try await job.value()
+        return candidates[index ?? 0]
+    }
+
+    /// The index of the commit to serve. Every commit counts, because another branch or a tag may have brought its files.
+    private func choose(among candidates: [ModelVersion], stems: Set<String>, in history: History, for caller: Store)
+        async throws -> Int
+    {
+        var chosen: (index: Int, holding: Resolver.Holding)?
+        for (index, version) in candidates.enumerated().reversed() {
+            let isWhole = history.hasWhole(version)
+            let listed: [HubSnapshot.File]
+            do {
+                listed =
+                    version.isPartial
+                    ? try await read(version, in: history, for: caller).listing.files
+                    : try await catalog.snapshot(of: version, as: caller).files
+            } catch {
+                // The lost listing of an earlier commit must not block the branch.
+                guard index > 0, !isWhole, Refusal(error).isLoss else { throw error }
+                continue
+            }
+            let holding: Resolver.Holding = try await offThePool {
+                let held = listed.filter { isWhole || stems.contains(FetchedModel.stem(of: $0)) }
+                return Resolver.Holding(kept: Dictionary(held.map { ($0.path, $0.bytes) }) { $1 }, isWhole: isWhole)
+            }
+            if let older = chosen, Resolver.servable(among: [holding, older.holding]) != 0 { continue }
+            chosen = (index, holding)
+        }
+        return chosen?.index ?? 0
     }
 }

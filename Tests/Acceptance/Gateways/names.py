@@ -335,3 +335,22 @@ def test_an_empty_repository_does_not_hide_a_model_of_the_upstream(world):
     author.request("POST", "/api/models/org/refused/preupload/main?create_pr=1", {"files": []}, status=400)
     for name in ("org/fetched", "org/refused"):
         expect(load(author, name) == files, f"{name} lacks the upstream's files")
+
+
+@pytest.mark.parametrize("later", [1, 17])
+def test_a_branch_keeps_the_files_that_a_tag_has_brought(world, later):
+    """No file was fetched for the commit that loaded, and the later ones lack their weights."""
+    hub, site, files = FakeHub(world), world.site(), model("old")
+    door = gateway(site, hub)
+    for revision in ("v1", "main"):
+        hub.commit(NAME, files | {"README.md": revision.encode()}, branch=revision)
+        load(door, NAME, revision, paths=files)
+    for number in range(later):
+        hub.commit(NAME, (newest := model(str(number))) | {"README.md": b"new"})
+        load(door, NAME, paths=["config.json"])
+    hub.is_down, node = True, node_door(site)
+    for each in (door, node):
+        same(load(each, NAME, paths=files), files, f"at {each.url}, main has")
+    hub.is_down = False
+    load(door, NAME, paths=newest)
+    same(load(node, NAME, paths=newest), newest, "after the fetch, main has")
