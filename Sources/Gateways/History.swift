@@ -30,7 +30,8 @@ struct History: Sendable {
     func meaning(of revision: String) -> Meaning {
         switch Resolver.meaning(of: revision, among: versions.map(\.resolvable), wasPushed: wasPushed) {
         case .version(let index): return .version(versions[index])
-        case .upstream(let kept): return .upstream(kept: kept.map { versions[$0] })
+        case .upstream(let kept):
+            return .upstream(kept: kept.map { versions[$0] }.filter { !isPullRequest($0, posingAs: revision) })
         case .empty: return .empty
         case .nothing:
             guard Catalog.isCommit(Resolver.word(of: revision)),
@@ -39,6 +40,16 @@ struct History: Sendable {
             else { return .nothing }
             return .version(pins[index])
         }
+    }
+
+    /// A stranger can choose the first digits of a pull request's commit, and a number such as 20240101 may be a tag that
+    /// was never fetched.
+    private func isPullRequest(_ version: ModelVersion, posingAs revision: String) -> Bool {
+        guard revision.allSatisfy({ $0.isNumber }), let commit = version.fetchedCommit else { return false }
+        let names: [String] = versions.filter { $0.fetchedCommit == commit }.compactMap { $0.fetched?.revision }
+        // A read by another part of its ID does not make the commit the owner's.
+        let refs = names.filter { $0 == revision || !commit.hasPrefix($0.lowercased()) }
+        return !refs.isEmpty && refs.allSatisfy { $0.hasPrefix("refs/pr/") }
     }
 
     /// Whether the cluster has all files of this fetched version's commit.

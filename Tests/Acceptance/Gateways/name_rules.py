@@ -178,6 +178,8 @@ class Run:
         if each.loaded:
             sha = self.dice.choice(list(each.loaded))
             spelt = self.dice.choice([sha, sha.upper(), *([] if each.is_pushed else [sha[:7], sha[:10].upper()])])
+            # A number does not name the commit of a pull request.
+            spelt = sha if spelt.isdecimal() else spelt
             same(load(self.dice.choice([self.door, self.node]), name, spelt), each.loaded[sha], f"{name}@{spelt} has")
         if not latest:
             self.door.get(f"/v2/{name.lower()}/manifests/latest", status=404)

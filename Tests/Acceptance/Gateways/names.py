@@ -354,3 +354,16 @@ def test_a_branch_keeps_the_files_that_a_tag_has_brought(world, later):
     hub.is_down = False
     load(door, NAME, paths=newest)
     same(load(node, NAME, paths=newest), newest, "after the fetch, main has")
+
+
+def test_a_pull_request_does_not_answer_for_a_tag_that_was_never_fetched(world):
+    """Its commit ID begins with the tag's name."""
+    hub, site, sha = FakeHub(world), world.site(), "20240101" + "a" * 32
+    hub.tags[NAME, "20240101"] = hub.commit(NAME, model("main"))
+    hub.commits[NAME, sha] = hub.commits.pop((NAME, hub.commit(NAME, model("stranger"), branch="refs/pr/7")))
+    hub.branches[NAME, "refs/pr/7"] = sha
+    door, node = gateway(site, hub), node_door(site)
+    proposed = load(door, NAME, "refs/pr/7")
+    load(door, NAME, sha[:12])
+    node.get(f"/{NAME}/resolve/20240101/config.json", status=404)
+    same(load(node, NAME, sha[:9]), proposed, "a short ID with a letter has")
