@@ -74,6 +74,12 @@ extension HubUploads {
             .badRequest, "\(branch.name) is or was the name of a tag or a version. Choose another name.")
         guard !branch.isMain else { throw exists }
         if let named = try await branch.named() { throw named.version == branch.name ? isTag : exists }
+        // An alias would hide what was loaded from the upstream under this name.
+        if let history = try await catalog.history(of: author.name, as: author.store) {
+            for (prefix, refusal) in [(Resolver.branchPrefix, exists), (Resolver.tagPrefix, isTag)] {
+                if case .upstream(let kept) = history.meaning(of: prefix + branch.name), !kept.isEmpty { throw refusal }
+            }
+        }
         let from = Resolver.word(of: start ?? Branch.main)
         let hasNoCommit = await newRepositories.has(from, of: author.id)
         var beginsEmpty = isEmpty && (hasNoCommit || from == Self.emptyCommit)

@@ -367,3 +367,15 @@ def test_a_pull_request_does_not_answer_for_a_tag_that_was_never_fetched(world):
     load(door, NAME, sha[:12])
     node.get(f"/{NAME}/resolve/20240101/config.json", status=404)
     same(load(node, NAME, sha[:9]), proposed, "a short ID with a letter has")
+
+
+def test_creating_a_branch_that_was_fetched_changes_nothing(world):
+    """`exist_ok` takes the 409 for success."""
+    hub, site = FakeHub(world), world.site()
+    door = gateway(site, hub).acting(site.token)
+    for branch in ("main", "dev"):
+        hub.commit(NAME, files := model(branch), branch=branch)
+        load(door, NAME, branch)
+    door.request("POST", f"/api/models/{NAME}/branch/dev", {}, status=409)
+    same(load(door, NAME, "dev"), files, "the branch has")
+    door.request("POST", f"/api/models/{NAME}/branch/ours", {})
