@@ -139,6 +139,14 @@ extension HubUploads {
                 "That cannot be the name of a tag. Use up to 64 letters, digits, '.', '_' and '-', but no commit ID, "
                     + "and neither 'main' nor 'latest'.")
         }
+        // Not 409, which `exist_ok` takes for success: nobody has made this tag, and it would name other files.
+        if Branch.isNumber(asked.tag), let taken = versions.first(where: { $0.version == asked.tag }),
+            taken.resolvable.tag == nil, taken.root != source.root
+        {
+            throw Refusal(
+                .badRequest,
+                "\(taken.reference) is a version with other files. Choose another name, such as v\(asked.tag).")
+        }
         guard !versions.contains(where: { [$0.version, $0.tag].contains(asked.tag) }) else {
             throw Self.exists(asked.tag)
         }

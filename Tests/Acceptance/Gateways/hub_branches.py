@@ -503,3 +503,12 @@ def test_a_commit_stays_if_the_answer_to_the_move_of_its_branch_is_lost(world):
             far.process.send_signal(signal.SIGCONT)
         expect(slow.result().status >= 500, "the gateway has learnt the outcome, so this test shows nothing")
     same(read(door, pin), b"pinned", "the pinned commit has")
+
+
+def test_a_numbered_version_with_other_files_does_not_pass_for_a_tag(world):
+    """`exist_ok` takes 409 for success."""
+    door = node_door(world.site())
+    for content in (b"1", b"2", b"3"):
+        commit(door, "org/m", inline("f", content))
+    for revision, tag, status in (("main", "2", 400), ("main", "3", 409), ("1", "70", 200), ("main", "70", 409)):
+        door.request("POST", f"{API}/tag/{revision}", {"tag": tag}, status=status)
