@@ -70,7 +70,11 @@ struct Committer {
         let sources = try await sources(of: outcome.files, in: base)
         // A commit to an alias must not become `latest` yet, because moving the alias may fail.
         let isApart = (head.isAlias || !branch.isMain) && author.home?.keepsBranchesApart == true
-        if !branch.isMain, !isApart, head.latest != nil { try await Branch.pinMain(of: author, in: branch.catalog) }
+        if !branch.isMain, !isApart, head.latest != nil {
+            // A commit that gets no name must not pin `main`.
+            _ = try await word(after: head)
+            try await Branch.pinMain(of: author, in: branch.catalog)
+        }
         let bytes = outcome.files.reduce(0) { $0 + min($1.bytes ?? 0, Limits.uploadedFileBytesMax) }
         guard let result = try await publish(sources, at: head, bytes: bytes, isApart: isApart) else { return nil }
         hasPublished = true
@@ -147,6 +151,18 @@ struct Committer {
         }
     }
 
+    /// The name of the version that follows `latest`; nil for the next number.
+    private func word(after head: Branch.Head) async throws -> String? {
+        // A whole number would sort above every later push with a name such as v1.1.
+        guard let latest = head.latest, !Branch.isNumber(latest.version) else { return nil }
+        if let free = try await Branch.freeWord(after: latest.version, of: author) { return free }
+        await spool.giveUp(commit.hashes, of: author)
+        throw Refusal(
+            .badRequest,
+            "A commit is named after the latest version, and the name of \(latest.reference) is too long for that. "
+                + "Publish a later version with a shorter name first, with 'holdfast model push'.")
+    }
+
     /// Nil if `latest` has moved.
     private func publish(_ files: [FileSource], at head: Branch.Head, bytes: UInt64, isApart: Bool) async throws
         -> PushResult?
@@ -160,10 +176,7 @@ struct Committer {
         if !isApart, head.latest == nil || branch.isMain {
             options.ifLatest = head.latest.map { .names($0.version) } ?? .absent
         }
-        // A whole number would sort above every later push with a name such as v1.1.
-        if !isApart, let latest = head.latest?.version, !Branch.isNumber(latest) {
-            options.version = try await Branch.freeWord(after: latest, of: author)
-        }
+        if !isApart { options.version = try await word(after: head) }
         do throws(HoldfastError) {
             return try await store(for: bytes).push(files, as: author.name, options: options)
         } catch {

@@ -512,3 +512,11 @@ def test_a_numbered_version_with_other_files_does_not_pass_for_a_tag(world):
         commit(door, "org/m", inline("f", content))
     for revision, tag, status in (("main", "2", 400), ("main", "3", 409), ("1", "70", 200), ("main", "70", 409)):
         door.request("POST", f"{API}/tag/{revision}", {"tag": tag}, status=status)
+
+
+def test_a_commit_after_a_version_with_a_long_name_is_refused(world):
+    """As version 1, it would outrank every later push."""
+    site, reference = world.site(), "org/m@v1-" + "a" * 60
+    site.publish(reference, content={"f": b"old"})
+    commit(node_door(site), "org/m", inline("f", b"new"), status=400)
+    same(list(site.versions()), [reference], "the versions")
