@@ -462,7 +462,7 @@ def test_a_seeded_standby_warns_of_an_erasure_that_it_may_have_missed(world):
     primary("site", "limit", "--keep-bytes", 1)
     primary("model", "delete", "m@1")
     primary.delete("m@1")
-    seldom("the primary gave up its feed", lambda: primary.write("key") and primary.condition("site-needs-seed"))
-    primary("key", "compact", primary.write("key"))
+    seldom("the primary gave up its feed",
+           lambda: primary("key", "compact", primary.write("key"), status=None).status == 0)
     await_standby(primary, wake(standby))
     standby("bucket", "check", says="WARNING: This site cannot tell whether the other site has erased m@1")
