@@ -211,18 +211,14 @@ extension BucketService {
                     + "Somebody deleted them without --now, or a former owner did. Remove them with: holdfast bucket purge"
             )
         }
-        // A seed brings no feed, and only the feed tells a later `--now` from an expiry.
-        let freed = swept.versions.values.filter { $0.isFreedHere && $0.isDeleted && !$0.isChosen }.map(\.stored)
-        let unclear = try await node.answering { () throws(ReplicaCore.Refusal) -> [StoredVersion] in
-            guard node.state.site.peer != nil else { return [] }
-            return try await node.read { rows in
-                try freed.filter { try FeedReader.time(of: $0.modRevision, rows: rows) == nil }
-            }
+        // Only the feed tells a later `--now` from an expiry. A seed skips it, up to the compact revision.
+        let unclear = swept.versions.values.filter {
+            $0.isFreedHere && $0.isDeleted && !$0.isChosen && $0.stored.modRevision < node.state.applied.compactRevision
         }
-        if !unclear.isEmpty {
+        if !unclear.isEmpty, !node.state.site.acknowledges {
             check.findings?.append(
-                "WARNING: This site cannot tell whether the other site has erased "
-                    + "\(SiteService.list(unclear.map(\.fullName).sorted())). If so, purge them here.")
+                "WARNING: This site cannot tell whether the primary has erased "
+                    + "\(SiteService.list(unclear.map(\.stored.fullName).sorted())). If so, purge them here.")
         }
         for name in swept.versions.values.filter({ $0.isOrphaned && !$0.isChosen }).map(\.stored.fullName).sorted() {
             check.findings?.append(

@@ -7,7 +7,7 @@ import threading
 from harness.checks import expect, same
 from harness.conditions import condition
 from harness.homes import EXTENSIBLE, QUICK, Home, status, stored
-from harness.pairs import await_standby, follow
+from harness.pairs import await_standby, follow, pause_link
 from harness.waits import eventually, seldom, until
 
 from .doubles import attached, fresh, holding, names_only, new_repository, owner_of, recovered, restored, wake
@@ -458,11 +458,11 @@ def test_a_seeded_standby_warns_of_an_erasure_that_it_may_have_missed(world):
     primary.publish("m@1")
     await_standby(primary, standby)
     stored(standby)
-    standby.kill_all()
-    primary("site", "limit", "--keep-bytes", 1)
+    pause_link(standby)
+    primary("site", "limit", "--keep-bytes", 1, "--keep-hours", 1)
     primary("model", "delete", "m@1")
     primary.delete("m@1")
-    seldom("the primary gave up its feed",
-           lambda: primary("key", "compact", primary.write("key"), status=None).status == 0)
-    await_standby(primary, wake(standby))
-    standby("bucket", "check", says="WARNING: This site cannot tell whether the other site has erased m@1")
+    primary("key", "compact", primary.write("key"))
+    standby("site", "resume")
+    await_standby(primary, standby)
+    standby("bucket", "check", says="WARNING: This site cannot tell whether the primary has erased m@1")
