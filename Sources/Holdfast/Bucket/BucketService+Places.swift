@@ -96,7 +96,19 @@ extension BucketService {
         do {
             guard await answers(record) else { return nil }
             let old = try await open(record)
-            var count = Set(try await old.records().keys).subtracting(try await new.records().keys).count
+            let versions = try await node.read {
+                try ModelReader.list(at: ReadPoint(AppliedState(loading: $0)), rows: $0)
+            }
+            let known = Set(versions.map { new.keyedHash($0.recordKeyBytes) })
+            let records = try await old.records().compactMapValues(\.last)
+            let copies = try await new.records().compactMapValues(\.last)
+            var count = 0
+            for (key, newest) in records {
+                // The leader updates only its own records. An outdated one may say "deleted" of an undeleted version.
+                let isOwn = known.contains(key) && newest.era == record.era
+                if let copy = copies[key], copy >= newest || isOwn { continue }
+                count += 1
+            }
             for part in settings.parts(for: record.objects) {
                 let copied = try await new.list(part).map { [new.tag(inName: $0.name), $0.readableBytes ?? 0] }
                 let all = try await old.list(part).map { [old.tag(inName: $0.name), $0.readableBytes ?? 0] }

@@ -2,15 +2,15 @@
 
 import threading
 
-from harness.homes import QUICK, status
+from harness.homes import QUICK, status, stored
 from harness.waits import eventually
 
-from .doubles import fresh, owner_of, wake
+from .doubles import attached, fresh, names_only, owner_of, restored, wake
 
 
 def copy_of(home, without=()):
     home.liar.change({"new/" + name.removeprefix(home.prefix): data for name, data in dict(home.liar.objects).items()
-                      if "/holds/" not in name and name not in without})
+                      if name.startswith(home.prefix) and "/holds/" not in name and name not in without})
     return home.liar.url("new")
 
 
@@ -47,3 +47,22 @@ def test_a_forced_move_counts_what_it_leaves_behind(world):
     eventually("the objects were marked", lambda: status(site)["markedObjects"] == len(freed))
     url = copy_of(home, without=freed | {name for name in list(home.liar.objects) if "/owners/" in name})
     site("bucket", "set", url, "--force", says=f"lacks {len(freed)} objects of the old place")
+
+
+def test_a_move_refuses_an_outdated_record_of_a_former_owner(world):
+    def deletions(): return {name: data for name, data in dict(home.liar.objects).items() if name.endswith(".deleted")}
+
+    former, home = owner_of(world, settings=QUICK)
+    heir = restored(world, names_only(former), former.state, settings=QUICK)
+    home.store(former, "late@1")
+    former("model", "delete", "late@1")
+    outdated = eventually("the deletion was recorded", deletions)
+    former("model", "undelete", "late@1")
+    eventually("the undelete was recorded", lambda: not deletions())
+    former.kill_all()
+    attached(heir, home)("bucket", "take-over")
+    stored(heir)
+    home.liar.change(outdated)
+    url = copy_of(home, without={name for name in list(home.liar.objects) if name.endswith(".listed")})
+    heir("bucket", "set", url, status="failure", says="lacks 1 of")
+    heir("bucket", "set", copy_of(home))
