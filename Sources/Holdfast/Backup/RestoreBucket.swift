@@ -79,11 +79,12 @@ final class RestoreBucket: Sendable {
     /// Makes the cluster with these rows the owner. The rows are closed when this returns.
     func finish(rowsAt path: String) async throws(HoldfastError) {
         guard try await !ownClaims().isEmpty else { throw claimLost }
+        let earlier = try await bucket.vault.list(RecordedVersion.Entry.folder).map(\.name)
         let closing: Closing
         do {
             let rows = try await BackupThreads.normal.run { try RowStore(path: path) }
             closing = rows.closing
-            try await putRecords(of: try await addObjects(to: rows), in: rows)
+            try await putRecords(of: try await addObjects(to: rows), in: rows, after: earlier)
         }
         // A thread may hold its last reference a moment longer.
         while !closing.hasEnded { await Task.yield() }
@@ -91,6 +92,9 @@ final class RestoreBucket: Sendable {
         guard try await !ownClaims().isEmpty else { throw claimLost }
         try await bucket.put(claim)
         guard try await ownClaims().contains(claim) else { throw lost }
+        // An earlier attempt may have restored another backup, and an import would mix the two.
+        let stale = RecordedVersion.Entry.grouped(earlier).values.joined().map(\.name)
+        if !stale.isEmpty { try await bucket.vault.delete(stale) }
     }
 
     private func addObjects(to rows: RowStore) async throws(HoldfastError) -> BucketRecord {
@@ -111,8 +115,9 @@ final class RestoreBucket: Sendable {
     }
 
     /// The node may never start as the owner. Without records, an import would find nothing and a purge would spare nothing.
-    private func putRecords(of record: BucketRecord, in rows: RowStore) async throws(HoldfastError) {
-        let names = try await bucket.vault.list(RecordedVersion.Entry.folder).map(\.name)
+    private func putRecords(of record: BucketRecord, in rows: RowStore, after names: [String])
+        async throws(HoldfastError)
+    {
         let earlier = RecordedVersion.Entry.grouped(names)
         let versions = try await BackupThreads.normal.run {
             try ModelReader.list(at: ReadPoint(AppliedState(loading: rows)), rows: rows)

@@ -76,3 +76,21 @@ def test_only_one_copy_of_an_interrupted_restore_finishes(world):
     stored(site)
     site("bucket", "check", "--all")
     site.holds(site.state)
+
+
+def test_a_restore_removes_the_records_of_an_attempt_with_another_backup(world):
+    site, place, liar = fresh(world, QUICK), world.folder(), world.liar()
+    site.publish("m@1")
+    site.adopt(place)
+    site.back_up()
+    older = world.listed(place)[0]
+    site.publish("m@2")
+    site.back_up()
+    options = ("--data", world.path("restored"), "--listen", "127.0.0.1:7401", "--bucket", liar.url("new"),
+               "--bucket-key", place.key, *place.options)
+    liar.hook = lambda request: "denied" if "owners/0000000000000001" in request.name else None
+    world("backup", "restore", *options, status="failure")
+    assert sum("versions/" in name for name in liar.objects) == 2
+    liar.hook = None
+    world("backup", "restore", older, *options)
+    assert fresh(world, QUICK).json("bucket", "import", liar.url("new"), "--key", place.key)["imported"] == ["m@1"]
