@@ -17,7 +17,6 @@ extension BucketService {
     /// What this node says of itself.
     var report: BucketReport {
         let (chunks, state) = (node.chunks, state.withLock { $0 })
-        let obstacle = node.state.bucket?.isLeaving == true ? state.obstacle : nil
         return BucketReport(
             node: BucketStatus.Node(
                 id: node.commands.node, answers: true, cacheBytes: chunks.cache.bytes,
@@ -25,6 +24,11 @@ extension BucketService {
                 bucketReads: chunks.figures.bucketReads, trouble: obstacle ?? readTrouble),
             roomBytes: space.roomBytes, packs: chunks.keeper.form() == .packed, isCopy: state.isCopy,
             broughtBack: broughtBack)
+    }
+
+    /// Why this node cannot finish the present leaving.
+    private var obstacle: String? {
+        state.withLock { $0.obstacle }.flatMap { $0.leaving == node.state.bucket?.leaving ? $0.reason : nil }
     }
 
     /// A restored cluster that has everything on its disks does not miss the key.
@@ -166,6 +170,9 @@ extension BucketService {
             add(
                 .bucketUnavailable, node: own, "Node \(own) reaches the bucket, but cannot read some of its objects.",
                 "holdfast bucket check --all")
+        } else if let obstacle {
+            let own = node.commands.node
+            add(.bucketUnavailable, node: own, "Node \(own) cannot fetch all models to leave the bucket. \(obstacle)")
         }
         guard node.leads else { return found }
         if !record.trouble.isEmpty {

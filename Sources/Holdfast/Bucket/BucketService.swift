@@ -15,7 +15,7 @@ final class BucketService: Sendable {
         /// The last chunk whose file was verified for this leaving, so that a new attempt need not read all again.
         var verified: (leaving: [UInt64]?, through: ChunkID?) = (nil, nil)
         /// Why some chunks have not come back.
-        var obstacle: String?
+        var obstacle: (leaving: [UInt64]?, reason: String)?
         /// How the last renewal of the hold went, with the term and the secrets that it had.
         var renewal: (term: UInt64?, secrets: Identifier?, result: Result<BucketLedger, ReplicaCore.Refusal>)?
         /// While an import runs: whether the leader has tried to hold everything for it.
@@ -193,7 +193,8 @@ final class BucketService: Sendable {
                     if !isResumed { state.broughtBack = (record.leaving, members) }
                 }
             } catch {
-                state.withLock { $0.obstacle = error.message + (error.details["object"].map { " " + $0 } ?? "") }
+                let reason = error.message + (error.details["object"].map { " " + $0 } ?? "")
+                state.withLock { $0.obstacle = (record.leaving, reason) }
                 _ = await node.sleeps(.seconds(2))
             }
         }
@@ -234,7 +235,8 @@ final class BucketService: Sendable {
             if let error = try await fetcher.ensure(named, from: []).error {
                 guard error.code == .notFound else { throw error }
                 lost = error
-            } else if lost == nil {
+            } else if lost == nil, last ?? .zero > verified ?? .zero {
+                // Only this pass has come so far, so the last obstacle is gone.
                 state.withLock { $0.obstacle = nil }
             }
         }

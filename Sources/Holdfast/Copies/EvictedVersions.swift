@@ -106,11 +106,19 @@ final class EvictedVersions: Sendable {
         }
         // A sample alone would miss the one object that keeps failing.
         for chunk in link.failedChunks {
-            _ = try await chunks.inspect(chunk)
+            try await read(chunk)
             link.forgetFailure(of: chunk)
         }
-        if let sample { _ = try await chunks.inspect(sample.absent) }
+        if let sample { try await read(sample.absent) }
         hasFailed = false
+    }
+
+    /// Throws also if the object has gone with the whole prefix. Nobody doubts its row then, so nothing else shows the loss.
+    private func read(_ chunk: ChunkID) async throws(HoldfastError) {
+        guard try await !chunks.inspect(chunk), let (row, record) = try await chunks.keeper.object(of: chunk),
+            !row.isDoubted
+        else { return }
+        try await link.requireClaims(of: record)
     }
 
     /// Looks at the cache again if that is quick. Otherwise it returns the last result.

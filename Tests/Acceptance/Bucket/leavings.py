@@ -1,7 +1,7 @@
-"""A cluster leaves its bucket while a chunk file is damaged."""
+"""A cluster leaves its bucket while files or objects are bad."""
 
 from harness.checks import expect
-from harness.homes import QUICK, drop_cache, status
+from harness.homes import QUICK, drop_cache, status, within
 from harness.waits import seldom
 
 from .doubles import attached, new_repository, owner_of, restored
@@ -51,5 +51,18 @@ def test_a_leaving_that_has_waited_verifies_the_disk_again(world):
     seldom("the node named its trouble", lambda: (now := status(site))["isLeaving"] and now["nodes"][0].get("trouble"))
     damage_largest_file(site)
     home.liar.hook = None
+    leaving.end()
+    site.holds(site.state)
+
+
+def test_a_leaving_does_not_hide_that_the_prefix_is_gone(world):
+    site, home, _ = owner_of(world, "m@1", settings=QUICK | {"cacheBytes": 1})
+    within(site, 1)
+    objects = dict(home.liar.objects)
+    home.liar.change(dict.fromkeys(objects))
+    leaving = site.begin("bucket", "leave")
+    seldom("the leaving had a condition", lambda: status(site)["isLeaving"] and site.condition("bucket-unavailable"))
+    site("status", status=2)
+    home.liar.change(objects)
     leaving.end()
     site.holds(site.state)
