@@ -120,6 +120,22 @@ extension BucketService {
         }
     }
 
+    /// The freed versions that a client may have erased. Only the audit trail tells a late `--now` from an expiry, and
+    /// after a seed, the trail can arrive later than the leader writes the record.
+    private func missedErasures(among freed: [StoredVersion]) async throws(HoldfastError) -> [String] {
+        guard node.state.site.peer != nil else { return [] }
+        return try await node.answering { () throws(ReplicaCore.Refusal) -> [String] in
+            try await node.read { rows in
+                try freed.filter { version in
+                    guard version.record.state == .freed else { return false }
+                    let revision = max(version.modRevision, 1)
+                    let change = try Trail.records(after: revision - 1, through: revision, rows: rows).first
+                    return try change.map { try $0.content().provenance?.sender.sender.isMember == false } ?? true
+                }.map(\.fullName).sorted()
+            }
+        }
+    }
+
     func mayHaveOldVersions(_ record: BucketRecord) async throws(HoldfastError) -> Bool {
         guard let store = try await link.open(record).vault.store as? S3Store else { return false }
         return try await node.answering { () throws(ReplicaCore.Refusal) in try await store.mayHaveOldVersions() }
@@ -211,14 +227,11 @@ extension BucketService {
                     + "Somebody deleted them without --now, or a former owner did. Remove them with: holdfast bucket purge"
             )
         }
-        // Only the feed tells a later `--now` from an expiry. A seed skips it, up to the compact revision.
-        let unclear = swept.versions.values.filter {
-            $0.isFreedHere && $0.isDeleted && !$0.isChosen && $0.stored.modRevision < node.state.applied.compactRevision
-        }
-        if !unclear.isEmpty, !node.state.site.acknowledges {
+        let freed = swept.versions.values.filter { $0.isFreedHere && $0.isDeleted && !$0.isChosen }.map(\.stored)
+        if case let missed = try await missedErasures(among: freed), !missed.isEmpty {
             check.findings?.append(
-                "WARNING: This site cannot tell whether the primary has erased "
-                    + "\(SiteService.list(unclear.map(\.stored.fullName).sorted())). If so, purge them here.")
+                "WARNING: The other site may have erased \(SiteService.list(missed)) while this site was away. "
+                    + "To erase them here too, type: holdfast bucket purge")
         }
         for name in swept.versions.values.filter({ $0.isOrphaned && !$0.isChosen }).map(\.stored.fullName).sorted() {
             check.findings?.append(

@@ -465,4 +465,4 @@ def test_a_seeded_standby_warns_of_an_erasure_that_it_may_have_missed(world):
     primary("key", "compact", primary.write("key"))
     standby("site", "resume")
     await_standby(primary, standby)
-    standby("bucket", "check", says="WARNING: This site cannot tell whether the primary has erased m@1")
+    standby("bucket", "check", says="WARNING: The other site may have erased m@1")
