@@ -16,6 +16,8 @@ final class BucketService: Sendable {
         var verified: (leaving: [UInt64]?, through: ChunkID?) = (nil, nil)
         /// Why some chunks have not come back.
         var obstacle: (leaving: [UInt64]?, reason: String)?
+        /// The first page of chunks that the last pass could not fetch.
+        var failedPage = ChunkID.zero
         /// How the last renewal of the hold went, with the term and the secrets that it had.
         var renewal: (term: UInt64?, secrets: Identifier?, result: Result<BucketLedger, ReplicaCore.Refusal>)?
         /// While an import runs: whether the leader has tried to hold everything for it.
@@ -233,11 +235,11 @@ final class BucketService: Sendable {
                 state.withLock { $0.verified = (record.leaving, id) }
             }
             if let error = try await fetcher.ensure(named, from: []).error {
+                if lost == nil { state.withLock { $0.failedPage = first } }
                 guard error.code == .notFound else { throw error }
                 lost = error
-            } else if lost == nil, last ?? .zero > verified ?? .zero {
-                // Only this pass has come so far, so the last obstacle is gone.
-                state.withLock { $0.obstacle = nil }
+            } else if lost == nil {
+                state.withLock { if first >= $0.failedPage { $0.obstacle = nil } }
             }
         }
         if let lost { throw lost }
