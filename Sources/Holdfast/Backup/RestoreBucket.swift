@@ -94,7 +94,13 @@ final class RestoreBucket: Sendable {
         guard try await ownClaims().contains(claim) else { throw lost }
         // An earlier attempt may have restored another backup, and an import would mix the two.
         let stale = RecordedVersion.Entry.grouped(earlier).values.joined().map(\.name)
-        if !stale.isEmpty { try await bucket.vault.delete(stale) }
+        guard !stale.isEmpty else { return }
+        try await bucket.vault.delete(stale)
+        guard Set(stale).isDisjoint(with: try await bucket.vault.list(RecordedVersion.Entry.folder).map(\.name)) else {
+            throw HoldfastError(
+                .unavailable,
+                "\(location.url) still lists deleted records. Check its server, and run this command again.")
+        }
     }
 
     private func addObjects(to rows: RowStore) async throws(HoldfastError) -> BucketRecord {

@@ -65,7 +65,7 @@ extension BucketService {
             place.findings.append("WARNING: \(text) Keep that place until 'bucket check' finds nothing wrong.")
         }
         var count = try await node.answering { () throws(Refusal) in try await keeper.lacking(in: opened, old) }
-        if count == 0, old.isOwn, let others = await objectsLeftBehind(by: opened, old) {
+        if count == 0, old.isOwn, let others = await objectsLeftBehind(by: opened, old, &place) {
             count = others
         } else {
             place.findings.append(
@@ -92,7 +92,7 @@ extension BucketService {
 
     /// Counts the chunks and records that the old place has and the new one lacks. Returns nil if a listing fails.
     /// This covers freed versions and those of a former owner, which have no rows.
-    private func objectsLeftBehind(by new: LeadersBucket, _ record: BucketRecord) async -> Int? {
+    private func objectsLeftBehind(by new: LeadersBucket, _ record: BucketRecord, _ place: inout Place) async -> Int? {
         do {
             guard await answers(record) else { return nil }
             let old = try await open(record)
@@ -105,9 +105,14 @@ extension BucketService {
             var count = 0
             for (key, newest) in records {
                 // The leader updates only its own records. An outdated one may say "deleted" of an undeleted version.
-                let isOwn = known.contains(key) && newest.era == record.era
+                let isOwn = !place.isForeign && known.contains(key) && newest.era == record.era
                 if let copy = copies[key], copy >= newest || isOwn { continue }
                 count += 1
+            }
+            if !place.isForeign, copies.keys.contains(where: { records[$0] == nil }) {
+                place.findings.append(
+                    "WARNING: The new place has versions that the old one lacks. They may have been erased since the "
+                        + "copy began. See: holdfast bucket purge --dry-run")
             }
             for part in settings.parts(for: record.objects) {
                 let copied = try await new.list(part).map { [new.tag(inName: $0.name), $0.readableBytes ?? 0] }
