@@ -116,7 +116,8 @@ def transfers_outlast(world, seconds):
 
     def hook(request):
         # The files of m@1 and the last chunk of large@1 wait for the fault to begin.
-        if 0.4 * MEGABYTE < len(home.liar.objects.get(request.name, b"")) < MEGABYTE:
+        # A restarted node reads one byte by itself, and that is no sign of the pull.
+        if not request.range and 0.4 * MEGABYTE < len(home.liar.objects.get(request.name, b"")) < MEGABYTE:
             held.add(request.name)
             has_begun.wait(60)
         return next(faults) if has_begun.is_set() and not is_over.is_set() else None
@@ -169,8 +170,12 @@ def test_slow_puts_and_reads_are_not_repeated(world):
     home.liar.hook = slow("PUT")
     files = site.publish("m@1", files=8, size=MEGABYTE // 2)
     same(stored(site)["objects"], len(home.names), "the number of rows is")
-    drop_cache(site, site.nodes[0])
-    home.liar.hook, since = slow("GET"), len(home.liar.requests)
-    expect(site.pull("m@1") == files, "the model has other bytes")
-    reads = [each.name for each in home.liar.requests[since:] if each.name in home.names and not each.range]
-    same(len(reads), len(set(reads)), "the number of reads is")
+    home.liar.hook = slow("GET")
+    # In a full cache, an eviction reads the object once more.
+    for cache_bytes, reads_max in ((9 * MEGABYTE, 1), (2 * MEGABYTE, 2)):
+        site.options["environment"]["HOLDFAST_CACHE_BYTES"] = str(cache_bytes)
+        drop_cache(site, site.nodes[0])
+        since = len(home.liar.requests)
+        expect(site.pull("m@1") == files, "the model has other bytes")
+        reads = [each.name for each in home.liar.requests[since:] if each.name in home.names and not each.range]
+        expect(max(map(reads.count, reads)) <= reads_max, f"an object was read too often: {reads}")
