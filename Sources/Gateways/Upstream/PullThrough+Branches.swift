@@ -195,7 +195,7 @@ extension PullThrough {
                     ? try await read(version, in: history, for: caller).listing.files
                     : try await catalog.snapshot(of: version, as: caller).files
             } catch {
-                // The lost listing of an earlier commit must not block the branch.
+                // The branch must still load if an earlier commit has lost its listing.
                 guard index > 0, !isWhole, Refusal(error).isLoss else { throw error }
                 continue
             }

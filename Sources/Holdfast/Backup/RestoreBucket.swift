@@ -92,7 +92,7 @@ final class RestoreBucket: Sendable {
         guard try await !ownClaims().isEmpty else { throw claimLost }
         try await bucket.put(claim)
         guard try await ownClaims().contains(claim) else { throw lost }
-        // An earlier attempt may have restored another backup, and an import would mix the two.
+        // The earlier records may be from another backup. An import would then bring the versions of both backups.
         let stale = RecordedVersion.Entry.grouped(earlier).values.joined().map(\.name)
         guard !stale.isEmpty else { return }
         try await bucket.vault.delete(stale)

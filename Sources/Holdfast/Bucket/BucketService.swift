@@ -26,7 +26,7 @@ final class BucketService: Sendable {
         var importHoldFailure: String?
         /// The chunks without rows that the last full check has found damaged.
         var damagedChunks: Set<ChunkID> = []
-        /// The versions of those chunks that nobody has deleted, and the address that was checked.
+        /// The address of the last full check, and the damaged versions that it found. Deleted versions do not count.
         var damagedVersions: (url: String, names: [String])?
         /// How many full checks run.
         var fullChecks = 0

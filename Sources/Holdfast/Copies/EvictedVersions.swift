@@ -113,7 +113,7 @@ final class EvictedVersions: Sendable {
         hasFailed = false
     }
 
-    /// Throws also if the object has gone with the whole prefix. Nobody doubts its row then, so nothing else shows the loss.
+    /// Also throws if the whole prefix is missing. No row records that loss, so the status needs this error.
     private func read(_ chunk: ChunkID) async throws(HoldfastError) {
         guard try await !chunks.inspect(chunk), let (row, record) = try await chunks.keeper.object(of: chunk),
             !row.isDoubted
