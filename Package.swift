@@ -215,6 +215,9 @@ if let index = Context.environment["HOLDFAST_TEST_INDEX"] {
                 ["-Onone", "-index-store-path", index, "-index-ignore-system-modules"]
             } else if target.path?.hasPrefix("Tests/") == true, !simulator.contains(target.name) {
                 ["-Onone", "-enable-testing"]
+            } else if target.name == "HoldfastCLI" {
+                // It only parses and prints, so optimising it takes longer than the tests would gain.
+                ["-Onone", "-enable-testing"]
             } else {
                 ["-enable-testing"]
             }
