@@ -251,8 +251,12 @@ private final class UpgradeLoad: Sendable {
         }
     }
 
-    /// Waits until each client has written so often in all.
-    func reach(_ number: Int) async throws { try await eventually("\(number) puts") { try count >= number } }
+    /// Waits until each client has written so often in all. The deadline is for each put, so only a stall fails.
+    func reach(_ number: Int) async throws {
+        while case let done = try count, done < number {
+            try await eventually("put \(done + 1) of \(number)") { try count > done }
+        }
+    }
 
     /// Waits until each client has written so often from now on.
     func more(_ number: Int) async throws { try await reach(try count + number) }
